@@ -113,19 +113,19 @@ private let n3 = NodeID(rawValue: 3)
     @Test func aLeadersOwnWriteMayChooseOnceOthersHaveAcknowledged() throws {
         var fixture = try Fixture()
         try fixture.elect(n1)
-        #expect(!fixture[n1].status.choosesWithOwnWrite)
+        #expect(!fixture[n1].status.awaitsOwnWrite)
         fixture.stalled = [n1]
         fixture.propose(["a"], at: n1)
-        #expect(!fixture[n1].status.choosesWithOwnWrite)
+        #expect(!fixture[n1].status.awaitsOwnWrite)
         try fixture.settle { $0.to.node == n3 }
-        #expect(fixture[n1].status.choosesWithOwnWrite)
+        #expect(fixture[n1].status.awaitsOwnWrite)
         try fixture.sync(n1)
-        #expect(!fixture[n1].status.choosesWithOwnWrite, "it is chosen")
+        #expect(!fixture[n1].status.awaitsOwnWrite, "it is chosen")
 
         var alone = try Fixture(1)
         try alone.elect(n1)
-        #expect(alone[n1].status.choosesWithOwnWrite)
-        #expect(!fixture[n2].status.choosesWithOwnWrite)
+        #expect(alone[n1].status.awaitsOwnWrite)
+        #expect(!fixture[n2].status.awaitsOwnWrite)
     }
 
     @Test func aLeadersOwnVoteCountsOnceItIsDurable() throws {

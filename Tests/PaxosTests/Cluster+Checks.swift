@@ -108,7 +108,7 @@ extension Cluster {
             for (offset, entry) in message.entries.enumerated() {
                 try checks.applied(SlottedEntry(slot: message.first.advanced(by: offset), entry: entry), by: node)
             }
-        case .preVote, .preVoteReply, .rejection, .heartbeat, .fetch, .handover: break
+        case .preVote, .preVoteReply, .rejection, .heartbeat, .fetch, .handover, .mark, .readGrant: break
         }
     }
 

@@ -5,7 +5,7 @@ extension Cluster {
     func describe(_ input: Input) -> String {
         switch input {
         case .received(let envelope): "hears \(envelope.from.node) \(describe(envelope.message))"
-        case .proposed(let commands, _): "is given \(commands.count) commands"
+        case .proposed(let commands, _, _): "is given \(commands.count) commands"
         case .ticked: "ticks"
         case .persisted(let receipt): "has synced \(receipt.upTo)"
         case .applied(let slot): "has applied \(slot)"
@@ -42,6 +42,8 @@ extension Cluster {
         case .fetch(let message): "fetch(\(message.from)-\(message.through))"
         case .chosenEntries(let message): "chosenEntries(\(message.first)+\(message.entries.count))"
         case .handover(let message): "handover(\(message.ballot))"
+        case .mark(let message): "mark(\(message.ballot), up to \(message.upTo))"
+        case .readGrant(let message): "readGrant(\(message.ballot), needs \(message.needs))"
         }
     }
 }

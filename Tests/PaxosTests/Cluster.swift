@@ -76,7 +76,7 @@ struct Cluster {
         settings.flightBytesMax = settings.messageBytesMax * random.pick([4, 100])
         settings.retainedEntriesMax = random.pick([4, 50, 4096])
         settings.applyingEntriesMax = random.pick([32, 256, 4096])
-        settings.leasedReads = !random.isTrue(perThousand: 150)
+        settings.reads = random.isTrue(perThousand: 150) ? .quorum : .lease
         members = (1...UInt16(count)).map { NodeID(rawValue: $0) }
         preferred = random.isTrue(perThousand: 700) ? members[0] : nil
         faults = Faults(&random)

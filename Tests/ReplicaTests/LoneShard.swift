@@ -44,7 +44,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     /// - Parameter awaiting: If not `.none`, the ledger is complete up to this slot, but the table is lost.
     init(
         nodes: Int = 1, awaiting: Slot = .none, limits: ShardLimits = ShardLimits(), supportedLevel: FeatureLevel = .newest,
-        reads: ClusterSettings.Reads = .lease, firstRange: KeyRange? = nil, elections: ElectionLimiter = ElectionLimiter()
+        reads: ReadMode = .lease, firstRange: KeyRange? = nil, elections: ElectionLimiter = ElectionLimiter()
     ) throws {
         let own = ReplicaIdentity(node: NodeID(rawValue: 1), incarnation: Incarnation(rawValue: 11), boot: Boot(rawValue: 1))
         let shard = ShardDescription(id: ShardID(name: "shard1"), name: "shard1", keys: try KeyRange(text: "*"), preferredLeader: nil)

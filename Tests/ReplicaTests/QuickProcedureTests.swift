@@ -10,7 +10,7 @@ private func bytes(_ text: String) -> [UInt8] { [UInt8](text.utf8) }
 private func set(_ key: String, _ value: String) -> Mutation { .write(SetString(key: bytes(key), value: bytes(value))) }
 
 /// Scripts without Lua. Each answers what it has found at its key: a string, the length of a collection, or "-".
-private struct Scripts: QuickProcedurePort {
+struct Scripts: QuickProcedurePort {
     func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {
         let (name, key) = (String(decoding: procedure.requests[0][0], as: UTF8.self), procedure.keys[0])
         defer { if key == bytes("late") { rows.chargeFinished(1 << 40) } }
@@ -31,7 +31,7 @@ private struct Scripts: QuickProcedurePort {
     }
 }
 
-private func script(_ name: String, _ key: String, _ position: Procedure.Position? = .first) -> Procedure {
+func script(_ name: String, _ key: String, _ position: Procedure.Position? = .first) -> Procedure {
     Procedure(requests: [[bytes(name), bytes(name)]], keys: [bytes(key)], position: position)
 }
 
@@ -41,7 +41,7 @@ private final class Leader {
     private(set) var replies: [String] = []
     private let remote = SessionID(node: 9, random: 1)
 
-    init(limits: ShardLimits = ShardLimits(), reads: ClusterSettings.Reads = .lease) throws {
+    init(limits: ShardLimits = ShardLimits(), reads: ReadMode = .lease) throws {
         shard = try LoneShard(limits: limits, reads: reads)
         shard.quick = Scripts()
         shard.run()

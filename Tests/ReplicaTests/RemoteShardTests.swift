@@ -70,7 +70,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         var replies: [ServiceReply] = []
         node.shard.execute(.query(.get(key: [1])), isLocal: false) { replies.append($0) }
         let first = try #require(node.takeSent().first)
-        guard case .query(let token, _) = first.message else { throw Unexpected() }
+        guard case .query(let token, _, _) = first.message else { throw Unexpected() }
         #expect(first.to == n2)
         node.shard.received(.queryRefused(token: token, .notLeader(n3.rawValue)), from: n2)
         #expect(node.takeSent().map(\.to) == [n3])
@@ -126,7 +126,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
     @Test func aLateRefusalDoesNotSendTheClientPastTheNextNode() throws {
         let node = try RemoteNode()
         node.shard.execute(.query(.get(key: [1])), isLocal: false) { _ in }
-        guard case .query(let token, _) = node.takeSent().first?.message else { throw Unexpected() }
+        guard case .query(let token, _, _) = node.takeSent().first?.message else { throw Unexpected() }
         node.shard.execute(.mutation(.write(DeleteKeys(keys: [[1]]))), isLocal: false) { _ in }
         guard case .propose(let session, let sequence, _, _) = node.takeSent().first?.message else { throw Unexpected() }
         node.shard.received(.queryRefused(token: token, .notLeader(nil)), from: n2)

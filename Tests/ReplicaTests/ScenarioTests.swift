@@ -12,7 +12,7 @@ import Testing
 @Suite("What a shard does for its clients")
 struct ScenarioTests {
     /// Three nodes. The first one leads.
-    private func makeWorld(reads: ClusterSettings.Reads = .lease, limits: ShardLimits = ShardLimits()) throws -> World {
+    private func makeWorld(reads: ReadMode = .lease, limits: ShardLimits = ShardLimits()) throws -> World {
         var cluster = ClusterSettings()
         cluster.reads = reads
         let world = World(seed: 42, cluster: cluster, preferredLeader: NodeID(rawValue: 1))
@@ -73,8 +73,8 @@ struct ScenarioTests {
         finish(world)
     }
 
-    @Test(arguments: [ClusterSettings.Reads.lease, .quorum])
-    func aDeposedLeaderAnswersNoRead(reads: ClusterSettings.Reads) throws {
+    @Test(arguments: [ReadMode.lease, .quorum])
+    func aDeposedLeaderAnswersNoRead(reads: ReadMode) throws {
         let world = try makeWorld(reads: reads)
         #expect(world[1].answer(.set("old"), key: "k") == .outcome(.set(isApplied: true, previous: nil)))
         world.network.isolate(NodeID(rawValue: 1))

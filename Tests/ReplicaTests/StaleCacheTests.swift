@@ -6,7 +6,7 @@ import Sharding
 import Testing
 
 @Suite struct StaleCacheTests {
-    private func makeWorld(reads: ClusterSettings.Reads = .lease) -> World {
+    private func makeWorld(reads: ReadMode = .lease) -> World {
         var cluster = ClusterSettings()
         cluster.reads = reads
         cluster.stalenessMax = .milliseconds(2_000)
@@ -17,8 +17,8 @@ import Testing
         return world
     }
 
-    @Test(arguments: [1, 3] as [UInt16], [ClusterSettings.Reads.lease, .quorum])
-    func aReplicaEmptiesTheCachesForAsLongAsItIsCutOff(node: UInt16, reads: ClusterSettings.Reads) throws {
+    @Test(arguments: [1, 3] as [UInt16], [ReadMode.lease, .quorum])
+    func aReplicaEmptiesTheCachesForAsLongAsItIsCutOff(node: UInt16, reads: ReadMode) throws {
         let world = makeWorld(reads: reads)
         let life = try #require(world[node].life)
         var count = 0

@@ -89,6 +89,7 @@ struct MessageMaker {
     /// One message of each kind.
     mutating func messages() -> [Message] {
         let proposed = ballot()
+        let chosen = slot()
         let stage = Stage(rawValue: UInt8(count(3))) ?? .bootstrapped
         let lease = TimeSpan(nanoseconds: Int64(number() % 3_600_000_000_000))
         return [
@@ -110,10 +111,10 @@ struct MessageMaker {
             .accepted(Accepted(acknowledgement: acknowledgement(), hasGap: coin())),
             .heartbeat(
                 Heartbeat(
-                    ballot: ballot(), ballotFirst: slot(), chosenUpTo: slot(), sentAt: instant(), lease: lease,
+                    ballot: ballot(), ballotFirst: slot(), chosenUpTo: chosen, sentAt: instant(), lease: lease,
                     lastAcknowledged: acknowledgement(), answeredProbe: coin() ? instant() : nil,
                     quiescenceOffer: version > 3 && coin() ? GroupTicket(process: word(), number: UInt16(count(1023))) : nil,
-                    storedByAll: version > 3 && coin() ? slot() : nil)),
+                    storedByAll: version > 3 && coin() ? slot() : nil, horizon: version > 4 ? chosen.advanced(by: count(4096)) : .none)),
             .heartbeatReply(
                 HeartbeatReply(
                     ballot: ballot(), sentAt: instant(), acknowledgement: acknowledgement(), chosenUpTo: slot(), appliedUpTo: slot(),
@@ -125,6 +126,8 @@ struct MessageMaker {
                 ChosenEntries(
                     first: slot(), entries: entries(), chosenUpTo: slot(), compactedUpTo: slot(), isFollowed: version > 3 && coin())),
             .handover(Handover(ballot: ballot())),
+            .mark(Mark(ballot: ballot(), upTo: slot(), holders: members().map(\.node))),
+            .readGrant(ReadGrant(ballot: ballot(), probe: instant(), lease: lease, needs: slot())),
         ]
     }
 
@@ -142,7 +145,8 @@ struct MessageMaker {
             .propose(session: session, sequence: word(), previous: word(), command: bytes(50)),
             .refused(session: session, sequence: word(), .notLeader(two.rawValue)),
             .refused(session: session, sequence: word(), .notLeader(nil)),
-            .query(token: word(), .get(key: bytes(9))), .query(token: word(), .scan(after: word(), count: 3, pattern: nil)),
+            .query(token: word(), .get(key: bytes(9)), connection: version > 4 ? word() : nil),
+            .query(token: word(), .scan(after: word(), count: 3, pattern: nil)),
             .answer(token: word(), .value(nil)), .answerTooLarge(token: word(), byteCount: number()),
             .queryRefused(token: word(), .busy), .queryRefused(token: word(), .diskFull), .snapshotUnavailable,
             .tableHash(slot: number(), hash: word(), isCopy: coin() && version > WireVersion.first), .rowsHashWanted(slot: number()),

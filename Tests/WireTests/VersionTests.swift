@@ -31,6 +31,30 @@ import Wire
         for section in sections { #expect(try receiver.sections(in: sender.frame(of: [section])) == [section]) }
     }
 
+    /// Two nodes of any release speak the first version after a reconnect.
+    @Test(arguments: [false, true]) func noVersionLosesWhatReadsRestOn(isNewest: Bool) throws {
+        if isNewest { try greet() }
+        var maker = MessageMaker(seed: 1)
+        let (from, to, ballot) = (maker.identity(one), maker.identity(two), maker.ballot())
+        func section(_ message: Message) -> Section {
+            .envelope(Envelope(from: from, to: to, configuration: 1, message: message), ShardID(rawValue: 1))
+        }
+        func heartbeat(probe: Instant?, horizon: Slot) -> Section {
+            section(
+                .heartbeat(
+                    Heartbeat(
+                        ballot: ballot, ballotFirst: Slot(1), chosenUpTo: Slot(5), sentAt: .zero, lease: .zero, lastAcknowledged: .none,
+                        answeredProbe: probe, horizon: horizon)))
+        }
+        let grants = NodeReadGrants(lease: .milliseconds(200), groups: GroupSet(bytes: [1]))
+        let ofNode = NodeHeartbeat(
+            sentAt: maker.processTime(), lease: .zero, groups: GroupSet(bytes: [3]), answeredProbe: nil, readGrants: grants)
+        let whole = [section(.handover(Handover(ballot: ballot, holders: [one, two]))), .node(.heartbeat(ofNode))]
+        #expect(try receiver.sections(in: sender.frame(of: whole)) == whole)
+        let marked = heartbeat(probe: .zero, horizon: Slot(6))
+        #expect(try receiver.sections(in: sender.frame(of: [marked])) == [isNewest ? marked : heartbeat(probe: nil, horizon: Slot(5))])
+    }
+
     @Test func everyFlippedBitIsDetected() throws {
         try greet()
         var maker = MessageMaker(seed: 1, version: 4)

@@ -14,7 +14,7 @@ package protocol CommandExecutor: AnyObject {
 
     /// The writes of one connection take effect in their order.
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
-    /// Nil unless this node leads the shard under a lease. The result serves only requests that have arrived before the call.
+    /// Nil unless this node's replica holds a lease. The result serves only requests that have arrived before the call.
     func leasedTable() -> LeasedTable?
     /// A linearizable answer to a script that is a short read, if this thread can give it at once. Nothing has happened otherwise.
     func answerAtOnce(_ procedure: Procedure) -> Outcome?
@@ -43,6 +43,10 @@ package protocol ClientPort: AnyObject {
     var peers: [NodeID] { get set }
     /// A level that the group is known to have reached.
     var featureLevel: FeatureLevel { get set }
+    /// Whether queries go to this node's replica first, although it does not lead.
+    var hasReadLease: Bool { get set }
+    /// How many reads of this node's connections have gone to a leader on another node.
+    var forwardedReadCount: Int { get }
     /// This node's writes that wait in the log.
     var waits: [Wait] { get }
     /// Called for the changes that `watchChanges` has asked for. Nil if any key may have changed.

@@ -21,7 +21,7 @@ final class ClientQueries {
         execute: { [weak self] in self?.executor?.execute($0, isLocal: false, completion: $1) },
         deliver: { [weak self] in self?.deliver($0) })
     private lazy var keyLists: KeyListReads = KeyListReads(
-        transactions, read: { [unowned replica] in replica.read($0, for: $1) }, deliver: { [weak self] in self?.deliver($0) })
+        transactions, read: { [unowned replica] in replica.read($0, for: $1, in: $2) }, deliver: { [weak self] in self?.deliver($0) })
 
     init(
         _ settings: ShardServer.Settings, _ replica: Replica, _ transactions: TransactionRecovery, _ backups: BackupRequests,
@@ -39,7 +39,7 @@ final class ClientQueries {
 
     // MARK: Queries
 
-    func take(_ query: Query, token: UInt64, from origin: NodeID) {
+    func take(_ query: Query, token: UInt64, from origin: NodeID, connection: UInt64? = nil) {
         switch query {
         case .read(let wait as AwaitElements):
             blockedClientQueue.take(token, from: origin, wait)
@@ -55,7 +55,13 @@ final class ClientQueries {
             // A node repeats overdue reads. The first copy's answer serves both.
             guard !replica.reads.contains(id) else { return }
             if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.expect(keys, for: id) }
-            if Command.query(query).concernsAllKeys { keyLists.begin(query, for: id) } else { replica.read(query, for: id) }
+            let line: WaitingReads.Line? =
+                connection == ConnectionID.node.rawValue ? nil : WaitingReads.Line(node: origin, connection: connection)
+            if Command.query(query).concernsAllKeys {
+                keyLists.begin(query, for: id, in: line)
+            } else {
+                replica.read(query, for: id, in: line)
+            }
         }
     }
 

@@ -4,13 +4,12 @@ package import Rows
 package import ShardState
 import Synchronization
 
-/// A leader's lease, as all event loops of its node see it (docs/internals/reads.md). The leader's loop publishes each change before it
+/// The lease of a leader or a holder, as all event loops of its node see it (docs/internals/reads.md). The replica's loop publishes each change before it
 /// sends anything that follows from the change.
 package final class ReadLease: Sendable {
     struct Terms: Equatable {
         let endsAt: Instant
-        /// A follower may have shown everything up to here to its clients.
-        let chosenUpTo: Slot
+        let horizon: ReadHorizon
         let level: FeatureLevel
         /// Nil where keys expire by the log's time alone.
         let clockLead: GroupClock.Lead?
@@ -44,29 +43,39 @@ package final class ReadLease: Sendable {
             return (terms, state.checkedAt)
         }
         guard let (terms, now) = checked, terms.pauseCount == pauseCount, now < terms.endsAt else { return nil }
-        let time: ReadTime = terms.clockLead.map { ReadTime(time: $0.time(at: now), followsLog: true) } ?? ReadTime()
-        return LeasedTable(table: table, point: ReadPoint(slot: terms.chosenUpTo, time: time), level: terms.level)
+        let time: ReadTime =
+            terms.clockLead.map { ReadTime(time: max($0.time(at: now), terms.horizon.time), followsLog: true) } ?? ReadTime()
+        return LeasedTable(table: table, horizon: terms.horizon, time: time, level: terms.level)
     }
 }
 
 /// A table that gives linearizable answers to the requests that one check of a `ReadLease` covers.
 package struct LeasedTable {
     private let table: any BriefTable
-    let point: ReadPoint
+    let horizon: ReadHorizon
+    let time: ReadTime
     private let level: FeatureLevel
 
     package init(table: any BriefTable, point: ReadPoint, level: FeatureLevel) {
+        self.init(table: table, horizon: ReadHorizon(chosenUpTo: point.slot), time: point.time, level: level)
+    }
+
+    init(table: any BriefTable, horizon: ReadHorizon, time: ReadTime, level: FeatureLevel) {
         self.table = table
-        self.point = point
+        self.horizon = horizon
+        self.time = time
         self.level = level
     }
 
-    /// Nil if the read has to take the way through the leader's queue. Nothing has happened then.
-    package func answer(_ query: Query) -> Outcome? { isKnownToGroup(query) ? table.answerAtOnce(query, at: point) : nil }
+    /// Nil if the read has to take the way through the replica's queue. Nothing has happened then.
+    package func answer(_ query: Query) -> Outcome? {
+        isKnownToGroup(query) ? table.answerAtOnce(query, at: ReadPoint(slot: horizon.slot(for: query), time: time)) : nil
+    }
 
     /// `BriefTable.lendString`.
     package func lendString(of key: Key, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        (level >= .newest || isKnownToGroup(.get(key: key))) && table.lendString(of: key, at: point, to: body)
+        guard level >= .newest || isKnownToGroup(.get(key: key)) else { return false }
+        return table.lendString(of: key, at: ReadPoint(slot: horizon.slot(for: CollectionOfOne(key)), time: time), to: body)
     }
 
     private func isKnownToGroup(_ query: Query) -> Bool {

@@ -8,13 +8,15 @@ import ShardState
 /// has to know of them.
 ///
 /// A read passes up to three stages: it waits for the slots that it has to see, the table reads it, and a quorum confirms the leader where no
-/// lease does. Each stage answers in the order of arrival.
+/// lease does. Each stage keeps the order of a connection's reads.
 struct ReadQueue {
     struct Read {
         let reader: Reader
         let arrivedAt: Instant
-        /// The ballot under which this replica led when the read arrived; nil for a local read.
+        /// The ballot under which this replica led, or held a read lease, when the read arrived. Nil for a local read.
         let ballot: Ballot?
+        /// `ReadHorizon.time` at its arrival.
+        var leastTime: UInt64 = 0
         /// The node's own read waits here for deferred commands. That of a client goes through the log, and a script runs again.
         var waitsForLocks: Bool = false
     }
@@ -23,19 +25,21 @@ struct ReadQueue {
     enum Next {
         case start(Query, Read)
         case answer(Reader, Outcome)
-        /// This replica does not lead any more, or under another ballot.
+        /// This replica takes no reads under that ballot any more.
         case refuse(Reader)
     }
 
     /// This many queries are worth a call of the table while the event loop still takes requests.
     static let batchSize = 16
 
-    private var waiting: Deque<(query: Query, read: Read, needs: Slot)> = []
+    var waiting = WaitingReads()
     /// The table answers in this order.
     private var reading: Deque<Read> = []
     /// The clients' reads among `reading`.
     private var readingIDs: Set<QueryID> = []
     private var gathered: [Query] = []
+    /// The time that the linearizable reads among `gathered` need. Nil if there are none.
+    private(set) var leastTime: UInt64?
     private var confirming: Deque<(read: Read, outcome: Outcome)> = []
     private var isConfirmationWanted = false
     /// Queries that the table can't answer until the log has reached the group's time.
@@ -59,10 +63,8 @@ struct ReadQueue {
 
     // MARK: Waiting for slots
 
-    mutating func wait(_ query: Query, _ read: Read, for slot: Slot) { waiting.append((query, read, slot)) }
-
     /// The first waiting read whose slots have been handed to the table; nil while there is none.
-    mutating func nextReady(handedUpTo: Slot, leads ballot: Ballot?) -> Next? {
+    mutating func nextReady(handedUpTo: Slot, under ballot: Ballot?) -> Next? {
         guard let first = waiting.first else { return nil }
         if ballot != first.read.ballot {
             waiting.removeFirst()
@@ -80,6 +82,7 @@ struct ReadQueue {
         reading.append(read)
         if case .client(let id) = read.reader { readingIDs.insert(id) }
         gathered.append(query)
+        if read.ballot != nil { leastTime = max(leastTime ?? 0, read.leastTime) }
         return gathered.count >= Self.batchSize
     }
 
@@ -88,6 +91,7 @@ struct ReadQueue {
     mutating func handOver(to table: any TablePort, at time: ReadTime) {
         table.read(gathered, at: time)
         gathered.removeAll(keepingCapacity: true)
+        leastTime = nil
     }
 
     mutating func startAlone(_ query: Query, _ read: Read, _ table: any TablePort, at time: ReadTime) {

@@ -26,6 +26,7 @@ final class Replica {
     let timing: any TimingPort
     private let leases: SharedLeases
     let readLease: ReadLease
+    private(set) var horizon = ReadHorizon()
     /// As they were last published.
     private var leaseTerms: ReadLease.Terms?
     /// The number of machine pauses that the group has been told of.
@@ -100,7 +101,8 @@ final class Replica {
         step(.received(envelope))
     }
 
-    func use(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?) {
+    func use(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?, reads: ReadMode) {
+        if reads != group.settings.reads { step(.readsChanged(reads)) }
         let isLeaderNew = preferredLeader != group.preferredLeader
         group.use(firstMembers: firstMembers, otherNodes: otherNodes, preferredLeader: preferredLeader)
         if isLeaderNew { step(.wakeWanted) }
@@ -117,9 +119,10 @@ final class Replica {
     /// Call this after each change of the group or of its clock, before a message leaves.
     private func publishLease() {
         var terms: ReadLease.Terms?
-        if status.isReadable, expiry.hasTimeForReads(at: status.level), let endsAt = readStatus.leaseEnd {
+        let hasTime: Bool = status.leads == nil ? expiry.clockLead != nil : expiry.hasTimeForReads(at: status.level)
+        if status.readsUnder != nil, hasTime, let endsAt = readStatus.leaseEnd {
             terms = ReadLease.Terms(
-                endsAt: endsAt, chosenUpTo: status.chosenUpTo, level: status.level, clockLead: status.level >= .v2 ? expiry.clockLead : nil,
+                endsAt: endsAt, horizon: horizon, level: status.level, clockLead: status.level >= .v2 ? expiry.clockLead : nil,
                 pauseCount: pauseCount)
         }
         if exchange(&leaseTerms, with: terms) != terms { readLease.publish(terms) }
@@ -185,15 +188,19 @@ final class Replica {
         guard !status.hasOpenProposals || !isNear else { return }
         let commands = proposals.take(
             atMost: min(status.proposalRoom, isNear ? ProposalPacing.batchMax : .max), byteRoom: status.proposalByteRoom)
-        if !commands.isEmpty { step(.proposed(commands, stamp: timing.stamp)) }
+        guard !commands.isEmpty else { return }
+        // With a near quorum the leader's answer is as quick as a mark, and its reads need not wait.
+        step(.proposed(commands, stamp: timing.stamp, origins: isNear ? [] : proposals.takenOrigins))
     }
 
+    /// Whether all replicas that a write waits for are near.
     var isQuorumNear: Bool {
         let now: Instant = timing.now
         let (heard, needed): ([NodeID], Int) = group.lend {
             ($0.followers(heardSince: now - $0.settings.electionTimeout * 2), $0.otherVotesNeeded)
         }
-        return pacing.areNear(heard, atLeast: needed)
+        let holders: [NodeID] = group.lend { $0.holders }
+        return pacing.areNear(heard, atLeast: needed) && pacing.areNear(holders, atLeast: holders.count)
     }
 
     private var farRoundTrip: TimeSpan? { isQuorumNear ? nil : pacing.shortestRoundTrip }
@@ -207,30 +214,33 @@ final class Replica {
 
     // MARK: Reads
 
-    /// A linearizable read, which only the leader answers.
-    func read(_ query: Query, for id: QueryID) {
+    /// Whether this follower has a read lease, which may have just ended.
+    var isHolder: Bool { status.readsUnder != nil && status.leads == nil }
+
+    /// A linearizable read. The leader answers those of any node, and the holder of a read lease those of its own.
+    func read(_ query: Query, for id: QueryID, in line: WaitingReads.Line? = nil) {
         guard reads.count < limits.readsMax else { return refuseAsBusy(.client(id)) }
-        guard let ballot = status.leads, status.isReadable else { return onAnswer(.readRefused(id, notLeader)) }
+        let mayRead: Bool = !isHolder || id.node == group.identity.node && !query.needsLeader && holdsLeaseAndTime
+        guard mayRead, let ballot = status.readsUnder else { return onAnswer(.readRefused(id, notLeader)) }
         guard expiry.hasTime(for: query, at: status.level) else { return onAnswer(.readRefused(id, .notLeader(nil))) }
-        let read = ReadQueue.Read(reader: .client(id), arrivedAt: timing.now, ballot: ballot)
+        let read = ReadQueue.Read(reader: .client(id), arrivedAt: timing.now, ballot: ballot, leastTime: horizon.time)
         expiry.clientRequested(at: read.arrivedAt)
-        // A follower may have acknowledged a write that is chosen, but is not durable here yet and therefore not applied.
-        if !reads.hasWaiting, status.chosenUpTo <= feed.handedUpTo { return start(query, read) }
-        reads.wait(query, read, for: status.chosenUpTo)
+        let needs: Slot = horizon.slot(for: query)
+        if needs <= feed.handedUpTo, reads.waiting.slot(of: line) == nil { return start(query, read) }
+        reads.waiting.add(query, read, for: needs, in: line)
         timing.requestIteration()
     }
 
     /// For reads without a queue or another thread. Nil unless the published lease holds. A read through the queue renews that of a quiescent group.
     var leasedTable: LeasedTable? { readLease.check(for: table, timing) }
 
-    /// The present moment, if this replica leads and no other one can.
-    var nowUnderLease: Instant? {
+    /// Whether this replica holds the leader's lease or a read lease, and knows the group's time.
+    var holdsLeaseAndTime: Bool {
         watchClocks()
         let now = timing.now
-        guard status.leads != nil else { return nil }
         // An update can only extend the lease, and costs more than a read.
         if !readStatus.leaseHolds(at: now) { updateLease() }
-        return readStatus.leaseHolds(at: now) ? now : nil
+        return readStatus.leaseHolds(at: now) && expiry.clockLead != nil
     }
 
     /// Reads this replica's table with bounded staleness. A client's read may be answered `locked`.
@@ -262,8 +272,9 @@ final class Replica {
     }
 
     private func readTime(at now: Instant) -> ReadTime {
-        guard status.level >= .v2, let time = expiry.time(at: now) else { return ReadTime() }
-        return ReadTime(time: time, followsLog: status.leads != nil)
+        let time: UInt64 = max(expiry.time(at: now) ?? 0, reads.leastTime ?? 0)
+        guard status.level >= .v2, time > 0 else { return ReadTime() }
+        return ReadTime(time: time, followsLog: status.leads != nil || reads.leastTime != nil)
     }
 
     private func act(on next: ReadQueue.Next) {
@@ -290,7 +301,7 @@ final class Replica {
     }
 
     /// Checks leadership after the table has been read. Either the lease still holds, or a quorum has to confirm this ballot after the
-    /// read's arrival.
+    /// read's arrival. A holder has checked its lease at the arrival.
     private func finish(_ read: ReadQueue.Read, _ outcome: Outcome) {
         guard let ballot = read.ballot else {
             if isFresh {
@@ -300,7 +311,7 @@ final class Replica {
             }
             return
         }
-        if status.leads == ballot, readStatus.leaseHolds(at: timing.now) {
+        if ballot.node != group.identity.node || (status.leads == ballot && readStatus.leaseHolds(at: timing.now)) {
             deliver(outcome, to: read.reader)
         } else {
             reads.confirm(read, outcome)
@@ -317,8 +328,9 @@ final class Replica {
     /// The read depends on a key that has expired after the log's time. A local read does not wait for the log.
     private func postpone(_ query: Query, _ read: ReadQueue.Read) {
         guard read.ballot != nil else { return startAlone(query, read, at: ReadTime(time: expiry.time ?? 0)) }
+        guard status.leads != nil else { return act(on: .refuse(read.reader)) }
         reads.postpone(query, read)
-        if status.leads != nil { expiry.logTimeForRead() }
+        expiry.logTimeForRead()
     }
 
     private func retryPostponed() {
@@ -453,7 +465,7 @@ final class Replica {
             watchClocks()
             step(.ticked(random: timing.random(), mayCampaign: mayStand, isCrowded: elections.limiter.isCrowded))
         }
-        while let next = reads.nextReady(handedUpTo: feed.handedUpTo, leads: status.leads) { act(on: next) }
+        while let next = reads.nextReady(handedUpTo: feed.handedUpTo, under: status.readsUnder) { act(on: next) }
         if feed.isDue(at: timing.now) || status.hasApplyBacklog { feedTable() }
         handOverReads()
         log.commit(afterFlushing: network, timing)
@@ -480,6 +492,7 @@ final class Replica {
         elections.changed(from: status, to: output.status, timing)
         let hasLostBallot = status.leads != nil && status.leads != output.status.leads
         status = output.status
+        horizon.follow(status) { slot in group.lend { $0.openEntries(after: slot) } }
         cachedReadStatus = nil
         publishLease()
         if hasLostBallot { refuse(proposals.removeAll()) }
@@ -490,8 +503,7 @@ final class Replica {
         }
         for envelope in output.messages { network.send(expiry.addingClock(to: envelope), shard: shard.id) }
         if !output.apply.isEmpty { feed.add(output.apply, at: timing.now) }
-        // A leader's clients wait for the table.
-        if status.leads != nil { feedTable() }
+        if status.isTableAwaited { feedTable() }
         for request in output.reads { serve(request) }
         if let need = output.snapshotWanted { requests.append(.snapshot(need)) }
         for notice in output.notices {

@@ -18,6 +18,7 @@ package struct ShardReport: Hashable, Sendable {
     /// Set if this replica's directory is an older copy of itself: the node that remembers a newer state of it.
     package let olderCopy: NodeID?
     package let chosenUpTo: Slot
+    package let horizon: Slot
     package let appliedUpTo: Slot
     package let lastSlot: Slot
     /// To compare with another replica's hash at the same slot; nil until the first one is due.
@@ -35,6 +36,12 @@ package struct ShardReport: Hashable, Sendable {
     /// First members that have not made contact yet.
     package let awaited: [NodeID]
     package let holdsLease: Bool
+    /// Whether this follower answers linearizable reads.
+    package let holdsReadLease: Bool
+    /// The followers that this leader has granted read leases.
+    package let holders: [NodeID]
+    /// `ClientPort.forwardedReadCount`.
+    package let forwardedReadCount: Int
     package let isQuiescent: Bool
     package let isHandingOver: Bool
     /// The group does not need this node, as far as the replica knows.
@@ -65,8 +72,9 @@ package struct ShardReport: Hashable, Sendable {
 
     init(
         _ replica: Replica, _ snapshots: SnapshotExchange, _ hashes: TableHashExchange, _ keyMoves: [KeyMoveProgress],
-        _ transactions: [OverdueTransaction], at now: Instant
+        _ transactions: [OverdueTransaction], forwardedReadCount: Int, at now: Instant
     ) {
+        self.forwardedReadCount = forwardedReadCount
         self.keyMoves = keyMoves
         self.transactions = transactions
         replica.updateLease()
@@ -83,6 +91,7 @@ package struct ShardReport: Hashable, Sendable {
         boot = group.identity.boot
         olderCopy = group.olderCopyReporter
         chosenUpTo = group.chosenUpTo
+        horizon = group.horizon
         appliedUpTo = group.appliedUpTo
         lastSlot = group.lastSlot
         tableHash = hashes.newest
@@ -94,6 +103,8 @@ package struct ShardReport: Hashable, Sendable {
         isConfigurationStored = group.isConfigurationInForce(after: replica.log.syncedChosenUpTo)
         awaited = group.awaitedMembers
         holdsLease = group.leaseHolds(at: now)
+        holdsReadLease = replica.isHolder && group.readStatus.leaseHolds(at: now)
+        holders = group.holders
         isQuiescent = replica.status.isQuiescent
         isHandingOver = group.isHandingOver
         isDispensable = group.isDispensable

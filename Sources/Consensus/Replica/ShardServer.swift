@@ -23,6 +23,7 @@ package final class ShardServer: CommandExecutor {
     private let procedurePort: (any ProcedurePort)?
     private let proposals: ClientProposals
     private let queries: ClientQueries
+    private let localProcedures: LocalProcedures?
     private let changes: ChangeReporting
     private let operatorTasks: OperatorTasks
     private lazy var senders: KeySenders = makeSenders()
@@ -63,7 +64,7 @@ package final class ShardServer: CommandExecutor {
         let loopback = Loopback(node: settings.node, shard: settings.shard.id, network: network, timing: timing)
         self.loopback = loopback
         var groupSettings = settings.group
-        groupSettings.leasedReads = settings.cluster.reads == .lease
+        groupSettings.reads = settings.cluster.reads
         if settings.cluster.stalenessMax < Self.stalenessOfIdle { groupSettings.idleAfter = TimeSpan(nanoseconds: .max) }
         replica = Replica(
             Group(
@@ -83,6 +84,7 @@ package final class ShardServer: CommandExecutor {
         transactions = TransactionRecovery(shard: settings.shard.name, timing: timing, requestTimeout: settings.cluster.requestTimeout)
         proposals = ClientProposals(settings, replica, transactions, procedures: procedures, table: table, loopback: loopback)
         queries = ClientQueries(settings, replica, transactions, backups, changes, clients: clients, loopback: loopback)
+        localProcedures = procedures?.quick.map { [replica, clients] in LocalProcedures(port: $0, replica, table: table, clients: clients) }
         operatorTasks = OperatorTasks(
             shard: settings.shard.name, replica, hashes, backups, transactions, changes, clients: clients, timing: timing)
         connectParts()
@@ -112,7 +114,7 @@ package final class ShardServer: CommandExecutor {
 
     // MARK: Input
 
-    /// Switches to other nodes, another placement or other receivers. Limits and timing have to stay the same.
+    /// Switches to other nodes, another placement, other receivers or another way to read. Limits and timing have to stay the same.
     package func use(_ next: Settings) {
         let areReceiversNew =
             next.receivers.map(\.id) != settings.receivers.map(\.id) || next.receivers.map(\.keys) != settings.receivers.map(\.keys)
@@ -121,7 +123,9 @@ package final class ShardServer: CommandExecutor {
         if let claim { claim.use(next) } else { procedurePort?.use(keys: next.possibleKeys) }
         clients.peers = next.peers
         snapshots.peers = next.peers
-        replica.use(firstMembers: next.firstMembers, otherNodes: next.otherNodes, preferredLeader: next.shard.preferredLeader)
+        replica.use(
+            firstMembers: next.firstMembers, otherNodes: next.otherNodes, preferredLeader: next.shard.preferredLeader,
+            reads: next.cluster.reads)
         if areReceiversNew {
             // The new senders resume from the log, like those of a new leader.
             senders.followLeader(nil)
@@ -165,7 +169,7 @@ package final class ShardServer: CommandExecutor {
             proposals.take(
                 from: node, session: session, sequence: sequence, previous: previous, command: command,
                 holdsScripts: claim?.holdsScripts == true, barredKeys: senders.barredKeys)
-        case .query(let token, let query): queries.take(query, token: token, from: node)
+        case .query(let token, let query, let connection): queries.take(query, token: token, from: node, connection: connection)
         case .outcome, .refused, .waiting, .level, .answer, .queryRefused, .answerTooLarge, .changes: clients.received(message, from: node)
         case .noReplica: replica.step(.hasNoReplica(node))
         case .leads: break
@@ -187,7 +191,7 @@ package final class ShardServer: CommandExecutor {
         switch event {
         case .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused: snapshots.completed(event)
         case .jobDone:
-            proposals.procedures?.jobDone()
+            if localProcedures?.finishJob() != true { proposals.procedures?.jobDone() }
             carryOutRequests()
         case .parts(let changes):
             transactions.changed(changes)
@@ -220,6 +224,7 @@ package final class ShardServer: CommandExecutor {
         isHandlingInput = true
         defer { isHandlingInput = false }
         clients.leaderIs(replica.status.leader, isNotMember: !replica.status.isMember)
+        clients.hasReadLease = replica.isHolder
         senders.followLeader(replica.status.leads)
         shareLevel()
         replica.proposals.waiting.throttle(senders.throttledKeys)
@@ -231,6 +236,7 @@ package final class ShardServer: CommandExecutor {
             execute(command, isLocal: false, connection: connection, completion: completion)
         }
         snapshots.leads(replica.status.leads != nil)
+        if claim?.holdsScripts == true { localProcedures?.forwardAll() } else { localProcedures?.runNext() }
         deliverLocal()
         proposals.advanceWaits()
         replica.endIteration()
@@ -278,6 +284,7 @@ package final class ShardServer: CommandExecutor {
         include(replica.proposals.waiting.deadline)
         include(levelGate.deadline)
         include(clients.deadline)
+        include(localProcedures?.deadline)
         include(queries.blockedClients?.deadline)
         include(changes.deadline)
         include(senders.deadline)
@@ -313,7 +320,7 @@ package final class ShardServer: CommandExecutor {
                 self?.clients.execute(command, of: connection, completion: completion)
                 self?.timing.requestIteration()
             }
-        } else {
+        } else if localProcedures?.takes(command, of: connection, completion: completion) != true {
             clients.execute(command, of: connection, completion: completion)
         }
         // The table reads for some clients while the event loop still takes requests of others.
@@ -383,6 +390,7 @@ package final class ShardServer: CommandExecutor {
     /// Call it before the replica is removed. Returns false while it has to stay for its clients; with `isOverdue`, only for their writes.
     /// Otherwise it refuses what still waits, and all later commands: a request of several steps may come back to this server.
     package func close(isOverdue: Bool) -> Bool {
+        localProcedures?.forwardAll()
         guard !load.hasClients || isOverdue && !clients.awaitsOutcomes else { return false }
         isClosed = true
         replica.readLease.publish(nil)
@@ -395,7 +403,11 @@ package final class ShardServer: CommandExecutor {
     /// Identifies the group. It is the same on every member for as long as the group exists, and 0 before the group is bootstrapped.
     package var genesisChecksum: UInt64 { replica.group.genesisChecksum }
 
-    package var report: ShardReport { ShardReport(replica, snapshots, hashes, senders.progress, transactions.overdue, at: timing.now) }
+    package var report: ShardReport {
+        ShardReport(
+            replica, snapshots, hashes, senders.progress, transactions.overdue, forwardedReadCount: clients.forwardedReadCount,
+            at: timing.now)
+    }
 
     package var waits: [Wait] { replica.proposals.waiting.waits + clients.waits }
 

@@ -87,14 +87,14 @@ package struct AwaitedCompletions: Hashable, Sendable {
 
     package static let all = AwaitedCompletions(commits: true, applied: true)
 
-    /// A follower acknowledges after its own commit. It waits for the table in two cases only: until a start has rolled the table forward,
+    /// A follower acknowledges after its own commit. It waits for the table only while its clients may, until a start has rolled the table forward,
     /// since the replica may not become a candidate before, and while the table's backlog is at its limit.
     ///
-    /// A leader waits for the table, whose outcomes its clients get. It waits for its own commit only if that may choose a slot,
+    /// A leader waits for the table, whose outcomes its clients get. It waits for its own commit only if that may choose or mark a slot,
     /// or delays the next apply or write.
     init(_ status: GroupStatus, hasNextWrite: Bool, _ isTableCurrent: Bool) {
-        commits = status.leads == nil || hasNextWrite || status.choosesWithOwnWrite || !isTableCurrent
-        applied = status.leads != nil || !status.isRolledForward || status.hasApplyBacklog
+        commits = status.leads == nil || hasNextWrite || status.awaitsOwnWrite || !isTableCurrent
+        applied = status.isTableAwaited || !status.isRolledForward || status.hasApplyBacklog
     }
 
     package init(commits: Bool, applied: Bool) {

@@ -2,12 +2,11 @@ package import Paxos
 
 /// The optional settings of the cluster file, with their defaults.
 package struct ClusterSettings: Hashable, Sendable {
-    package enum Reads: String, Hashable, Sendable, CaseIterable { case lease, quorum }
     package enum Transport: String, Hashable, Sendable, CaseIterable { case udp, tcp }
     /// What the HTTP port asks of its clients. `users` includes TLS.
     package enum Monitoring: String, Hashable, Sendable, CaseIterable { case open, tls, users }
 
-    package var reads = Reads.lease
+    package var reads: ReadMode = .lease
     package var transport = Transport.udp
     package var monitoring: Monitoring = .open
     package var keyBytesMax = 4096

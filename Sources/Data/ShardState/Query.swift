@@ -119,6 +119,16 @@ package enum Query: ByteForm, Sendable {
         }
     }
 
+    /// Whether the holder of a read lease must leave the query to the leader, which does more for it than to read its table.
+    package var needsLeader: Bool {
+        switch self {
+        case .get, .scan, .count, .databaseSizes, .randomKey, .transaction, .libraries, .transfers: false
+        case .read(let read): read is AwaitElements || read is StopAwaiting
+        case .part(let read): read.holder != nil || read.isForWrite
+        default: true
+        }
+    }
+
     /// The feature level at which every node that may lead can answer the query.
     package var neededLevel: UInt16 {
         if case .read(let read) = self { return read.code.level }

@@ -14,7 +14,8 @@ package enum ServiceMessage: Hashable, Sendable {
     case waiting(session: SessionID, sequence: UInt64)
     /// The group has reached this feature level. For nodes without a replica.
     case level(UInt16)
-    case query(token: UInt64, Query)
+    /// The queries of one `connection` are read in their order, and those of connection 0 in any. Without one, all of the sender's are in order.
+    case query(token: UInt64, Query, connection: UInt64? = nil)
     case answer(token: UInt64, Outcome)
     case queryRefused(token: UInt64, Refusal)
     /// The answer has `byteCount` bytes, which is more than a message may have.
@@ -77,7 +78,7 @@ extension ServiceMessage {
             .outcome(session: session, sequence: sequence, .failed(.expiryPending))
         case .answer(let token, .failed(.undecided)): .queryRefused(token: token, .busy)
         // The answer to this one tells the coordinator that the shard takes no part in transactions yet.
-        case .query(let token, .part): .query(token: token, .count)
+        case .query(let token, .part, _): .query(token: token, .count)
         case .answer(let token, .failed(.locked)): .queryRefused(token: token, .notLeader(nil))
         case .answer(let token, let outcome) where outcome.byteCount > Self.earlierAnswerBytesMax:
             .answerTooLarge(token: token, byteCount: UInt64(outcome.byteCount))

@@ -178,6 +178,12 @@ extension SessionCommand: ByteForm {
     /// Whether the leader has to write the group's time into the command before it proposes it.
     package static func needsTime(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && hasTime(kind: bytes[1]) }
 
+    /// Reads that one field; 0 for a command without it.
+    package static func time(in bytes: [UInt8]) -> UInt64 {
+        guard bytes.count > timeByteCount, needsTime(bytes) else { return 0 }
+        return bytes.withUnsafeBytes { UInt64(littleEndian: $0.loadUnaligned(fromByteOffset: $0.count - timeByteCount, as: UInt64.self)) }
+    }
+
     /// Requires that `needsTime`.
     package static func write(time: UInt64, into bytes: inout [UInt8]) {
         withUnsafeBytes(of: time.littleEndian) { bytes.replaceSubrange(bytes.count - $0.count..<bytes.count, with: $0) }

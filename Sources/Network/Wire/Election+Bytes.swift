@@ -104,7 +104,17 @@ extension Rejection: WireCoded {
     }
 }
 
+/// Safety rests on the holders, so frames of every version carry them. Only a group of feature level 4 has any.
 extension Handover: WireCoded {
-    func write(to bytes: inout ByteBuffer) { ballot.write(to: &bytes) }
-    init(from reader: inout BodyReader) throws(WireError) { self.init(ballot: try Ballot(from: &reader)) }
+    func write(to bytes: inout ByteBuffer) {
+        ballot.write(to: &bytes)
+        if !holders.isEmpty { holders.write(to: &bytes) }
+    }
+
+    init(from reader: inout BodyReader) throws(WireError) {
+        let ballot: Ballot = try Ballot(from: &reader)
+        let hasHolders: Bool = reader.remaining > 0
+        self.init(ballot: ballot, holders: hasHolders ? try [NodeID](from: &reader) : [])
+        guard holders.isEmpty != hasHolders else { throw .malformed("an empty list of holders") }
+    }
 }

@@ -16,6 +16,9 @@ enum ReplicaKind: UInt8 {
     case fetch = 11
     case chosenEntries = 12
     case handover = 13
+    /// These two need feature level 4, and go in frames of any version.
+    case mark = 14
+    case readGrant = 15
 
     /// Whether the envelope's clock follows after the message, from version 4 on.
     var hasClock: Bool { self == .heartbeat || self == .heartbeatReply || self == .promise }
@@ -57,6 +60,8 @@ extension Message {
         case .fetch: .fetch
         case .chosenEntries: .chosenEntries
         case .handover: .handover
+        case .mark: .mark
+        case .readGrant: .readGrant
         }
     }
 
@@ -75,6 +80,8 @@ extension Message {
         case .fetch(let body): body.write(to: &bytes, version: version)
         case .chosenEntries(let body): body.write(to: &bytes, version: version)
         case .handover(let body): body.write(to: &bytes)
+        case .mark(let body): body.write(to: &bytes)
+        case .readGrant(let body): body.write(to: &bytes)
         }
     }
 
@@ -93,6 +100,8 @@ extension Message {
         case .fetch: self = .fetch(try Fetch(from: &reader))
         case .chosenEntries: self = .chosenEntries(try ChosenEntries(from: &reader))
         case .handover: self = .handover(try Handover(from: &reader))
+        case .mark: self = .mark(try Mark(from: &reader))
+        case .readGrant: self = .readGrant(try ReadGrant(from: &reader))
         }
     }
 }
@@ -104,7 +113,9 @@ extension Message {
         case .accept(let accept): accept.entries.reduce(0) { $0 + $1.byteCount }
         case .chosenEntries(let chosen): chosen.entries.reduce(0) { $0 + $1.byteCount }
         case .promise(let promise): promise.entries.reduce(0) { $0 + $1.entry.byteCount }
-        case .introduction, .preVote, .preVoteReply, .prepare, .rejection, .accepted, .heartbeat, .heartbeatReply, .fetch, .handover: 0
+        case .introduction, .preVote, .preVoteReply, .prepare, .rejection, .accepted, .heartbeat, .heartbeatReply, .fetch, .handover, .mark,
+            .readGrant:
+            0
         }
     }
 }

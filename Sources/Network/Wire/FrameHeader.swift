@@ -7,6 +7,8 @@ package enum WireVersion {
     package static let first: UInt8 = 3
     /// Heartbeat replies have the sync time. The header is that of version 4.
     static let syncTimes: UInt8 = 5
+    /// Heartbeats have the horizon, and queries name their connection.
+    static let horizons: UInt8 = 5
     package static let newest: UInt8 = syncTimes
 }
 

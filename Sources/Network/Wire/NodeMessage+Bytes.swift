@@ -3,7 +3,7 @@ import Paxos
 
 /// The section kinds of messages for all quiescent groups of two nodes, from version 4 on. The section's shard is 0.
 ///
-///     heartbeat   sent at, lease, optional answered probe, groups
+///     heartbeat   sent at, lease, optional answered probe, groups; only if the receiver holds read leases: their length, and their groups
 ///     reply       sent at, probe, groups
 ///
 /// A time is a process u64 and an instant. Groups are a length u32, and bytes with one bit for each. These numbers are the wire format too,
@@ -28,6 +28,9 @@ extension NodeMessage {
             message.lease.write(to: &bytes)
             message.answeredProbe.writeOptional(to: &bytes)
             bytes.writeByteString(message.groups.bytes)
+            guard let grants = message.readGrants else { return }
+            grants.lease.write(to: &bytes)
+            bytes.writeByteString(grants.groups.bytes)
         case .reply(let message):
             message.sentAt.write(to: &bytes)
             message.probe.write(to: &bytes)
@@ -42,7 +45,11 @@ extension NodeMessage {
             let lease = try TimeSpan(leaseFrom: &reader)
             let probe = try ProcessTime?.readOptional(from: &reader)
             let groups = GroupSet(bytes: try reader.byteString())
-            self = .heartbeat(NodeHeartbeat(sentAt: sentAt, lease: lease, groups: groups, answeredProbe: probe))
+            var grants: NodeReadGrants?
+            if reader.remaining > 0 {
+                grants = NodeReadGrants(lease: try TimeSpan(leaseFrom: &reader), groups: GroupSet(bytes: try reader.byteString()))
+            }
+            self = .heartbeat(NodeHeartbeat(sentAt: sentAt, lease: lease, groups: groups, answeredProbe: probe, readGrants: grants))
         case .reply:
             let probe = try ProcessTime(from: &reader)
             self = .reply(NodeHeartbeatReply(sentAt: sentAt, groups: GroupSet(bytes: try reader.byteString()), probe: probe))

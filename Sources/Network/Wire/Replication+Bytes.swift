@@ -33,6 +33,33 @@ extension Accepted: WireCoded {
     }
 }
 
+extension Mark: WireCoded {
+    func write(to bytes: inout ByteBuffer) {
+        ballot.write(to: &bytes)
+        upTo.write(to: &bytes)
+        holders.write(to: &bytes)
+    }
+
+    init(from reader: inout BodyReader) throws(WireError) {
+        self.init(ballot: try Ballot(from: &reader), upTo: try Slot(from: &reader), holders: try [NodeID](from: &reader))
+    }
+}
+
+extension ReadGrant: WireCoded {
+    func write(to bytes: inout ByteBuffer) {
+        ballot.write(to: &bytes)
+        probe.write(to: &bytes)
+        lease.write(to: &bytes)
+        needs.write(to: &bytes)
+    }
+
+    init(from reader: inout BodyReader) throws(WireError) {
+        self.init(
+            ballot: try Ballot(from: &reader), probe: try Instant(from: &reader), lease: try TimeSpan(leaseFrom: &reader),
+            needs: try Slot(from: &reader))
+    }
+}
+
 extension Heartbeat {
     func write(to bytes: inout ByteBuffer, version: UInt8) {
         ballot.write(to: &bytes)
@@ -41,11 +68,14 @@ extension Heartbeat {
         sentAt.write(to: &bytes)
         lease.write(to: &bytes)
         lastAcknowledged.write(to: &bytes)
-        answeredProbe.writeOptional(to: &bytes)
+        // Without the horizon, the receiver would take its table for fresher than it is.
+        let probe: Instant? = version >= WireVersion.horizons || horizon == chosenUpTo ? answeredProbe : nil
+        probe.writeOptional(to: &bytes)
         guard version > WireVersion.first else { return }
         bytes.writeFlags(quiescenceOffer != nil, storedByAll != nil)
         quiescenceOffer?.write(to: &bytes)
         storedByAll?.write(to: &bytes)
+        if version >= WireVersion.horizons { bytes.writeLittle(UInt32(clamping: chosenUpTo.distance(to: horizon))) }
     }
 
     init(from reader: inout BodyReader) throws(WireError) {
@@ -60,7 +90,8 @@ extension Heartbeat {
         self.init(
             ballot: ballot, ballotFirst: first, chosenUpTo: chosenUpTo, sentAt: sentAt, lease: lease, lastAcknowledged: acknowledged,
             answeredProbe: probe, quiescenceOffer: hasOffer ? try GroupTicket(from: &reader) : nil,
-            storedByAll: hasStored ? try Slot(from: &reader) : nil)
+            storedByAll: hasStored ? try Slot(from: &reader) : nil,
+            horizon: reader.version >= WireVersion.horizons ? chosenUpTo.advanced(by: Int(try reader.integer(as: UInt32.self))) : .none)
     }
 }
 

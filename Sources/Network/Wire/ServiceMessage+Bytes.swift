@@ -11,7 +11,7 @@ import ShardState
 ///     refused       session u64, sequence u64, reason u8 (1 not leader, 2 busy, 3 disk full), and for 1: leader node u16, 0 if none is known
 ///     waiting       session u64, sequence u64; like level, it exists from version 5 on
 ///     level         the feature level u16
-///     query         token u64, then the byte form of `Query` to the section's end
+///     query         token u64, from version 5 on an optional connection u64, then the byte form of `Query` to the section's end
 ///     answer        token u64, then the byte form of `Outcome` to the section's end
 ///     queryRefused  token u64, then as in refused
 ///     snapshotWanted       at least u64, slot u64, offset u64, and from version 4 on the feature level that the sender supports u16
@@ -87,8 +87,12 @@ extension ServiceMessage {
             reason.write(to: &bytes)
         case .waiting(let session, let sequence): bytes.writeMultipleIntegers(session.rawValue, sequence, endianness: .little)
         case .level(let level): bytes.writeLittle(level)
-        case .query(let token, let query):
+        case .query(let token, let query, let connection):
             bytes.writeLittle(token)
+            if version >= WireVersion.horizons {
+                bytes.writeFlag(connection != nil)
+                if let connection { bytes.writeLittle(connection) }
+            }
             bytes.writeBytes(query.bytes)
         case .answer(let token, let outcome):
             bytes.writeLittle(token)
@@ -132,7 +136,11 @@ extension ServiceMessage {
                 session: SessionID(rawValue: try reader.integer()), sequence: try reader.integer(), try Refusal(from: &reader))
         case .waiting: self = .waiting(session: SessionID(rawValue: try reader.integer()), sequence: try reader.integer())
         case .level: self = .level(try reader.integer())
-        case .query: self = .query(token: try reader.integer(), try reader.rest("query", Query.init(bytes:)))
+        case .query:
+            let token: UInt64 = try reader.integer()
+            let hasConnection: Bool = reader.version >= WireVersion.horizons ? try reader.flag() : false
+            let connection: UInt64? = hasConnection ? try reader.integer() : nil
+            self = .query(token: token, try reader.rest("query", Query.init(bytes:)), connection: connection)
         case .answer: self = .answer(token: try reader.integer(), try reader.rest("outcome", Outcome.init(bytes:)))
         case .queryRefused: self = .queryRefused(token: try reader.integer(), try Refusal(from: &reader))
         case .snapshotWanted, .logStartWanted:

@@ -84,3 +84,14 @@ extension Optional where Wrapped: WireCoded {
         try reader.flag() ? try Wrapped(from: &reader) : nil
     }
 }
+
+extension [NodeID] {
+    func write(to bytes: inout ByteBuffer) {
+        bytes.writeLittle(UInt32(count))
+        for node in self { bytes.writeLittle(node.rawValue) }
+    }
+
+    init(from reader: inout BodyReader) throws(WireError) {
+        self = try reader.list(itemSize: 2) { (item, _) throws(WireError) in NodeID(rawValue: try item.integer()) }
+    }
+}

@@ -19,7 +19,7 @@ extension ClusterFile {
 
     static func settings(from fields: inout YAMLFields) throws(ConfigurationProblem) -> ClusterSettings {
         var settings = ClusterSettings()
-        if let reads = try fields.choice("reads", of: ClusterSettings.Reads.self) { settings.reads = reads }
+        if let reads = try fields.choice("reads", of: ReadMode.self) { settings.reads = reads }
         if let transport = try fields.choice("transport", of: ClusterSettings.Transport.self) { settings.transport = transport }
         if let monitoring = try fields.choice("monitoring", of: ClusterSettings.Monitoring.self) { settings.monitoring = monitoring }
         if let timeout = try fields.span("request-timeout", within: timeoutLimit) { settings.requestTimeout = timeout }

@@ -25,6 +25,8 @@ struct DeferredWrites {
     init(timeout: TimeSpan) { self.timeout = timeout }
 
     var count: Int { writes.count }
+    subscript(id: CommandID) -> PendingWrite? { writes[id]?.pending }
+
     private var interval: TimeSpan { min(timeout / 4, .milliseconds(1000)) }
 
     func waits(at now: Instant) -> [Wait] {

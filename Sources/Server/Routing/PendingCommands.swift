@@ -36,11 +36,26 @@ final class PendingWrite {
     }
 
     var procedure: Procedure? { if case .procedure(let procedure) = mutation { procedure } else { nil } }
+    var isLock: Bool { if case .twoPhase(let step) = mutation { step.isLock } else { false } }
+
     var isOpening: Bool { if case .openSession = mutation { true } else { false } }
 }
 
 final class PendingQuery {
+    enum Way {
+        case leader
+        /// This node's replica has it, under a read lease.
+        case holder
+        /// It was taken back from this node's replica, whose answer would be out of order now.
+        case leaderAfterHolder
+    }
+
     let query: Query
+    let connection: ConnectionID
+    var way: Way = .leader
+    /// The tokens of the connection's open queries before and after it.
+    var previous: UInt64?
+    var next: UInt64?
     let deadline: Instant
     /// That of its first attempt, if it has been locked before. Each attempt has a new `deadline`, since those have to ascend.
     var firstDeadline: Instant?
@@ -48,8 +63,9 @@ final class PendingQuery {
     var sentAt: Instant?
     let completion: ShardClient.Completion
 
-    init(query: Query, deadline: Instant, completion: @escaping ShardClient.Completion) {
+    init(query: Query, connection: ConnectionID, deadline: Instant, completion: @escaping ShardClient.Completion) {
         self.query = query
+        self.connection = connection
         self.deadline = deadline
         self.completion = completion
     }

@@ -5,11 +5,21 @@ import ShardState
 
 /// The queries of one `ShardClient`, from their start to their answer. The client decides where they go, and when they are sent again.
 ///
+/// While this node's replica holds a read lease, a query goes there first. The open queries of a connection are all there or all at the
+/// leader, so they are read in their order.
+///
 /// A query that finds its keys locked goes into the log as a write of the client. If it has no form for the log, it is sent again later.
 final class PendingQueries {
+    var hasReadLease: Bool = false
+    private(set) var forwardedCount: Int = 0
+    private let node: NodeID
     private var queries: PendingRing<PendingQuery>
+    /// The last open query of each client.
+    private var lastTokens: [ConnectionID: UInt64] = [:]
     /// The numbers of the client's writes that stand for locked queries. Later queries must not come before these have their place in the log.
     private var loggedWrites: [UInt64] = []
+    /// The connections of the queries that `loggedWrites` stand for.
+    private var loggedConnections: Set<ConnectionID> = []
     /// Locked queries that are sent again at `retryLockedAt`.
     private var locked: [PendingQuery] = []
     private var retryLockedAt: Instant = .distantFuture
@@ -18,7 +28,11 @@ final class PendingQueries {
     private let timing: any TimingPort
     private let sendMessage: (ServiceMessage, NodeID) -> Void
 
-    init(requestTimeout: TimeSpan, _ failures: ShardFailures, _ timing: any TimingPort, send: @escaping (ServiceMessage, NodeID) -> Void) {
+    init(
+        node: NodeID, requestTimeout: TimeSpan, _ failures: ShardFailures, _ timing: any TimingPort,
+        send: @escaping (ServiceMessage, NodeID) -> Void
+    ) {
+        self.node = node
         self.requestTimeout = requestTimeout
         self.failures = failures
         self.timing = timing
@@ -40,13 +54,58 @@ final class PendingQueries {
     // MARK: Sending
 
     /// Sends nothing while `leader` is nil. `firstDeadline` is that of a query which has been locked before.
-    func add(_ query: Query, firstDeadline: Instant?, sendingTo leader: NodeID?, completion: @escaping ShardClient.Completion) {
-        let pending: PendingQuery = PendingQuery(query: query, deadline: timing.now + requestTimeout, completion: completion)
+    func add(
+        _ query: Query, of connection: ConnectionID, firstDeadline: Instant?, sendingTo leader: NodeID?,
+        completion: @escaping ShardClient.Completion
+    ) {
+        let pending: PendingQuery = PendingQuery(
+            query: query, connection: connection, deadline: timing.now + requestTimeout, completion: completion)
         pending.firstDeadline = firstDeadline
-        send(queries.append(pending), to: leader)
+        let token: UInt64 = queries.append(pending)
+        if connection.isClient { pending.previous = lastTokens.updateValue(token, forKey: connection) }
+        let earlier: PendingQuery? = pending.previous.flatMap { queries[$0] }
+        earlier?.next = token
+        if hasReadLease, !query.needsLeader, earlier?.way ?? .holder == .holder, !loggedConnections.contains(connection) {
+            pending.way = .holder
+            return transmit(pending, token, to: node)
+        }
+        if earlier?.way == .holder { leaveHolder(from: pending.previous, for: leader) }
+        if connection.isClient, leader != node { forwardedCount += 1 }
+        send(token, to: leader)
     }
 
-    func markUnsent(_ token: UInt64) { queries[token]?.sentAt = nil }
+    /// Handles a message from this node's own replica. Returns false if the client has to handle it, like one from the leader.
+    func takes(own message: ServiceMessage, sendingTo leader: NodeID?) -> Bool {
+        switch message {
+        case .queryRefused(let token, _) where queries[token]?.way == .holder:
+            leaveHolder(from: queries[token].flatMap { lastTokens[$0.connection] } ?? token, for: leader)
+            return true
+        case .queryRefused(let token, _), .answer(let token, _): return queries[token]?.way == .leaderAfterHolder
+        default: return false
+        }
+    }
+
+    /// Sends this query and the earlier ones of its connection to the leader instead.
+    private func leaveHolder(from last: UInt64?, for leader: NodeID?) {
+        var tokens: [UInt64] = []
+        var next: UInt64? = last
+        while let token = next, let query = queries[token], query.way == .holder {
+            tokens.append(token)
+            next = query.previous
+        }
+        for token in tokens.reversed() {
+            markUnsent(token)
+            send(token, to: leader)
+        }
+    }
+
+    func markUnsent(_ token: UInt64) {
+        guard let query = queries[token] else { return }
+        query.sentAt = nil
+        guard query.way == .holder else { return }
+        query.way = .leaderAfterHolder
+        if query.connection.isClient { forwardedCount += 1 }
+    }
 
     func resendAll(to leader: NodeID?) {
         for token in queries.numbers {
@@ -57,24 +116,37 @@ final class PendingQueries {
 
     private func send(_ token: UInt64, to leader: NodeID?) {
         guard let leader, loggedWrites.isEmpty, let query = queries[token], query.sentAt == nil else { return }
+        if leader == node { query.way = .leader }
+        transmit(query, token, to: leader)
+    }
+
+    private func transmit(_ query: PendingQuery, _ token: UInt64, to replica: NodeID) {
         query.sentAt = timing.now
-        sendMessage(.query(token: token, query.query), leader)
+        sendMessage(.query(token: token, query.query, connection: query.connection.rawValue), replica)
+    }
+
+    /// A long read may be answered after later ones, so a query may leave from the middle of its connection's list.
+    private func remove(_ token: UInt64) -> PendingQuery? {
+        guard let query = queries.remove(token) else { return nil }
+        if let previous = query.previous { queries[previous]?.next = query.next }
+        if let next = query.next { queries[next]?.previous = query.previous } else { lastTokens[query.connection] = query.previous }
+        return query
     }
 
     // MARK: Answers
 
-    func finish(_ token: UInt64, with reply: ServiceReply) { queries.remove(token)?.completion(reply) }
+    func finish(_ token: UInt64, with reply: ServiceReply) { remove(token)?.completion(reply) }
 
     func expire(at now: Instant) {
         while let query = queries[queries.base], query.deadline <= now {
-            _ = queries.remove(queries.base)
+            _ = remove(queries.base)
             let waited: String = "\(Int(requestTimeout.milliseconds)) ms"
             query.completion(.failed(.unavailable("no leader of shard \(failures.shardName) answered within \(waited)")))
         }
     }
 
     /// The caller has to answer them.
-    func removeAll() -> [ShardClient.Completion] { (queries.numbers.compactMap { queries.remove($0) } + removeLocked()).map(\.completion) }
+    func removeAll() -> [ShardClient.Completion] { (queries.numbers.compactMap { remove($0) } + removeLocked()).map(\.completion) }
 
     // MARK: Locked keys
 
@@ -83,9 +155,9 @@ final class PendingQueries {
     func foundLocked(_ token: UInt64, retryDelay: TimeSpan) -> [PendingQuery] {
         guard let first = queries[token] else { return [] }
         if first.query.inLog != nil {
-            return queries.numbers.filter { $0 >= token && queries[$0]?.query.inLog != nil }.compactMap { queries.remove($0) }
+            return queries.numbers.filter { $0 >= token && queries[$0]?.query.inLog != nil }.compactMap { remove($0) }
         }
-        _ = queries.remove(token)
+        _ = remove(token)
         if timing.now < first.firstDeadline ?? first.deadline {
             locked.append(first)
             retryLockedAt = min(retryLockedAt, timing.now + retryDelay)
@@ -106,15 +178,23 @@ final class PendingQueries {
     var isHeldBack: Bool { !loggedWrites.isEmpty }
 
     /// Holds all queries back until this write, which stands for a locked query, has been answered.
-    func holdBack(behind write: UInt64) { loggedWrites.append(write) }
+    /// This node's replica goes on answering those of other connections.
+    func holdBack(behind write: UInt64, of connection: ConnectionID) {
+        loggedWrites.append(write)
+        loggedConnections.insert(connection)
+    }
 
     /// A new session gives the writes new numbers.
-    func loggedWritesRenumbered(to numbers: [UInt64]) { loggedWrites = numbers }
+    func loggedWritesRenumbered(to numbers: [UInt64]) {
+        loggedWrites = numbers
+        if numbers.isEmpty { loggedConnections = [] }
+    }
 
     /// Sends the queries that were held back, once no write that stands for a locked query is pending.
     func release(to leader: NodeID?, isPending: (_ write: UInt64) -> Bool) {
         while let last = loggedWrites.last, !isPending(last) { loggedWrites.removeLast() }
         guard loggedWrites.isEmpty else { return }
+        loggedConnections = []
         for token in queries.numbers { send(token, to: leader) }
     }
 }

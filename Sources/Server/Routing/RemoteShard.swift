@@ -39,7 +39,7 @@ package final class RemoteShard {
         switch message {
         case .propose(let session, let sequence, _, _):
             network.send(.refused(session: session, sequence: sequence, refusal), to: node, shard: shard)
-        case .query(let token, _): network.send(.queryRefused(token: token, refusal), to: node, shard: shard)
+        case .query(let token, _, _): network.send(.queryRefused(token: token, refusal), to: node, shard: shard)
         case .snapshotWanted: network.send(.snapshotUnavailable, to: node, shard: shard)
         case .leads:
             leader = node

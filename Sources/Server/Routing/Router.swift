@@ -134,11 +134,11 @@ package final class Router: CommandService {
             coordinate(.mutation(.procedure(procedure)), connection, completion) { completion(.failed(.needsOtherShardBelowLevel)) }
         case .localQuery(let query): return route(.query(query), isLocal: true, connection, completion: completion)
         case .scan(let cursor, let count, let pattern, let isLocal, let kind, let database):
-            scan(from: ScanCursor(rawValue: cursor), isLocal: isLocal, completion: completion) {
+            scan(from: ScanCursor(rawValue: cursor), isLocal: isLocal, connection, completion: completion) {
                 .scan(after: $0, count: count, pattern: pattern, kind: kind, in: database)
             }
         case .count(let isLocal, let database):
-            counts(isLocal: isLocal, in: database, failure: completion) { completion(.outcome(.integer($0.reduce(0, &+)))) }
+            counts(isLocal: isLocal, in: database, connection, failure: completion) { completion(.outcome(.integer($0.reduce(0, &+)))) }
         case .databaseSizes: databaseSizes(completion: completion)
         case .randomKey(let isLocal, let database): randomKey(isLocal: isLocal, in: database, completion: completion)
         }
@@ -377,17 +377,20 @@ extension Router {
 
     /// Every key is equally likely, so the probability of a shard is proportional to its number of keys.
     private func randomKey(isLocal: Bool, in database: Database, completion: @escaping Completion) {
-        counts(isLocal: isLocal, in: database, failure: completion) { [self, shards = lanes] numbers in
+        counts(isLocal: isLocal, in: database, .node, failure: completion) { [self, shards = lanes] numbers in
             guard let ordinal = Self.drawn(from: numbers, by: random()) else { return completion(.outcome(.value(nil))) }
             shards[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal, completion: completion)
         }
     }
 
-    private func counts(isLocal: Bool, in database: Database, failure: @escaping Completion, success: @escaping ([Int64]) -> Void) {
+    private func counts(
+        isLocal: Bool, in database: Database, _ connection: ConnectionID, failure: @escaping Completion,
+        success: @escaping ([Int64]) -> Void
+    ) {
         // Every release knows `count`.
         let question = database == .first ? Query.count : .databaseSizes
         gather(shardCount) {
-            execute(.query(question), at: $0, isLocal: isLocal, completion: $1)
+            execute(.query(question), at: $0, isLocal: isLocal, connection: connection, completion: $1)
         } then: { replies in
             var numbers: [Int64] = []
             for reply in replies {
@@ -415,9 +418,12 @@ extension Router {
 
     /// Reads one page from one shard. Shards follow each other in the order of their ranges. A cursor that no `SCAN` returned ends the
     /// scan, as in Redis.
-    private func scan(from cursor: ScanCursor, isLocal: Bool, completion: @escaping Completion, page: (_ after: UInt64) -> Query) {
+    private func scan(
+        from cursor: ScanCursor, isLocal: Bool, _ connection: ConnectionID, completion: @escaping Completion,
+        page: (_ after: UInt64) -> Query
+    ) {
         guard let step = ScanStep(at: cursor, in: cluster) else { return completion(.outcome(.page(next: 0, keys: []))) }
-        execute(.query(page(step.after)), at: step.ordinal, isLocal: isLocal) { reply in
+        execute(.query(page(step.after)), at: step.ordinal, isLocal: isLocal, connection: connection) { reply in
             guard case .outcome(.page(let next, let keys)) = reply else { return completion(reply) }
             guard let following = step.cursor(next: next) else {
                 return completion(.failed(.unavailable("row ids above \(ScanCursor.rowMax) can't be scanned")))

@@ -58,7 +58,7 @@ final class ShardClient {
     /// When the last command was sent that needs an entry, and so keeps the session alive.
     private var lastSentAt = Instant.zero
     private var deferred: DeferredWrites
-    private let queries: PendingQueries
+    let queries: PendingQueries
     private var retryAt: Instant?
     /// The leader has refused a write for lack of room since the last retry.
     private var wasDiskFull: Bool = false
@@ -78,7 +78,7 @@ final class ShardClient {
         limits = settings.limits
         self.timing = timing
         self.send = send
-        queries = PendingQueries(requestTimeout: requestTimeout, failures, timing, send: send)
+        queries = PendingQueries(node: settings.node, requestTimeout: requestTimeout, failures, timing, send: send)
     }
 
     var peers: [NodeID] {
@@ -108,10 +108,10 @@ final class ShardClient {
     }
 
     /// `firstDeadline` is that of a query which has been locked before.
-    func query(_ query: Query, firstDeadline: Instant? = nil, completion: @escaping Completion) {
+    func query(_ query: Query, of connection: ConnectionID = .node, firstDeadline: Instant? = nil, completion: @escaping Completion) {
         if leader != node, let refusal = limits.refusal(of: .query(query)) { return completion(.failed(refusal)) }
         guard queryCount < limits.queriesMax else { return completion(.failed(failures.full)) }
-        queries.add(query, firstDeadline: firstDeadline, sendingTo: queryDestination, completion: completion)
+        queries.add(query, of: connection, firstDeadline: firstDeadline, sendingTo: queryDestination, completion: completion)
     }
 
     func removeQueries() -> [Completion] { queries.removeAll() }
@@ -177,9 +177,11 @@ final class ShardClient {
     // MARK: Answers
 
     func received(_ message: ServiceMessage, from sender: NodeID) {
+        if sender == node, queries.takes(own: message, sendingTo: queryDestination) { return }
         search.received(message, from: sender, at: timing.now)
         switch message {
         case .outcome(let session, let sequence, let outcome):
+            if sender == node, leader != node, isLock(CommandID(session: session, sequence: sequence)) { return }
             if deferred.count > 0 { finishDeferred(CommandID(session: session, sequence: sequence), outcome) }
             if session == self.session.id { finish(sequence, outcome) }
             sendRun()
@@ -203,6 +205,11 @@ final class ShardClient {
             .leads, .level, .changesWanted, .changes:
             break
         }
+    }
+
+    /// Only the leader's answer counts for a lock. Before its own table has the lock, it would take the prepare for one of a newcomer.
+    private func isLock(_ id: CommandID) -> Bool {
+        (deferred[id] ?? (id.session == session.id ? writes[id.sequence] : nil))?.isLock == true
     }
 
     private func finish(_ sequence: UInt64, _ outcome: Outcome) {
@@ -267,7 +274,7 @@ final class ShardClient {
         for pending in queries.foundLocked(token, retryDelay: Self.retryDelay) {
             guard let transaction = pending.query.inLog else { continue }
             write(.transaction(transaction), of: .loggedQueries) { pending.completion(pending.query.reply(ofLogged: $0)) }
-            if writes[writes.next - 1]?.connection == .loggedQueries { queries.holdBack(behind: writes.next - 1) }
+            if writes[writes.next - 1]?.connection == .loggedQueries { queries.holdBack(behind: writes.next - 1, of: pending.connection) }
         }
     }
 
@@ -421,7 +428,9 @@ final class ShardClient {
         releaseQueries()
         if now >= deferred.deadline { askForDeferred() }
         for pending in queries.removeLocked(dueAt: now) {
-            query(pending.query, firstDeadline: pending.firstDeadline ?? pending.deadline, completion: pending.completion)
+            query(
+                pending.query, of: pending.connection, firstDeadline: pending.firstDeadline ?? pending.deadline,
+                completion: pending.completion)
         }
         if let retryAt, now >= retryAt {
             if exchange(&wasDiskFull, with: false) { refuseWritesThatNeedRoom() }

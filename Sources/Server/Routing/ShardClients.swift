@@ -44,7 +44,7 @@ package final class ShardClients: ClientPort {
         case .mutation(let mutation): client(for: mutation).write(mutation, of: connection, completion: completion)
         case .query(.read(let read)) where read is AwaitElements || read is StopAwaiting:
             client(&forLongPolls, isLongPolling: true).query(.read(read), completion: completion)
-        case .query(let query): main.query(query, completion: completion)
+        case .query(let query): main.query(query, of: connection, completion: completion)
         }
     }
 
@@ -118,6 +118,12 @@ package final class ShardClients: ClientPort {
         others.reduce(min(main.deadline, subscription.deadline)) { min($0, $1.deadline) }
     }
 
+    package var hasReadLease: Bool {
+        get { main.queries.hasReadLease }
+        set { main.queries.hasReadLease = newValue }
+    }
+
+    package var forwardedReadCount: Int { main.queries.forwardedCount }
     package var waits: [Wait] { ([main] + others).flatMap(\.waits) }
     package var writeCount: Int { others.reduce(main.writeCount) { max($0, $1.writeCount) } }
     package var awaitsOutcomes: Bool { main.awaitsOutcomes || others.contains(where: \.awaitsOutcomes) }

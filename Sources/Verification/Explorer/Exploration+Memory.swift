@@ -83,7 +83,7 @@ extension Exploration {
         case .heartbeatReply(let message): try judge(message.acknowledgement, state)
         case .chosenEntries(let message):
             try claim(message.rows, &state)
-        case .introduction, .preVote, .preVoteReply, .rejection, .heartbeat, .fetch, .handover: break
+        case .introduction, .preVote, .preVoteReply, .rejection, .heartbeat, .fetch, .handover, .mark, .readGrant: break
         }
     }
 

@@ -73,7 +73,7 @@ extension Settings {
     /// Settings without time. Every election timeout has always ended, and no lease is asked for.
     static var timeless: Settings {
         var settings = bounded
-        settings.leasedReads = false
+        settings.reads = .quorum
         // This makes the election timeout zero (see `grantSpan`).
         settings.lease = TimeSpan(nanoseconds: -1)
         return settings

@@ -46,6 +46,8 @@ extension Message {
         case .fetch(let message): "fetch(\(message.from)...\(message.through))"
         case .chosenEntries(let message): "chosen entries([\(message.rows.map(\.text).joined(separator: ", "))])"
         case .handover(let message): "handover(\(message.ballot))"
+        case .mark(let message): "mark(\(message.ballot), up to \(message.upTo))"
+        case .readGrant(let message): "readGrant(\(message.ballot), needs \(message.needs))"
         }
     }
 }

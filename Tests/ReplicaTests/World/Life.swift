@@ -29,7 +29,7 @@ final class Life: TimingPort {
             settings: ShardServer.Settings(
                 shard: world.shard, node: machine.node, nodes: world.nodes, cluster: world.cluster, limits: world.limits),
             recovered: recovered, appliedUpTo: machine.disk.table.appliedUpTo, ledger: SimulatedLedger(life: self), table: table,
-            snapshots: NoSnapshots(), network: Line(life: self), timing: self, client: ShardClients.init)
+            snapshots: NoSnapshots(), procedures: QuickScripts(), network: Line(life: self), timing: self, client: ShardClients.init)
         server.onNotice = { [unowned self] in world.note("\(machine.node) \($0)") }
     }
 

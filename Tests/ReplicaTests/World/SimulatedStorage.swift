@@ -85,6 +85,13 @@ final class NoSnapshots: SnapshotPort {
     func judge(_ slot: Slot, _ judgement: SnapshotJudgement) {}
 }
 
+/// These simulations have no slow scripts.
+final class QuickScripts: ProcedurePort {
+    var quick: (any QuickProcedurePort)? { Scripts() }
+    func text(of source: Procedure.Source) -> Bytes? { source.text }
+    func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {}
+}
+
 extension SimulatedLedger {
     func compact(upTo: Slot, durableUpTo: Slot) {}
 }
@@ -122,12 +129,22 @@ final class SimulatedTable: TablePort {
     func read(_ queries: [Query], at time: ReadTime) {
         worker.add { [unowned life] in
             let table = life.machine.disk.table.reference
-            let answers = queries.map { (try? table.answer($0)) ?? .value(nil) }
+            let pending = queries.filter { query in
+                time.followsLog && query.keys.all.contains { isDue((try? table.rows.state(of: $0))?.expiresAt, at: time.time) }
+            }
+            if !pending.isEmpty { life.perform { life.server.completed(.pendingQueries(pending)) } }
+            let answers = queries.map { pending.contains($0) ? .failed(.expiryPending) : (try? table.answer($0)) ?? .value(nil) }
             life.perform { life.server.completed(.answers(answers)) }
         }
     }
 
-    /// These simulations have no scripts.
-    func run(_ job: any TableJob) {}
+    func run(_ job: any TableJob) {
+        worker.add { [unowned life] in
+            let table = life.machine.disk.table.reference
+            try? job.run(on: table.rows, table.machine)
+            life.perform { life.server.completed(.jobDone) }
+        }
+    }
+
     func hashRows(at slot: Slot) {}
 }

@@ -133,10 +133,13 @@ extension Group {
         guard case .accept(let message) = durable.claim else { return }
         durability.lastAcceptance = durable
         if leadership?.ballot == message.ballot {
+            sendMarks(restingOn: durable, &output)
             advanceChosen(now, &output)
         } else if message.ballot == promised, let leader = election.leader {
             let hasGap = !acceptor.early.isEmpty || message.upTo < acceptor.droppedUpTo
             send(.accepted(Accepted(acknowledgement: message, hasGap: hasGap)), restingOn: durable, to: leader, &output)
+            shareAcknowledgement(Accepted(acknowledgement: message, hasGap: false), restingOn: durable, &output)
+            learnEarly(now)
         }
     }
 

@@ -93,7 +93,7 @@ extension Group {
         case .heartbeat(let message): fetchIfBehind(message.chosenUpTo, from: sender, now, &output)
         case .accept(let message): fetchIfBehind(message.chosenUpTo, from: sender, now, &output)
         case .preVote(let message): fetchIfBehind(message.chosenUpTo, from: sender, now, &output)
-        case .preVoteReply, .prepare, .promise, .rejection, .accepted, .heartbeatReply, .fetch, .handover: break
+        case .preVoteReply, .prepare, .promise, .rejection, .accepted, .mark, .heartbeatReply, .readGrant, .fetch, .handover: break
         }
     }
 

@@ -16,7 +16,9 @@ extension Group {
             guard now >= electionDueAt else { return }
             return mayCampaign ? startPreVote(now, &output) : election.backOffAfterRefusal(at: now, settings)
         }
-        if now >= candidacy.endsAt {
+        if self.candidacy?.excuseHolders(at: now) == true {
+            leadIfPromised(now, &output)
+        } else if now >= candidacy.endsAt {
             endCandidacy(now)
             // Parts do not reach this replica. Another candidate may have better links, so this one backs off.
             if now >= candidacy.progressAt + settings.transferTimeout { election.backOff(until: now + settings.electionTimeout * 2) }
@@ -102,10 +104,10 @@ extension Group {
     }
 
     /// Makes the ballot durable before any `prepare` leaves, so that this replica does not reuse it after a restart.
-    mutating func startPhaseOne(releasing released: Ballot?, _ now: Instant, _ output: inout Output) {
+    mutating func startPhaseOne(releasing release: Handover?, _ now: Instant, _ output: inout Output) {
         let ballot = election.nextBallot(above: promised, of: identity.node)
         election.reset(at: now)
-        candidacy = Candidacy(ballot: ballot, phase: .preparing(durable: nil), released: released, settings, at: now)
+        candidacy = Candidacy(ballot: ballot, phase: .preparing(durable: nil), release: release, settings, at: now)
         promise(ballot, now, &output)
         durability.hold(.prepare(ballot))
         output.notices.append(.isCandidate(ballot))
@@ -136,13 +138,13 @@ extension Group {
 
     mutating func handle(_ message: Handover, from leader: NodeID, _ now: Instant, _ output: inout Output) {
         guard mayLead, leadership == nil, message.ballot == promised, message.ballot.node == leader else { return }
-        startPhaseOne(releasing: message.ballot, now, &output)
+        startPhaseOne(releasing: message, now, &output)
     }
 
     /// Ends phase 1 once the promises of a quorum are complete, and this replica has every slot that this quorum knows to be chosen. It
     /// fetches from an acceptor that is ahead. It does not wait for that one if the others are a quorum, since that one may have lost the slots.
     mutating func leadIfPromised(_ now: Instant, _ output: inout Output) {
-        guard let candidacy, case .preparing(_?) = candidacy.phase else { return }
+        guard let candidacy, case .preparing(_?) = candidacy.phase, !candidacy.awaitsHolders else { return }
         let complete = candidacy.promises.filter(\.isComplete)
         let notAhead = complete.filter { $0.chosenUpTo <= chosenUpTo }
         if isQuorum(with: notAhead.map(\.life)) { return lead(candidacy.ballot, reported: notAhead.map(\.entries), now, &output) }

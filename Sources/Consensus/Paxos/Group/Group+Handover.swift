@@ -47,9 +47,9 @@ extension Group {
     /// Gives up the lease first. From here on, this replica neither reads nor proposes under its ballot. So the replicas that granted the
     /// lease may promise the target's ballot.
     private mutating func release(to target: NodeID, _ now: Instant, _ output: inout Output) {
-        guard let ballot = leadership?.ballot else { return }
+        guard let release = leadership?.release else { return }
         stepDown(.handedOver(to: target), now, &output)
-        send(.handover(Handover(ballot: ballot)), to: target, &output)
+        send(.handover(release), to: target, &output)
     }
 
     // MARK: Successors

@@ -1,6 +1,7 @@
 /// Heartbeats announce what is chosen, renew the lease, reveal lost messages, and tell a follower how fresh its table is.
 extension Group {
     mutating func tickLeadership(_ now: Instant, mayHandOver: Bool = true, isCrowded: Bool = false, _ output: inout Output) {
+        excuseHolders(now, &output)
         guard let current = leadership else { return }
         if let stall = ledgerStall(at: now) { return resign(.ledgerStalled(stall), now, &output) }
         // A successor would be no better while all tables are busy with the same entry.
@@ -35,6 +36,7 @@ extension Group {
     mutating func pauseNoticed(_ now: Instant) {
         let since = now + TimeSpan(nanoseconds: 1)
         freshness = Freshness(notBefore: since)
+        acceptor.lease = nil
         leadership?.invalidateLease(before: since)
     }
 
@@ -47,12 +49,13 @@ extension Group {
         let offer = offerQuiescence(now)
         let holdsLease = leaseHolds(at: now)
         let confirmed = confirmedAt
+        let horizon: Slot = horizon
         // The leader relies only on the usual lease. A longer grant just keeps the followers from an election.
         let timeoutFactor = timeoutFactor(expecting: byteCount)
         let askedLease: TimeSpan = settings.leasedReads || timeoutFactor > 1 ? settings.lease * timeoutFactor : .zero
         if current.isReady, let confirmed {
-            // A leader probes itself. Its chosen index covers everything acknowledged while it certainly led.
-            freshness.note(probe: holdsLease ? now : min(confirmed, now), needs: chosen.upTo, appliedUpTo: table.appliedUpTo)
+            // A leader probes itself. Its horizon covers everything acknowledged while it certainly led.
+            freshness.note(probe: holdsLease ? now : min(confirmed, now), needs: horizon, appliedUpTo: table.appliedUpTo)
         }
         for (index, follower) in current.followers.enumerated() {
             let boot = peers[follower.node]?.boot
@@ -62,7 +65,7 @@ extension Group {
                 ballot: current.ballot, ballotFirst: current.first, chosenUpTo: chosenUpTo, sentAt: now,
                 lease: askedLease,
                 lastAcknowledged: acknowledged.upTo >= current.first ? acknowledged : .none,
-                answeredProbe: current.isReady ? probe : nil, quiescenceOffer: offer, storedByAll: storedByAll)
+                answeredProbe: current.isReady ? probe : nil, quiescenceOffer: offer, storedByAll: storedByAll, horizon: horizon)
             send(.heartbeat(message), to: follower.node, &output)
         }
     }
@@ -78,8 +81,9 @@ extension Group {
         // The leader must learn of slots that came by snapshot or fetch. It may no longer hold them in memory to send them.
         if chosenUpTo >= acceptor.first { ensureAcknowledgement(now, &output) }
         requestDroppedEntries(from: leader, now, &output)
-        if let probe = message.answeredProbe { freshness.note(probe: probe, needs: message.chosenUpTo, appliedUpTo: appliedUpTo) }
+        if let probe = message.answeredProbe { freshness.note(probe: probe, needs: message.horizon, appliedUpTo: appliedUpTo) }
         announcedStored = message.storedByAll ?? .none
+        if let lease = acceptor.lease, now >= lease.endsAt + settings.lease { acceptor.lease = nil }
         if let offer = message.quiescenceOffer, ticket != nil, appliedUpTo == message.chosenUpTo { quiescence = .follows(leader, offer) }
         let reply = HeartbeatReply(
             ballot: message.ballot, sentAt: message.sentAt, acknowledgement: durability.acknowledgement, chosenUpTo: chosenUpTo,
@@ -98,6 +102,7 @@ extension Group {
         leadership?.followers[index].record(message, boot: boot, settings, at: now)
         leadership?.followers[index].compare(leaderApplied: table.appliedUpTo, leaderReach: ownReach, settings, at: now)
         record(message.acknowledgement, of: life, at: index, now)
+        renewReadLease(at: index, answering: message, now, &output)
         noteQuiescence(in: message, at: index, now)
         advanceChosen(now, &output)
         if wasSilent || leadership?.followers[index].window.detectLoss(heartbeatSentAt: message.sentAt, at: now) == true {

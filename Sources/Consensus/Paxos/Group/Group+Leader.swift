@@ -27,9 +27,11 @@ extension Group {
     package var proposalByteRoom: Int { max(0, settings.heldBytesMax - log.byteCount) }
 
     /// The entries get `stamp` or the previous entry's stamp, whichever is greater.
-    mutating func propose(_ contents: [Entry.Content], stamp: Stamp = .zero, _ now: Instant, _ output: inout Output) {
+    mutating func propose(_ contents: [Entry.Content], stamp: Stamp = .zero, origins: [NodeID] = [], _ now: Instant, _ output: inout Output)
+    {
         guard !contents.isEmpty, let entries = leadership?.propose(contents, stamp: stamp) else { return }
         append(entries, now, &output)
+        planMarks(forClientsAt: origins)
     }
 
     /// Sends new entries to the followers while it writes them. The leader's own vote counts once its write is durable.
@@ -64,6 +66,7 @@ extension Group {
     }
 
     mutating func handle(_ message: Accepted, from life: Life, _ now: Instant, _ output: inout Output) {
+        guard leads != nil else { return count(message.acknowledgement, ofPeer: life, now) }
         guard let index = leadership?.index(of: life), message.acknowledgement.ballot == leadership?.ballot else { return }
         record(message.acknowledgement, of: life, at: index, now)
         advanceChosen(now, &output)
@@ -89,18 +92,23 @@ extension Group {
         sendEntries(from: first, to: index, &output)
     }
 
-    /// Advances the chosen index. A slot is chosen once a quorum of the configuration that governs it has acknowledged it. An
-    /// acknowledgement counts only if that configuration names its sender's node and incarnation (`Life`) as a voter.
+    /// An acknowledgement counts only if the configuration names its sender's node and incarnation (`Life`) as a voter.
+    func acknowledgedByQuorum(of configuration: Configuration) -> Slot {
+        guard let leadership else { return .none }
+        let own = durability.acknowledgement.ballot == leadership.ballot ? durability.acknowledgement.upTo : leadership.first.previous
+        var acknowledged = leadership.followers.filter { configuration.isVoter($0.life) }.map(\.acknowledged)
+        if configuration.isVoter(identity.life) { acknowledged.append(own) }
+        acknowledged.sort(by: >)
+        guard acknowledged.count >= configuration.quorum else { return .none }
+        return acknowledged[configuration.quorum - 1]
+    }
+
+    /// Advances the chosen index. A slot is chosen once a quorum of the configuration that governs it has acknowledged it. The index also
+    /// waits for the holders of read leases.
     mutating func advanceChosen(_ now: Instant, _ output: inout Output) {
         guard let leadership else { return }
-        let own = durability.acknowledgement.ballot == leadership.ballot ? durability.acknowledgement.upTo : leadership.first.previous
         while true {
-            let configuration = chosen.governing(chosenUpTo.next)
-            var acknowledged = leadership.followers.filter { configuration.isVoter($0.life) }.map(\.acknowledged)
-            if configuration.isVoter(identity.life) { acknowledged.append(own) }
-            acknowledged.sort(by: >)
-            guard acknowledged.count >= configuration.quorum else { return }
-            var end = acknowledged[configuration.quorum - 1]
+            var end: Slot = min(acknowledgedByQuorum(of: chosen.governing(chosenUpTo.next)), leadership.acknowledgedByHolders)
             if let last = chosen.lastSlot(governedWith: chosenUpTo.next) { end = min(end, last) }
             guard end > chosenUpTo else { return }
             invariant(end <= chosenUpTo.advanced(by: settings.alpha), "no slot is proposed before its configuration is known")
@@ -116,8 +124,8 @@ extension Group {
     /// promised this leader's ballot. Without a new phase 1, a candidate with a lower ballot could fetch that configuration and get a slot
     /// chosen by those members.
     private mutating func prepareAgain(_ reason: StepDownReason, _ now: Instant, _ output: inout Output) {
-        guard let ballot = leadership?.ballot else { return }
+        guard let release = leadership?.release else { return }
         stepDown(reason, now, &output)
-        startPhaseOne(releasing: ballot, now, &output)
+        startPhaseOne(releasing: release, now, &output)
     }
 }

@@ -11,15 +11,7 @@ struct MemberRequest: Hashable, Sendable {
 extension Group {
     /// Whether a configuration or settings entry is not chosen yet, or a configuration does not govern all open slots yet. The two kinds
     /// exclude each other: a new member has to support the settings, and the leader asks all members before it changes them.
-    private var isChangeUnderWay: Bool {
-        isConfigurationPending
-            || log.rows(from: chosenUpTo.next).contains { row in
-                switch row.entry.content {
-                case .configuration, .settings: true
-                case .noOperation, .command: false
-                }
-            }
-    }
+    var isChangeUnderWay: Bool { isConfigurationPending || log.changes.last ?? .none > chosenUpTo }
 
     /// Continues a change that this leader or an earlier one has begun.
     mutating func tickConfiguration(_ now: Instant, _ output: inout Output) {

@@ -4,7 +4,7 @@ import Invariants
 extension Group {
     func send(_ message: ImmediateMessage, to node: NodeID, _ output: inout Output) { transmit(message.message, to: node, &output) }
 
-    /// The only way to send `prepare`, `promise` and `accepted`. It takes the claim whose write has been synced.
+    /// The only way to send `prepare`, `promise`, `accepted` and `mark`. It takes the claim whose write has been synced.
     func send(_ message: Message, restingOn durable: DurableClaim, to node: NodeID, _ output: inout Output) {
         invariant(durable.claim.covers(message), "a message that rests on a write leaves with that write's claim")
         transmit(message, to: node, &output)

@@ -53,7 +53,10 @@ extension Group {
             let isCurrent = follower.acknowledged == leadership.last && follower.appliedUpTo == leadership.last
             let isPreferred: Bool = follower.node == preferredLeader && !hasSlowerDisk(follower)
             let mayTakeOver = canLead(follower) && (isPreferred || follower.reachesMoreSince != nil || hasFasterDisk(follower))
-            return isVoter(follower) && (isSilent(follower, now) || isCurrent && !mayTakeOver)
+            guard isVoter(follower) else { return false }
+            if isSilent(follower, now) { return !follower.holder.holdsLease }
+            // The node's heartbeats renew read leases, but neither begin nor end one.
+            return isCurrent && !mayTakeOver && follower.holder.holdsLease == shouldHoldLease(follower)
         }
     }
 
@@ -66,7 +69,11 @@ extension Input {
     var wakes: Bool {
         switch self {
         case .ticked: false
-        case .received(let envelope): if case .heartbeatReply = envelope.message { false } else { true }
+        case .received(let envelope):
+            switch envelope.message {
+            case .heartbeatReply, .readGrant: false
+            default: true
+            }
         default: true
         }
     }

@@ -42,10 +42,16 @@ extension Group {
             leads: leads, leader: isMember ? leader : nil, isCandidate: candidacy != nil, isQuiescent: quiescence != nil, stage: stage,
             isMember: isMember, isRolledForward: table.isRolledForward, isReadable: isReadable, refusesWrites: refusesWrites,
             level: isMember ? level : max(level, bootstrap.lowestMemberLevel), firstLevel: chosen.firstLevel,
-            chosenUpTo: chosenUpTo, hasOpenProposals: hasOpenProposals,
-            choosesWithOwnWrite: choosesWithOwnWrite, hasApplyBacklog: hasApplyBacklog, proposalRoom: proposalRoom,
+            chosenUpTo: chosenUpTo, horizon: horizon, readsUnder: readsUnder, isTableAwaited: isTableAwaited,
+            hasOpenProposals: hasOpenProposals,
+            awaitsOwnWrite: choosesWithOwnWrite || leadership?.owesMarks == true, hasApplyBacklog: hasApplyBacklog,
+            proposalRoom: proposalRoom,
             proposalByteRoom: proposalByteRoom, deadline: deadline)
     }
+
+    private var readsUnder: Ballot? { isReadable || readLeaseEnd != nil ? promised : nil }
+
+    private var isTableAwaited: Bool { leads != nil || acceptor.lease != nil || acceptor.markedUpTo > appliedUpTo }
 
     /// Whether all but one of a quorum have acknowledged a slot that is not known to be chosen.
     private var choosesWithOwnWrite: Bool {
@@ -108,13 +114,14 @@ extension Group {
     package var readStatus: ReadStatus {
         let confirmedAt = settings.leasedReads ? confirmedAt : nil
         return ReadStatus(
-            leaseEnd: confirmedAt.map { $0 == .distantFuture ? $0 : $0 + settings.lease },
-            isCurrentLeader: isReadable && appliedUpTo == chosenUpTo, asOf: freshness.asOf)
+            leaseEnd: confirmedAt.map { $0 == .distantFuture ? $0 : $0 + settings.lease } ?? readLeaseEnd,
+            isCurrentLeader: isReadable && appliedUpTo == horizon, asOf: freshness.asOf)
     }
 
     /// Whether this leader may answer reads. It may once it has applied everything that phase 1 reported, and an entry of its own.
     package var isReadable: Bool { leadership?.isReady ?? false }
 
-    package func leaseHolds(at now: Instant) -> Bool { readStatus.leaseHolds(at: now) }
+    /// Whether this replica holds the leader's lease.
+    package func leaseHolds(at now: Instant) -> Bool { leads != nil && readStatus.leaseHolds(at: now) }
     package func staleness(at now: Instant) -> TimeSpan? { readStatus.staleness(at: now) }
 }

@@ -92,9 +92,9 @@ package struct Group: Hashable, Sendable {
         if quiescence != nil || leadership?.offersQuiescenceSince != nil, input.wakes { wake() }
         switch input {
         case .received(let envelope): receive(envelope, now, &output)
-        case .proposed(let commands, let stamp):
+        case .proposed(let commands, let stamp, let origins):
             invariant(commands.count <= proposalRoom, "a leader is given no more than it has room for")
-            propose(commands.map { .command($0) }, stamp: stamp, now, &output)
+            propose(commands.map { .command($0) }, stamp: stamp, origins: origins, now, &output)
         case .ticked(let random, let mayCampaign, let isCrowded):
             election.random = random
             tick(now, mayCampaign: mayCampaign, isCrowded: isCrowded, &output)
@@ -108,6 +108,7 @@ package struct Group: Hashable, Sendable {
         case .hasNoReplica(let node): hasNoReplica(node, now, &output)
         case .roomChanged(let hasRoom): self.hasRoom = hasRoom
         case .streamsChanged(let nodes): streams = nodes
+        case .readsChanged(let reads): use(reads, now)
         case .pauseNoticed: pauseNoticed(now)
         case .confirmationWanted: confirmLeadership(now, &output)
         case .longCommandComes(let byteCount): sendHeartbeats(now, expecting: byteCount, &output)
@@ -140,8 +141,10 @@ package struct Group: Hashable, Sendable {
         case .rejection(let message): handle(message, from: sender, now, &output)
         case .accept(let message): handle(message, from: sender, now, &output)
         case .accepted(let message): handle(message, from: life, now, &output)
+        case .mark(let message): handle(message, from: sender, now)
         case .heartbeat(let message): handle(message, from: sender, now, &output)
         case .heartbeatReply(let message): handle(message, from: life, now, &output)
+        case .readGrant(let message): handle(message, in: envelope, now)
         case .fetch(let message): handle(message, from: sender, &output)
         case .chosenEntries(let message): handle(message, from: sender, now, &output)
         case .handover(let message): handle(message, from: sender, now, &output)

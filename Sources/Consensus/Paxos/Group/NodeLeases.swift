@@ -22,12 +22,20 @@ package struct NodeLeases: Hashable, Sendable {
         let node: NodeID
         var echoed: Instant
         var repliedAt: Instant
+        /// `LeaseHolder.endsAt`.
+        var readLeaseEnd: Instant?
+    }
+
+    private struct Probe: Hashable, Sendable {
+        let time: ProcessTime
+        let arrivedAt: Instant
     }
 
     private struct Followed: Hashable, Sendable {
         let leader: NodeID
         let ticket: GroupTicket
         var contactAt: Instant
+        var readLease: HeldLease?
         var grantedUntil = Instant.zero
         var answeredProbe: Instant?
     }
@@ -37,7 +45,7 @@ package struct NodeLeases: Hashable, Sendable {
     /// By the numbers of this node's own tickets.
     private var led: [UInt16: Led] = [:]
     private var followed: [UInt16: Followed] = [:]
-    private var probes: [NodeID: ProcessTime] = [:]
+    private var probes: [NodeID: Probe] = [:]
     /// No lease counts before this moment, since it may be from before a pause.
     private var trustsLeasesFrom = Instant.zero
 
@@ -59,11 +67,12 @@ package struct NodeLeases: Hashable, Sendable {
             guard let leadership = group.leadership, let configuration = group.configuration else { return }
             let followers = leadership.followers.compactMap { peer -> Grantor? in
                 guard peer.isQuiescent, let echoed = peer.echoed, let repliedAt = peer.repliedAt else { return nil }
-                return Grantor(node: peer.node, echoed: echoed, repliedAt: repliedAt)
+                return Grantor(node: peer.node, echoed: echoed, repliedAt: repliedAt, readLeaseEnd: peer.holder.endsAt)
             }
             led[number] = Led(since: since, grantsNeeded: configuration.quorum - (group.isVoter ? 1 : 0), followers: followers)
         case .follows(let leader, let ticket):
-            followed[number] = Followed(leader: leader, ticket: ticket, contactAt: group.election.contactAt)
+            followed[number] = Followed(
+                leader: leader, ticket: ticket, contactAt: group.election.contactAt, readLease: group.acceptor.lease)
         }
     }
 
@@ -82,25 +91,29 @@ package struct NodeLeases: Hashable, Sendable {
             guard let index = group.leadership?.followers.firstIndex(where: { $0.node == follower.node }) else { continue }
             if group.leadership?.followers[index].echoed != follower.echoed { isRenewed = true }
             group.leadership?.followers[index].renew(echoed: follower.echoed, repliedAt: follower.repliedAt)
+            if let end = follower.readLeaseEnd { group.noteReadLease(at: index, until: end) }
         }
         if isRenewed, let confirmedAt = group.confirmedAt, confirmedAt < .distantFuture { group.noteFreshness(asOf: confirmedAt) }
         guard let entry = followed[number] else { return }
         group.grant.extend(for: group.election.leaderBallot, until: entry.grantedUntil)
         group.election.extend(from: entry.contactAt)
+        group.acceptor.lease = entry.readLease
         if let probe = entry.answeredProbe { group.noteFreshness(asOf: probe) }
     }
 
     // MARK: Time
 
     /// Due once in each heartbeat interval.
-    package func tick(at now: Instant) -> Output {
+    package mutating func tick(at now: Instant) -> Output {
         guard now >= trustsLeasesFrom else { return Output(wake: (Array(led.keys) + followed.keys).sorted()) }
         var output = Output()
         var named: [NodeID: GroupSet] = [:]
+        var withHolders: [UInt16] = []
         for (number, entry) in led where entry.since < now {
             let holdsLease = entry.followers.count { now < $0.echoed + settings.lease } >= entry.grantsNeeded
             if holdsLease, entry.followers.allSatisfy({ now - $0.repliedAt <= settings.peerTimeout }) {
                 for follower in entry.followers { named[follower.node, default: GroupSet()].insert(number) }
+                if entry.followers.contains(where: { $0.readLeaseEnd != nil }) { withHolders.append(number) }
             } else {
                 output.wake.append(number)
             }
@@ -109,10 +122,29 @@ package struct NodeLeases: Hashable, Sendable {
         let contactNeededSince = now + settings.heartbeatInterval - settings.electionTimeout
         for (number, entry) in followed where entry.contactAt < contactNeededSince { output.wake.append(number) }
         output.wake.sort()
+        let grants: [NodeID: NodeReadGrants] = renewReadLeases(in: withHolders)
         output.messages = named.sorted { $0.key < $1.key }.map { node, groups in
-            (.heartbeat(NodeHeartbeat(sentAt: time(now), lease: settings.lease, groups: groups, answeredProbe: probes[node])), node)
+            let message: NodeHeartbeat = NodeHeartbeat(
+                sentAt: time(now), lease: settings.lease, groups: groups, answeredProbe: probes[node]?.time, readGrants: grants[node])
+            return (.heartbeat(message), node)
         }
         return output
+    }
+
+    private mutating func renewReadLeases(in numbers: [UInt16]) -> [NodeID: NodeReadGrants] {
+        var grants: [NodeID: NodeReadGrants] = [:]
+        for number in numbers {
+            guard let entry = led[number] else { continue }
+            for (index, holder) in entry.followers.enumerated() {
+                var echoes: [Instant] { entry.followers.filter { $0.node != holder.node }.map(\.echoed) }
+                guard let end = holder.readLeaseEnd, let start = probes[holder.node]?.arrivedAt,
+                    let span = settings.readLease(from: start, otherEchoes: echoes, grantsNeeded: entry.grantsNeeded)
+                else { continue }
+                led[number]?.followers[index].readLeaseEnd = max(end, start + settings.grantSpan(for: span))
+                grants[holder.node, default: NodeReadGrants(lease: span)].insert(number, lease: span)
+            }
+        }
+        return grants
     }
 
     /// The machine was paused, and so was the clock that leases are counted on.
@@ -141,6 +173,10 @@ package struct NodeLeases: Hashable, Sendable {
             entry.grantedUntil = max(entry.grantedUntil, until)
             if let probe { entry.answeredProbe = max(entry.answeredProbe ?? probe, probe) }
             granted.insert(entry.ticket.number)
+            guard let probe, let grants = message.readGrants, grants.groups.contains(entry.ticket.number), let held = entry.readLease,
+                probe > held.since
+            else { return }
+            entry.readLease?.endsAt = max(held.endsAt, probe + grants.lease)
         }
         return NodeHeartbeatReply(sentAt: message.sentAt, groups: granted, probe: time(now))
     }
@@ -149,7 +185,7 @@ package struct NodeLeases: Hashable, Sendable {
     private mutating func count(_ message: NodeHeartbeatReply, from node: NodeID, _ now: Instant) -> [UInt16] {
         let sentAt = message.sentAt.instant
         guard message.sentAt.process == process, sentAt <= now else { return [] }
-        probes[node] = message.probe
+        probes[node] = Probe(time: message.probe, arrivedAt: now)
         var wake: [UInt16] = []
         led.changeValues { number, entry in
             // An earlier heartbeat may have named the group under another ballot.

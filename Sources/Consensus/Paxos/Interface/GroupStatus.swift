@@ -19,10 +19,16 @@ package struct GroupStatus: Hashable, Sendable {
     /// The level that all first members support. The first leader puts it into the log.
     package internal(set) var firstLevel: FeatureLevel = .v1
     package internal(set) var chosenUpTo = Slot.none
+    /// `Group.horizon`.
+    package internal(set) var horizon: Slot = .none
+    /// The ballot under which this replica takes linearizable reads: as a readable leader, or with a read lease, which may have ended.
+    package internal(set) var readsUnder: Ballot?
+    /// Whether clients may wait for this replica's table.
+    package internal(set) var isTableAwaited: Bool = false
     /// Whether this leader has proposed something that is not known to be chosen.
     package internal(set) var hasOpenProposals = false
-    /// Whether this leader's own write may be all that is missing for a slot to be chosen.
-    package internal(set) var choosesWithOwnWrite = false
+    /// Whether this leader's own write may be all that is missing for a slot to be chosen, or for a mark to leave.
+    package internal(set) var awaitsOwnWrite: Bool = false
     /// The table's queue is full, and more entries wait for it.
     package internal(set) var hasApplyBacklog = false
     package internal(set) var proposalRoom = 0
@@ -42,7 +48,7 @@ package struct GroupStatus: Hashable, Sendable {
 
 /// What a group's last step says about reads.
 package struct ReadStatus: Hashable, Sendable {
-    /// No other leader can have been elected before this moment. Nil if this replica holds no lease.
+    /// No other leader can have been elected before this moment. Nil if this replica holds neither the leader's lease nor a read lease.
     package let leaseEnd: Instant?
     /// Whether this replica leads, and its table holds everything that is chosen.
     let isCurrentLeader: Bool

@@ -2,7 +2,8 @@
 package enum Input: Hashable, Sendable {
     case received(Envelope)
     /// At most as many commands as `Group.proposalRoom` says. `stamp` is the leader's wall clock.
-    case proposed([[UInt8]], stamp: Stamp)
+    /// The followers among `origins` have clients that wait for these commands, and are to learn early that they are chosen.
+    case proposed([[UInt8]], stamp: Stamp, origins: [NodeID] = [])
     /// A deadline has passed. `random` is a new random number. Without `mayCampaign`, the replica backs off from an election, and
     /// a leader begins no handover. `isCrowded` says that the node leads many groups that are not quiescent.
     case ticked(random: UInt64, mayCampaign: Bool = true, isCrowded: Bool = false)
@@ -24,6 +25,7 @@ package enum Input: Hashable, Sendable {
     case roomChanged(hasRoom: Bool)
     /// The nodes that this node has streams with, in both directions.
     case streamsChanged(with: [NodeID])
+    case readsChanged(ReadMode)
     /// The machine was paused, and so was the clock that leases are counted on.
     case pauseNoticed
     /// Reads wait for a proof that this replica still leads. Ask a quorum now.

@@ -16,11 +16,15 @@ package enum Message: Hashable, Sendable {
     case rejection(Rejection)
     /// Phase 2a for a run of slots.
     case accept(Accept)
-    /// Phase 2b, cumulative.
+    /// Phase 2b, cumulative. The holder of a read lease also sends it to the other followers.
     case accepted(Accepted)
+    /// The leader's own phase 2b, for a follower that counts the votes itself.
+    case mark(Mark)
     /// Shows that the leader is alive, announces what is chosen, and asks for the lease.
     case heartbeat(Heartbeat)
     case heartbeatReply(HeartbeatReply)
+    /// Answers a heartbeat's reply with a read lease.
+    case readGrant(ReadGrant)
     /// Asks any peer for chosen entries.
     case fetch(Fetch)
     case chosenEntries(ChosenEntries)
@@ -239,6 +243,36 @@ package struct Accepted: Hashable, Sendable {
     }
 }
 
+package struct Mark: Hashable, Sendable {
+    package let ballot: Ballot
+    /// The leader's acceptance is durable up to here, and its reads wait for these slots.
+    package let upTo: Slot
+    /// The followers with read leases, ascending. The receiver waits for their acknowledgements as well as for a quorum.
+    package let holders: [NodeID]
+
+    package init(ballot: Ballot, upTo: Slot, holders: [NodeID]) {
+        self.ballot = ballot
+        self.upTo = upTo
+        self.holders = holders
+    }
+}
+
+package struct ReadGrant: Hashable, Sendable {
+    package let ballot: Ballot
+    /// The reply's probe. The lease counts from here.
+    package let probe: Instant
+    package let lease: TimeSpan
+    /// The lease is void unless the receiver has all slots up to here.
+    package let needs: Slot
+
+    package init(ballot: Ballot, probe: Instant, lease: TimeSpan, needs: Slot) {
+        self.ballot = ballot
+        self.probe = probe
+        self.lease = lease
+        self.needs = needs
+    }
+}
+
 package struct Heartbeat: Hashable, Sendable {
     package let ballot: Ballot
     package let ballotFirst: Slot
@@ -250,16 +284,18 @@ package struct Heartbeat: Hashable, Sendable {
     package let lease: TimeSpan
     /// What the receiver last acknowledged. A receiver that holds less has lost its memory, and stops voting.
     package let lastAcknowledged: Acknowledgement
-    /// The receiver's newest probe after whose arrival the sender certainly led. `chosenUpTo` covers everything acknowledged before the probe.
+    /// The receiver's newest probe after whose arrival the sender certainly led. `horizon` covers everything acknowledged before the probe.
     package let answeredProbe: Instant?
     /// The leader wants to stop its heartbeats. Those of its node will name the group by this ticket.
     package let quiescenceOffer: GroupTicket?
     /// No full replica will fetch slots up to here. Nil in a group without witnesses.
     package let storedByAll: Slot?
+    /// No replica takes a later slot for chosen. At least `chosenUpTo`.
+    package let horizon: Slot
 
     package init(
         ballot: Ballot, ballotFirst: Slot, chosenUpTo: Slot, sentAt: Instant, lease: TimeSpan, lastAcknowledged: Acknowledgement,
-        answeredProbe: Instant?, quiescenceOffer: GroupTicket? = nil, storedByAll: Slot? = nil
+        answeredProbe: Instant?, quiescenceOffer: GroupTicket? = nil, storedByAll: Slot? = nil, horizon: Slot = .none
     ) {
         self.ballot = ballot
         self.ballotFirst = ballotFirst
@@ -270,6 +306,7 @@ package struct Heartbeat: Hashable, Sendable {
         self.answeredProbe = answeredProbe
         self.quiescenceOffer = quiescenceOffer
         self.storedByAll = storedByAll
+        self.horizon = max(horizon, chosenUpTo)
     }
 }
 
@@ -351,6 +388,11 @@ package struct ChosenEntries: Hashable, Sendable {
 package struct Handover: Hashable, Sendable {
     /// The ballot whose lease is given up.
     package let ballot: Ballot
+    /// The followers whose read leases may still be in force, ascending.
+    package let holders: [NodeID]
 
-    package init(ballot: Ballot) { self.ballot = ballot }
+    package init(ballot: Ballot, holders: [NodeID] = []) {
+        self.ballot = ballot
+        self.holders = holders
+    }
 }

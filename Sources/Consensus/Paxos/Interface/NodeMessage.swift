@@ -34,12 +34,32 @@ package struct NodeHeartbeat: Hashable, Sendable {
     package let groups: GroupSet
     /// The last probe of the receiver that has arrived.
     package let answeredProbe: ProcessTime?
+    /// Nil unless the receiver holds a read lease in one of the groups.
+    package let readGrants: NodeReadGrants?
 
-    package init(sentAt: ProcessTime, lease: TimeSpan, groups: GroupSet, answeredProbe: ProcessTime?) {
+    package init(sentAt: ProcessTime, lease: TimeSpan, groups: GroupSet, answeredProbe: ProcessTime?, readGrants: NodeReadGrants? = nil) {
         self.sentAt = sentAt
         self.lease = lease
         self.groups = groups
         self.answeredProbe = answeredProbe
+        self.readGrants = readGrants
+    }
+}
+
+/// Replaces a `ReadGrant` of each group that it names. The leases count from the heartbeat's answered probe.
+package struct NodeReadGrants: Hashable, Sendable {
+    package private(set) var lease: TimeSpan
+    package private(set) var groups: GroupSet
+
+    package init(lease: TimeSpan, groups: GroupSet = GroupSet()) {
+        self.lease = lease
+        self.groups = groups
+    }
+
+    /// All groups get the shortest of their leases.
+    mutating func insert(_ number: UInt16, lease span: TimeSpan) {
+        lease = min(lease, span)
+        groups.insert(number)
     }
 }
 

@@ -1,3 +1,13 @@
+/// Who answers linearizable reads.
+package enum ReadMode: String, Hashable, Sendable, CaseIterable {
+    /// The leader, under its lease.
+    case lease
+    /// The leader asks for no leases, and every read asks a quorum.
+    case quorum
+    /// The leader, and each full voter under a read lease.
+    case everywhere
+}
+
 /// The durations and limits of a group. Leases are counted on `CLOCK_BOOTTIME`.
 package struct Settings: Hashable, Sendable {
     /// How often a leader sends heartbeats. Several fit into a lease, so that one may be lost.
@@ -10,8 +20,7 @@ package struct Settings: Hashable, Sendable {
     package var quiescenceMax = TimeSpan.milliseconds(60_000)
     /// How long a heartbeat's grants let the leader answer reads alone. A restarted replica always waits until such a lease must be over.
     package var lease = TimeSpan.milliseconds(300)
-    /// If false, the leader asks for no leases, and every read asks a quorum.
-    package var leasedReads = true
+    package var reads: ReadMode = .lease
     /// How much faster or slower than true time a clock may run, in parts per thousand.
     package var clockDriftPerMille: Int64 = 10
     /// The largest random time that is added to a follower's election timeout, so that two rarely become candidates at once.
@@ -82,6 +91,17 @@ package struct Settings: Hashable, Sendable {
     /// slow clock at the holder and a fast one at the granter.
     package func grantSpan(for lease: TimeSpan) -> TimeSpan {
         TimeSpan(nanoseconds: lease.nanoseconds * (1000 + clockDriftPerMille) / (1000 - clockDriftPerMille) + 1)
+    }
+
+    package var leasedReads: Bool { reads != .quorum }
+
+    /// How long a read lease may last whose probe arrived at `moment`. Nil if none may be granted. The holder, the leader, and the other
+    /// voters whose grants are in force have to be a quorum throughout.
+    /// - Parameter grantsNeeded: how many followers make a quorum with the leader.
+    func readLease(from moment: Instant, otherEchoes: @autoclosure () -> [Instant], grantsNeeded: Int) -> TimeSpan? {
+        guard grantsNeeded > 1 else { return lease }
+        guard let echo = otherEchoes().sorted(by: >).dropFirst(grantsNeeded - 2).first, echo + lease > moment else { return nil }
+        return min(lease, echo + lease - moment)
     }
 
     /// How long a follower waits without leader contact before it may become a candidate. By then its own grant is over.

@@ -17,6 +17,9 @@ struct Acceptor: Hashable, Sendable {
     private(set) var announced = Slot.none
     /// The last slot that was dropped on arrival, because this replica or its table was too far behind.
     private(set) var droppedUpTo = Slot.none
+    var learner = EarlyLearner()
+    /// A promise ends it, and so does the acceptance of a configuration.
+    var lease: HeldLease?
 
     init(promised: Ballot, chosenUpTo: Slot) {
         self.promised = promised
@@ -27,9 +30,12 @@ struct Acceptor: Hashable, Sendable {
     /// What this replica may acknowledge once all its writes are synced.
     var accepted: Acknowledgement { Acknowledgement(ballot: ballot, upTo: upTo) }
 
+    var markedUpTo: Slot { learner.mark?.upTo ?? .none }
+
     mutating func promise(_ ballot: Ballot) {
         invariant(ballot > promised, "a promise never moves back")
         promised = ballot
+        lease = nil
     }
 
     /// Begins to accept at `ballot`. The log may already hold entries accepted at it, from before a restart.
@@ -55,6 +61,7 @@ struct Acceptor: Hashable, Sendable {
             invariant(slot == upTo.next, "the log of a ballot has no gap")
             invariant(entry.ballot == message.ballot, "an entry is accepted at the ballot that proposes it")
             upTo = slot
+            if case .configuration = entry.content { lease = nil }
             log.store(entry, at: slot)
             accepted.append(SlottedEntry(slot: slot, entry: entry))
         }

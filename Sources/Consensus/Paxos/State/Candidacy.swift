@@ -11,6 +11,9 @@ struct Candidacy: Hashable, Sendable {
     private(set) var phase: Phase
     /// The ballot whose leader released its lease in favour of this candidate.
     let released: Ballot?
+    /// The other replicas that may hold read leases of that ballot, and when those must be over.
+    private var holders: [NodeID]
+    private var readLeasesEndAt: Instant
     /// When the candidacy began, or when a replica that it still waits for last sent a message.
     private var heardAt: Instant
     /// When the candidacy began, or when the last part of a promise or of a fetch arrived.
@@ -33,10 +36,12 @@ struct Candidacy: Hashable, Sendable {
         var isComplete: Bool { received.count == Int(parts) }
     }
 
-    init(ballot: Ballot, phase: Phase, released: Ballot? = nil, _ settings: Settings, at now: Instant) {
+    init(ballot: Ballot, phase: Phase, release: Handover? = nil, _ settings: Settings, at now: Instant) {
         self.ballot = ballot
         self.phase = phase
-        self.released = released
+        released = release?.ballot
+        holders = release?.holders.filter { $0 != ballot.node } ?? []
+        readLeasesEndAt = holders.isEmpty ? .distantFuture : now + settings.grantSpan(for: settings.lease)
         self.settings = settings
         heardAt = now
         progressAt = now
@@ -52,7 +57,18 @@ struct Candidacy: Hashable, Sendable {
         return min(heardAt + settings.candidacyTimeout, progressAt + settings.transferTimeout)
     }
 
-    var deadline: Instant { min(endsAt, askedAt + settings.heartbeatInterval * 2) }
+    var deadline: Instant { min(endsAt, readLeasesEndAt, askedAt + settings.heartbeatInterval * 2) }
+
+    /// A holder drops its read lease when it promises.
+    var awaitsHolders: Bool { holders.contains { node in !promises.contains { $0.life.node == node } } }
+
+    /// Returns true once, when the read leases of the released ballot must be over.
+    mutating func excuseHolders(at now: Instant) -> Bool {
+        guard now >= readLeasesEndAt else { return false }
+        holders = []
+        readLeasesEndAt = .distantFuture
+        return true
+    }
 
     mutating func asked(at now: Instant) { askedAt = now }
 

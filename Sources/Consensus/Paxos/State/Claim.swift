@@ -9,6 +9,8 @@ enum ImmediateMessage {
     case heartbeat(Heartbeat)
     /// Reports only what is durable already. The lease that it grants lives in memory, and a restarted replica waits until that must be over.
     case heartbeatReply(HeartbeatReply)
+    /// The leader's promises live in memory too.
+    case readGrant(ReadGrant)
     case fetch(Fetch)
     case chosenEntries(ChosenEntries)
     case handover(Handover)
@@ -22,6 +24,7 @@ enum ImmediateMessage {
         case .accept(let message): .accept(message)
         case .heartbeat(let message): .heartbeat(message)
         case .heartbeatReply(let message): .heartbeatReply(message)
+        case .readGrant(let message): .readGrant(message)
         case .fetch(let message): .fetch(message)
         case .chosenEntries(let message): .chosenEntries(message)
         case .handover(let message): .handover(message)
@@ -50,6 +53,7 @@ enum Claim: Hashable, Sendable {
         case (.prepare(let message), .prepare(let ballot)): message.ballot == ballot
         case (.promise(let message), .promise(let ballot, _, _)): message.ballot == ballot
         case (.accepted(let message), .accept(let acknowledgement)): message.acknowledgement == acknowledgement
+        case (.mark(let message), .accept(let accepted)): message.ballot == accepted.ballot && message.upTo <= accepted.upTo
         default: false
         }
     }

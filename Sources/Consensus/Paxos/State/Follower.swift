@@ -3,6 +3,9 @@ struct Follower: Hashable, Sendable {
     /// A later life of the same node has acknowledged nothing, so it gets a `Follower` of its own.
     let life: Life
     var window: SendWindow
+    var holder = LeaseHolder()
+    /// The follower gets a mark for this slot once the leader's own write is synced.
+    var awaitedMark: Slot?
     /// Whether the follower has accepted the current offer of quiescence.
     var isQuiescent = false
     /// The newest `Heartbeat.sentAt` that the follower has echoed. The lease counts from here.

@@ -12,6 +12,8 @@ struct Leadership: Hashable, Sendable {
     private var lastStamp: Stamp
     /// Whether the table has applied `ownEntry`. From then on the leader may answer reads.
     private(set) var isReady = false
+    /// A follower may take the slots up to here for chosen before this leader does.
+    private(set) var markedUpTo: Slot = .none
     var followers: [Follower]
     private(set) var nextHeartbeat: Instant
     private(set) var lastHeartbeat: Instant
@@ -39,7 +41,17 @@ struct Leadership: Hashable, Sendable {
         self.followers = followers.map { Follower(life: $0, window: SendWindow(first: first, settings, at: now)) }
     }
 
-    var deadline: Instant { min(handover?.deadline ?? .distantFuture, nextHeartbeat) }
+    var deadline: Instant { min(handover?.deadline ?? .distantFuture, min(nextHeartbeat, firstReadLeaseEnd)) }
+
+    /// The followers that have read leases, ascending.
+    var holders: [NodeID] { followers.compactMap { $0.holder.holdsLease ? $0.node : nil } }
+    var hasHolders: Bool { followers.contains { $0.holder.holdsLease } }
+    var firstReadLeaseEnd: Instant { followers.reduce(.distantFuture) { min($0, $1.holder.endsAt ?? $0) } }
+    var acknowledgedByHolders: Slot { followers.reduce(last) { $1.holder.holdsLease ? min($0, $1.acknowledged) : $0 } }
+    var owesMarks: Bool { followers.contains { $0.awaitedMark != nil } }
+
+    /// What a successor has to know if this leader gives up its lease now.
+    var release: Handover { Handover(ballot: ballot, holders: holders) }
 
     /// Whether the leader is ready and not handing over. Only then does it change members or settings.
     var isStable: Bool { isReady && handover == nil }
@@ -64,6 +76,11 @@ struct Leadership: Hashable, Sendable {
             last = last.next
             return SlottedEntry(slot: last, entry: Entry(ballot: ballot, stamp: lastStamp, content: content))
         }
+    }
+
+    mutating func mark(upTo slot: Slot, for index: Int) {
+        markedUpTo = max(markedUpTo, slot)
+        if followers[index].awaitedMark == slot { followers[index].awaitedMark = nil }
     }
 
     mutating func applied(upTo slot: Slot) { if let ownEntry, slot >= ownEntry { isReady = true } }

@@ -24,6 +24,13 @@ struct LeaseGrant: Hashable, Sendable {
     var endsAt: Instant { max(guardedUntil, until) }
 }
 
+/// A follower's read lease under the ballot that it has promised (docs/internals/distance.md, "Read leases").
+struct HeldLease: Hashable, Sendable {
+    /// The probe of the first grant. Whatever returns a later probe was sent under this ballot.
+    let since: Instant
+    var endsAt: Instant
+}
+
 /// How fresh this replica's table is. The replica sends the leader a probe, the time on its own clock. A leader that certainly led after
 /// the probe arrived answers with its chosen index.
 struct Freshness: Hashable, Sendable {
@@ -32,7 +39,7 @@ struct Freshness: Hashable, Sendable {
     /// Answers to probes whose slots are not applied yet, ascending.
     private var pending: [Answer] = []
     /// Older probes are from before a pause, and do not count.
-    private let notBefore: Instant?
+    let notBefore: Instant?
     private static let pendingMax = 64
 
     private struct Answer: Hashable, Sendable {

@@ -9,6 +9,8 @@ struct Log: Hashable, Sendable {
     private(set) var byteCount = 0
     /// The bytes of those entries that are long (`Settings.longEntryBytes`).
     private(set) var longByteCount: Int = 0
+    /// The slots that hold a configuration or settings, ascending.
+    private(set) var changes: [Slot] = []
 
     init(start: Slot) { self.start = start }
 
@@ -39,10 +41,16 @@ struct Log: Hashable, Sendable {
         count(slots[index], times: -1)
         count(entry, times: 1)
         slots[index] = entry
+        if !changes.isEmpty { changes.removeAll { $0 == slot } }
+        switch entry.content {
+        case .configuration, .settings: changes.insert(slot, at: changes.firstIndex { $0 > slot } ?? changes.count)
+        case .noOperation, .command: break
+        }
     }
 
     mutating func dropFirst() {
         count(slots.removeFirst(), times: -1)
+        if changes.first == start { changes.removeFirst() }
         start = start.next
     }
 

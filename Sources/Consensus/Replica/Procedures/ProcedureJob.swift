@@ -25,6 +25,7 @@ final class ProcedureJob: TableJob {
         let appliedBelow: UInt64
         /// The table has been given all that is chosen.
         let isTableCurrent: Bool
+        let horizon: ReadHorizon
         /// The disks are full.
         let refusesWrites: Bool
         let unloggedUpTo: [SessionID: UInt64]
@@ -177,12 +178,12 @@ private struct Run {
     private mutating func reply(asRead procedure: Procedure, _ effects: Transaction, _ rows: QuickRows) throws -> Bytes? {
         // Among plain commands it nearly always gets an entry, and the forecast has to know that entry's time.
         if procedure.position == .amongCommands { return nil }
-        guard procedure.isFirstAttempt, moment.isTableCurrent, effects.isReadOnly, !rows.usesExpiry else { return nil }
+        guard procedure.isFirstAttempt, moment.isTableCurrent, effects.isReadOnly, rows.isLinearizable else { return nil }
         guard rows.usesUnapplied else { return effects.reply }
         // Those commands are other connections', and not answered yet. So the procedure may as well come before them.
         guard procedure.position == .first, case (let earlier?, let applied) = try run(procedure, at: rows.time, showsOnlyApplied: true)
         else { return nil }
-        return earlier.effects.isReadOnly && !applied.usesExpiry ? earlier.effects.reply : nil
+        return earlier.effects.isReadOnly && applied.isLinearizable ? earlier.effects.reply : nil
     }
 
     /// The result is nil if the procedure has not come to its end.
@@ -190,6 +191,7 @@ private struct Run {
         -> (ProcedureResult?, QuickRows)
     {
         let rows = QuickRows(tail, machine, at: time, showsOnlyApplied: showsOnlyApplied, stepsMax: stepsMax)
+        rows.horizon = moment.horizon
         let result = port.run(procedure, rows: rows)
         if let failure = rows.failure, !(failure is NeedsOwnThread || failure is KeysLocked) { throw failure }
         usedSteps += stepsMax - tail.table.stepsLeft

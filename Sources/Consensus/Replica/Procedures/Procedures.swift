@@ -81,19 +81,21 @@ final class Procedures {
     /// Runs a procedure of this node on the event loop, if it will probably be a short read. Nil if it is none; nothing has happened then.
     /// It has no session, and no retry.
     func answerAtOnce(_ procedure: Procedure) -> Outcome? {
-        guard let name = procedure.name, let slowRuns = readers[name], let quick = port.quick, let point = replica.leasedTable?.point,
-            point.time.time > 0
+        guard let name = procedure.name, let slowRuns = readers[name], let quick = port.quick, let leased = replica.leasedTable,
+            leased.time.time > 0
         else { return nil }
+        let point: ReadPoint = ReadPoint(slot: leased.horizon.chosenUpTo, time: leased.time)
         return table.readAtOnce(at: point) { applied, machine in
             let now: UInt64 = max(machine.clockOffset.shardTime(of: point.time.time), applied.time)
             let rows = QuickRows(over: applied, machine, at: now, stepsMax: min(stepsMax, Self.stepsAtOnceMax))
+            rows.horizon = leased.horizon
             let result: ProcedureResult? = quick.run(procedure, rows: rows)
             if rows.isOverBudget {
                 readers[name] = slowRuns > 0 ? slowRuns - 1 : nil
             } else if slowRuns < Self.slowRunsMax, rows.failure == nil {
                 readers[name] = slowRuns + 1
             }
-            guard let result, rows.failure == nil, !result.isStopped, result.effects.isReadOnly, !rows.usesExpiry else {
+            guard let result, rows.failure == nil, !result.isStopped, result.effects.isReadOnly, rows.isLinearizable else {
                 // A cache miss says nothing about the next call.
                 let isNoRead: Bool = rows.failure is NeedsOwnThread ? !rows.isOverBudget : rows.failure == nil || rows.failure is KeysLocked
                 if isNoRead { readers[name] = nil }
@@ -165,7 +167,8 @@ final class Procedures {
         let proposals = replica.proposals.number(all: tail == nil, proceduresMax: replica.isQuorumNear ? .max : Self.farJobCountMax)
         guard let first = replica.proposals.firstNumber, !proposals.isEmpty else { return }
         let moment = ProcedureJob.Moment(
-            time: time, appliedBelow: first, isTableCurrent: replica.isTableCurrent, refusesWrites: replica.status.refusesWrites,
+            time: time, appliedBelow: first, isTableCurrent: replica.isTableCurrent, horizon: replica.horizon,
+            refusesWrites: replica.status.refusesWrites,
             unloggedUpTo: unloggedUpTo, conflicts: conflicts)
         let next = ProcedureJob(proposals, over: tail.take() ?? .empty, at: moment, port: quick, stepsMax: stepsMax)
         job = (next, false)
@@ -175,7 +178,7 @@ final class Procedures {
 
     func jobDone() {
         // The lease counts only if it holds after the rows were read.
-        let hasLease: Bool = replica.nowUnderLease != nil
+        let hasLease: Bool = replica.holdsLeaseAndTime
         followLeader()
         guard let (job, isVoid) = job.take(), !isVoid else { return }
         let result: ProcedureJob.Result = job.takeResult()

@@ -1,4 +1,5 @@
 package import Commands
+import Paxos
 package import Rows
 package import ShardState
 
@@ -16,7 +17,11 @@ package final class QuickRows {
     /// Whether an unapplied command names a key that the procedure has used.
     private(set) var usesUnapplied: Bool = false
     /// Whether a key or field that the procedure has used expires between the log's time and its own. Another leader might still find it.
-    private(set) var usesExpiry: Bool = false
+    private var usesExpiry: Bool = false
+    /// Whether another replica may have shown a write to something that the procedure has used.
+    private var missesOpenWrite: Bool = false
+    /// The table has what is chosen as of this horizon.
+    var horizon = ReadHorizon()
     /// `NeedsOwnThread`, `KeysLocked`, or an error of the table.
     private(set) var failure: (any Error)?
 
@@ -42,13 +47,20 @@ package final class QuickRows {
     /// For the last steps of a read that has come to its end. To run it again would cost more than to keep its result.
     package func chargeFinished(_ steps: Int) { try? tail.table.charge(steps) }
 
-    var isOverBudget: Bool { tail.table.stepsLeft < 0 }
+    /// Whether a procedure that has only read applied rows needs no entry, as long as the replica has its lease.
+    var isLinearizable: Bool { !usesExpiry && !missesOpenWrite && !isOpen(EmptyCollection()) }
+
+    private func isOpen(_ keys: some Sequence<Key>) -> Bool { horizon.slot(for: keys) > horizon.chosenUpTo }
+
+    var stepsLeft: Int { tail.table.stepsLeft }
+    var isOverBudget: Bool { stepsLeft < 0 }
 
     /// The row may have expired at `time`.
     package func row(of key: Key) throws -> FoundRow? {
         try noting {
             guard machine.transfers.serves(key) else { throw NeedsOwnThread() }
             guard !machine.deferred.write(key) else { throw KeysLocked(keys: Footprint([key], isExclusive: true)) }
+            if isOpen(CollectionOfOne(key)) { missesOpenWrite = true }
             if !tail.table.showsOnlyBase, tail.concerns(key) {
                 usesUnapplied = true
                 try tail.stage(key, &machine)
@@ -78,6 +90,7 @@ package final class QuickRows {
                 preconditions.libraries = Preconditions.digest(of: outcome)
                 return outcome
             case .modifiedSlots(let keys) where !keys.contains(where: tail.concerns) && !machine.deferred.lock(query):
+                if isOpen(keys) { missesOpenWrite = true }
                 return try machine.answer(query, from: tail.table)
             default: throw NeedsOwnThread()
             }

@@ -47,14 +47,16 @@ final class RangeClaim {
 
     func tick() {
         guard !isRecorded else { return }
-        let leads = replica.status.level >= .v3 ? replica.status.leads : nil
-        if leads != ballot {
-            ballot = leads
-            deadline = leads == nil ? .distantFuture : replica.timing.now
+        // The holder of a read lease runs scripts too, so it has to know whether the log has a range.
+        let ofHolder: Ballot? = hidesMergedKeys ? replica.status.readsUnder : nil
+        let current: Ballot? = replica.status.level >= .v3 ? replica.status.leads ?? ofHolder : nil
+        if current != ballot {
+            ballot = current
+            deadline = current == nil ? .distantFuture : replica.timing.now
         }
         guard replica.timing.now >= deadline else { return }
         deadline = .distantFuture
-        readTransfers { [weak self] reply in if let self, !isRecorded, ballot == leads { compare(reply.transfers) } }
+        readTransfers { [weak self] reply in if let self, !isRecorded, ballot == current { compare(reply.transfers) } }
     }
 
     private func compare(_ transfers: KeyTransfers?) {
@@ -67,7 +69,7 @@ final class RangeClaim {
             // A connected peer has started with these ranges, and has found no key that they would hide.
             guard settings.peers.allSatisfy(connectedNodes.contains) else { return retry() }
         }
-        replica.proposeOwn(.transfer(.claim(keys, isAwaited: isAwaited)))
+        if replica.status.leads != nil { replica.proposeOwn(.transfer(.claim(keys, isAwaited: isAwaited))) }
         if hidesMergedKeys { retry() }
     }
 

@@ -1,27 +1,30 @@
 import Commands
 import ShardState
 
-/// Makes a leader's reads of all keys wait for the transactions across shards that were prepared when they came. Such a transaction may have
+/// Makes linearizable reads of all keys wait for the transactions across shards that were prepared when they came. Such a transaction may have
 /// been acknowledged. Later ones are not waited for: a busy shard always has some.
 final class KeyListReads {
     private let recovery: TransactionRecovery
-    private let read: (Query, QueryID) -> Void
+    private let read: (Query, QueryID, WaitingReads.Line?) -> Void
     private let deliver: (ReplicaAnswer) -> Void
     /// Those that the table answers for the first time, and `changeCount` at their arrival.
     private var reading: [QueryID: (query: Query, changeCount: Int)] = [:]
     private var waiting: [(id: QueryID, query: Query, awaited: [TransactionID])] = []
     private var changeCount: Int = 0
 
-    init(_ recovery: TransactionRecovery, read: @escaping (Query, QueryID) -> Void, deliver: @escaping (ReplicaAnswer) -> Void) {
+    init(
+        _ recovery: TransactionRecovery, read: @escaping (Query, QueryID, WaitingReads.Line?) -> Void,
+        deliver: @escaping (ReplicaAnswer) -> Void
+    ) {
         self.recovery = recovery
         self.read = read
         self.deliver = deliver
     }
 
     /// The table may not have applied all that is chosen yet. So the first answer counts only if no part has changed, and none is undecided.
-    func begin(_ query: Query, for id: QueryID) {
+    func begin(_ query: Query, for id: QueryID, in line: WaitingReads.Line?) {
         guard !waiting.contains(where: { $0.id == id }), reading.updateValue((query, changeCount), forKey: id) == nil else { return }
-        read(query, id)
+        read(query, id, line)
     }
 
     /// Returns true if the read has to be repeated.
@@ -49,7 +52,7 @@ final class KeyListReads {
             } else if states.contains(.prepared) {
                 waiting.append(next)
             } else {
-                read(next.query, next.id)
+                read(next.query, next.id, nil)
             }
         }
     }

@@ -104,6 +104,13 @@ final class ProposalQueue {
         return commands
     }
 
+    /// The nodes whose clients wait for the commands that were taken last.
+    var takenOrigins: [NodeID] {
+        var nodes: [NodeID] = []
+        for case let proposal? in taken where !nodes.contains(proposal.origin) { nodes.append(proposal.origin) }
+        return nodes
+    }
+
     /// `entries` begin with the commands that were taken last.
     func assign(_ entries: [SlottedEntry]) {
         invariant(entries.count >= taken.count, "each command that was taken gets a slot")

@@ -26,6 +26,8 @@ package struct PartRead: Hashable, Sendable {
     package var transaction: Transaction = Transaction(conditions: [], commands: [])
     /// Of collections of `keys`.
     package var pages: [ElementPage] = []
+    /// TTLs may count from the answer's time, so the leader has to give it. The byte form lacks this, since only a leader gets that.
+    package var isForWrite: Bool = false
 
     package init() {}
 

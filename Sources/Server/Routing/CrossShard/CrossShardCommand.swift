@@ -167,7 +167,9 @@ final class CrossShardCommand: CoordinatedTask {
 
     private func run(_ attempt: Attempt) {
         let named: [Key] = command.usedKeys
-        let view: CrossShardView = CrossShardView(attempt, coordinator.links, firstKey: named.first, mayGuess: isScript)
+        // A script with `onWriting` starts again before it writes.
+        let view: CrossShardView = CrossShardView(
+            attempt, coordinator.links, firstKey: named.first, mayGuess: isScript, isForWrite: mayWrite && onWriting == nil)
         self.view = view
         // No thread waits for the keys that the command names, or that earlier attempts have used.
         view.find(named, andProbably: keys.subtracting(named).sorted { $0.precedes($1) }) { [self] in run(on: view, attempt) }

@@ -58,6 +58,7 @@ final class CrossShardView: CrossShardRows {
     private let links: ShardLinks
     /// The shard whose function libraries count.
     private let librariesKey: Key?
+    private let isForWrite: Bool
     private var shards: [String: Shard] = [:]
     private var byKey: [Key: Found] = [:]
     /// A run knows a collection by its index here, from 1.
@@ -68,7 +69,8 @@ final class CrossShardView: CrossShardRows {
     /// Rows that a real run may never use have their own budget, so that they can't fail it.
     private var prefetchedByteCount: Int = 0
 
-    init(_ attempt: Attempt, _ links: ShardLinks, firstKey: Key?, mayGuess: Bool) {
+    init(_ attempt: Attempt, _ links: ShardLinks, firstKey: Key?, mayGuess: Bool, isForWrite: Bool) {
+        self.isForWrite = isForWrite
         self.attempt = attempt
         self.links = links
         librariesKey = firstKey
@@ -315,6 +317,7 @@ final class CrossShardView: CrossShardRows {
         read.holder = attempt.hasLocks ? attempt.id : nil
         read.keys = keys
         read.wantsRows = wantsRows
+        read.isForWrite = isForWrite
         read.transaction = Transaction(conditions: [], commands: queries.map(Command.query))
         return read
     }

@@ -26,7 +26,7 @@ extension AcceptorCheck {
         case .heartbeat(let message): claim(message.chosenUpTo, votes)
         case .heartbeatReply(let message): check(message.acknowledgement, votes) ?? claim(message.chosenUpTo, votes)
         case .chosenEntries(let message): check(message, votes)
-        case .introduction, .preVote, .preVoteReply, .rejection, .fetch, .handover: nil
+        case .introduction, .preVote, .preVoteReply, .rejection, .fetch, .handover, .mark, .readGrant: nil
         }
     }
 

@@ -55,7 +55,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     var isJudgedUnderLoad: Bool { self == .openWrites || self == .busyLaggard }
 
     /// How the cluster reads; nil if the seed decides.
-    var reads: ClusterSettings.Reads? {
+    var reads: ReadMode? {
         switch self {
         case .service, .laggard, .olderCopy, .openWrites, .busyLaggard, .witness, .expiryLoad, .clockReset, .contention, .lostShard: nil
         case .pause, .correctedPause: .lease

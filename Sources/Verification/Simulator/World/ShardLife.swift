@@ -388,7 +388,7 @@ extension Message {
     fileprivate var isVote: Bool {
         switch self {
         case .preVoteReply(let message): message.isGranted
-        case .prepare, .promise, .accept, .accepted, .heartbeat, .heartbeatReply, .handover: true
+        case .prepare, .promise, .accept, .accepted, .heartbeat, .heartbeatReply, .handover, .mark, .readGrant: true
         // A replica may send a pre-vote before it learns that it is an older copy. No other replica answers it.
         case .preVote, .introduction, .rejection, .fetch, .chosenEntries: false
         }

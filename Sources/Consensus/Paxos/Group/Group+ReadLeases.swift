@@ -1,0 +1,87 @@
+/// Lets followers answer linearizable reads (docs/internals/distance.md, "Read leases").
+extension Group {
+    /// The followers that this leader's writes wait for, ascending.
+    package var holders: [NodeID] { leadership?.holders ?? [] }
+
+    mutating func use(_ reads: ReadMode, _ now: Instant) {
+        // The heartbeats so far have asked for no lease.
+        if settings.reads == .quorum, reads != .quorum { leadership?.invalidateLease(before: now + TimeSpan(nanoseconds: 1)) }
+        if reads == .quorum { acceptor.lease = nil }
+        settings.reads = reads
+    }
+
+    // MARK: The leader
+
+    /// Whether the follower is to have a read lease once it keeps up. Without streams it would get no large entry.
+    func shouldHoldLease(_ follower: Follower) -> Bool {
+        settings.reads == .everywhere && level >= .v4 && canLead(follower) && streams.contains(follower.node) && !hasSlowerDisk(follower)
+    }
+
+    mutating func renewReadLease(at index: Int, answering reply: HeartbeatReply, _ now: Instant, _ output: inout Output) {
+        guard settings.reads == .everywhere, let follower = leadership?.followers[index], let last = leadership?.last,
+            shouldHoldLease(follower), follower.currentSince != nil, mayDelegate
+        else { return }
+        switch leadership?.followers[index].holder.review(
+            acknowledged: follower.acknowledged, last: last, sentAt: reply.sentAt, settings, at: now)
+        {
+        case .grant?: grantReadLease(at: index, answering: reply, now, &output)
+        case .needsTrial? where proposalRoom > 0 && !refusesWrites:
+            propose([.noOperation], now, &output)
+            leadership?.followers[index].holder.beginTrial(of: last.next, at: now)
+        case .needsTrial?, .refuse?, nil: break
+        }
+    }
+
+    private mutating func grantReadLease(at index: Int, answering reply: HeartbeatReply, _ now: Instant, _ output: inout Output) {
+        guard let followers = leadership?.followers else { return }
+        let node: NodeID = followers[index].node
+        let echoes: [Instant] = followers.filter { $0.node != node && isVoter($0) }.compactMap(\.echoed)
+        guard let span = settings.readLease(from: now, otherEchoes: echoes, grantsNeeded: otherVotesNeeded) else { return }
+        noteReadLease(at: index, until: now + settings.grantSpan(for: span))
+        guard let slot = leadership?.followers[index].holder.admittedAfter else { return }
+        send(.readGrant(ReadGrant(ballot: reply.ballot, probe: reply.probe, lease: span, needs: slot)), to: node, &output)
+    }
+
+    /// Until `end` this leader waits for the follower, and promises no other ballot.
+    mutating func noteReadLease(at index: Int, until end: Instant) {
+        guard let ballot = leads else { return }
+        let horizon: Slot = horizon
+        leadership?.followers[index].holder.grant(until: end, horizon: horizon)
+        grant.extend(for: ballot, until: end)
+    }
+
+    /// Stops waiting for the holders whose leases must be over.
+    mutating func excuseHolders(_ now: Instant, _ output: inout Output) {
+        guard now >= leadership?.firstReadLeaseEnd ?? .distantFuture, let followers = leadership?.followers else { return }
+        let acknowledged: Slot = acknowledgedByQuorum(of: chosen.governing(chosenUpTo.next))
+        for (index, follower) in followers.enumerated() where now >= follower.holder.endsAt ?? .distantFuture {
+            leadership?.followers[index].holder.excuse(hasHeldUpWrites: follower.acknowledged < acknowledged, at: now)
+        }
+        advanceChosen(now, &output)
+    }
+
+    // MARK: A holder
+
+    mutating func handle(_ message: ReadGrant, in envelope: Envelope, _ now: Instant) {
+        guard message.ballot == promised, message.ballot == acceptor.ballot, message.ballot.node == envelope.from.node else { return }
+        guard settings.leasedReads, message.probe <= now, message.probe >= freshness.notBefore ?? message.probe else { return }
+        guard envelope.configuration == configuration?.number, !isChangeUnderWay else { return }
+        guard acceptor.upTo >= message.needs, chosenUpTo.next >= acceptor.first else { return }
+        let end: Instant = message.probe + message.lease
+        acceptor.lease = HeldLease(since: acceptor.lease?.since ?? message.probe, endsAt: max(acceptor.lease?.endsAt ?? end, end))
+    }
+
+    /// When this follower's read lease ends. Nil if it has none, or no table to read.
+    var readLeaseEnd: Instant? {
+        guard let lease = acceptor.lease, isBootstrapped, catchUp.snapshot == nil, table.isRolledForward else { return nil }
+        return lease.endsAt
+    }
+
+    /// The other followers wait for a holder's acknowledgement. By way of the leader it would take half a round trip longer.
+    func shareAcknowledgement(_ message: Accepted, restingOn durable: DurableClaim, _ output: inout Output) {
+        guard acceptor.lease != nil else { return }
+        for life in otherLives where life.node != acceptor.ballot.node && !life.incarnation.isWitness {
+            send(.accepted(message), restingOn: durable, to: life.node, &output)
+        }
+    }
+}

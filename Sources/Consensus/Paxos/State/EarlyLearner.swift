@@ -1,0 +1,36 @@
+/// The votes that a follower counts itself under one ballot, so that it need not wait for the leader's chosen index
+/// (docs/internals/distance.md, "Early learning").
+struct EarlyLearner: Hashable, Sendable {
+    /// The leader's highest mark.
+    private(set) var mark: Mark?
+    /// The acknowledgements of other followers, ascending by node.
+    private var votes: [Vote] = []
+
+    private struct Vote: Hashable, Sendable {
+        let life: Life
+        let upTo: Slot
+    }
+
+    mutating func note(_ next: Mark) { if next.upTo > mark?.upTo ?? .none { mark = next } }
+
+    mutating func note(acknowledged slot: Slot, by life: Life) {
+        guard slot > acknowledged(by: life) else { return }
+        votes.removeAll { $0.life.node == life.node }
+        votes.insert(Vote(life: life, upTo: slot), at: votes.firstIndex { $0.life.node > life.node } ?? votes.count)
+    }
+
+    /// The highest marked slot that a quorum and all holders have acknowledged. `own` is the acknowledgement of `node`, which is this replica.
+    func chosenUpTo(own: Slot, of node: NodeID, in configuration: Configuration) -> Slot {
+        guard let mark else { return .none }
+        var end: Slot = min(mark.upTo, own)
+        var slots: [Slot] = []
+        for member in configuration.members where member.isVoter {
+            let slot: Slot = member.node == node ? own : member.node == mark.ballot.node ? mark.upTo : acknowledged(by: member.life)
+            if mark.holders.contains(member.node) { end = min(end, slot) }
+            slots.append(slot)
+        }
+        return min(end, slots.sorted(by: >).dropFirst(configuration.quorum - 1).first ?? .none)
+    }
+
+    private func acknowledged(by life: Life) -> Slot { votes.first { $0.life == life }?.upTo ?? .none }
+}

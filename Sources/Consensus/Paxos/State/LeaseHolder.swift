@@ -1,0 +1,66 @@
+/// A leader's record of one follower's read lease, and the decision whether the follower keeps up well enough to have one
+/// (docs/internals/distance.md, "Holders that fall behind").
+struct LeaseHolder: Hashable, Sendable {
+    enum Verdict {
+        case grant
+        case refuse
+        /// The follower first has to acknowledge a new entry in time.
+        case needsTrial
+    }
+
+    /// No slot is shown without the follower before this moment. Nil once the leader has excused it.
+    private(set) var endsAt: Instant?
+    /// Slots up to here may have been shown without the follower.
+    private(set) var admittedAfter: Slot = .none
+    /// A proposed slot by which the leader measures whether the follower is late.
+    private var sample: Sample?
+    private var backOff: TimeSpan = .zero
+    private var retriesAt: Instant = .zero
+
+    private struct Sample: Hashable, Sendable {
+        let slot: Slot
+        let takenAt: Instant
+    }
+
+    private static let backOffMin: TimeSpan = .milliseconds(1000)
+    private static let backOffMax: TimeSpan = .milliseconds(16_000)
+    private static let relapseTime: TimeSpan = .milliseconds(60_000)
+
+    var holdsLease: Bool { endsAt != nil }
+
+    /// Call this for the reply to the heartbeat of `sentAt`. Lateness is measured between two sendings, so distance does not count.
+    mutating func review(acknowledged: Slot, last: Slot, sentAt: Instant, _ settings: Settings, at now: Instant) -> Verdict {
+        let isOwed: Bool = acknowledged < sample?.slot ?? .none
+        let age: TimeSpan = sample.map { sentAt - $0.takenAt } ?? .zero
+        let isLate: Bool = isOwed && age > settings.lease / 3
+        if holdsLease {
+            if !isOwed { sample = acknowledged < last ? Sample(slot: last, takenAt: now) : nil }
+            return isLate ? .refuse : .grant
+        }
+        guard sample != nil else {
+            if backOff == .zero, acknowledged == last { return .grant }
+            return now >= retriesAt ? .needsTrial : .refuse
+        }
+        guard !isLate, age <= settings.lease else {
+            sample = nil
+            retriesAt = now + Self.backOffMin
+            return .refuse
+        }
+        return isOwed ? .refuse : .grant
+    }
+
+    mutating func beginTrial(of slot: Slot, at now: Instant) { sample = Sample(slot: slot, takenAt: now) }
+
+    mutating func grant(until end: Instant, horizon: Slot) {
+        if endsAt == nil { admittedAfter = horizon }
+        endsAt = max(endsAt ?? end, end)
+    }
+
+    mutating func excuse(hasHeldUpWrites: Bool, at now: Instant) {
+        endsAt = nil
+        sample = nil
+        guard hasHeldUpWrites else { return }
+        backOff = now - retriesAt > Self.relapseTime ? Self.backOffMin : min(max(backOff * 2, Self.backOffMin), Self.backOffMax)
+        retriesAt = now + backOff
+    }
+}

@@ -1,0 +1,132 @@
+import Commands
+internal import DequeModule
+import Paxos
+import Rows
+import ShardState
+
+/// Tries the scripts of this node's clients as reads, while its replica holds a read lease (docs/internals/distance.md, "Reads below the horizon").
+///
+/// The later commands of a connection wait behind its script. If that has to go to the leader, they all follow it.
+final class LocalProcedures {
+    typealias Completion = (ServiceReply) -> Void
+
+    private struct Request {
+        let command: Command
+        let completion: Completion
+    }
+
+    /// A script that was no read skips twice as many calls each time.
+    private struct BackOff {
+        let length: Int
+        var callsLeft: Int
+    }
+
+    private static let skippedCallsMax: Int = 255
+    private static let backOffsMax: Int = 1024
+    private static let jobCountMax: Int = 64
+    /// The leader is quicker than a table that takes longer.
+    private static let waitMax: TimeSpan = .milliseconds(250)
+
+    private let port: any QuickProcedurePort
+    private let replica: Replica
+    private let table: any TablePort
+    private let clients: any ClientPort
+    private var lines: [ConnectionID: Deque<Request>] = [:]
+    /// The first request of each line. The job has the first ones of these.
+    private var heads: Deque<(connection: ConnectionID, procedure: Procedure, since: Instant)> = []
+    /// A job is void once its procedures have gone to the leader.
+    private var job: (job: ReadingJob, isVoid: Bool)?
+    /// By a script's hash or a function's name. All transactions share one.
+    private var backOffs: [Bytes?: BackOff] = [:]
+
+    init(port: any QuickProcedurePort, _ replica: Replica, table: any TablePort, clients: any ClientPort) {
+        self.port = port
+        self.replica = replica
+        self.table = table
+        self.clients = clients
+    }
+
+    var deadline: Instant? { heads.first.map { $0.since + Self.waitMax } }
+
+    /// Returns false if the command has to go to the leader now.
+    func takes(_ command: Command, of connection: ConnectionID, completion: @escaping Completion) -> Bool {
+        if lines[connection] == nil {
+            guard case .mutation(.procedure(let procedure)) = command, procedure.position == .first, connection.isClient,
+                heads.count < replica.limits.proceduresMax, isWorthTrying(procedure)
+            else { return false }
+            heads.append((connection, procedure, replica.timing.now))
+        }
+        lines[connection, default: []].append(Request(command: command, completion: completion))
+        return true
+    }
+
+    private func isWorthTrying(_ procedure: Procedure) -> Bool {
+        guard replica.isHolder, job?.isVoid != true else { return false }
+        guard backOffs[procedure.name]?.callsLeft ?? 0 > 0 else { return true }
+        backOffs[procedure.name]?.callsLeft -= 1
+        return false
+    }
+
+    /// Call this in each event loop iteration.
+    func runNext() {
+        guard let deadline else { return }
+        guard replica.timing.now < deadline else { return forwardAll() }
+        guard job == nil else { return }
+        guard replica.isHolder, replica.holdsLeaseAndTime, replica.isTableCurrent, let time = replica.expiry.time else {
+            return forwardAll()
+        }
+        let next: ReadingJob = ReadingJob(
+            heads.prefix(Self.jobCountMax).map(\.procedure), below: replica.horizon, at: time, port: port,
+            stepsMax: replica.limits.procedureStepsMax)
+        job = (next, false)
+        table.run(next)
+    }
+
+    /// Returns false if the table has finished another job.
+    func finishJob() -> Bool {
+        guard let verdicts = job?.job.verdicts else { return false }
+        guard job.take()?.isVoid == false else { return true }
+        for verdict in verdicts {
+            guard let head = heads.popFirst() else { break }
+            switch verdict {
+            case .reply(let reply):
+                backOffs[head.procedure.name] = nil
+                answer(head.connection, with: reply)
+            case .conflict: forward(head.connection)
+            case .noRead:
+                backOff(head.procedure.name)
+                forward(head.connection)
+            }
+        }
+        return true
+    }
+
+    func forwardAll() {
+        job?.isVoid = true
+        while let head = heads.popFirst() { forward(head.connection) }
+    }
+
+    private func answer(_ connection: ConnectionID, with reply: Bytes?) {
+        let answered: Request? = lines[connection]?.popFirst()
+        if case .mutation(.procedure(let next))? = lines[connection]?.first?.command, isWorthTrying(next) {
+            heads.append((connection, next, replica.timing.now))
+        } else {
+            forward(connection)
+        }
+        answered?.completion(.outcome(.value(reply)))
+    }
+
+    /// The line stays until it is empty, since a refusal's completion may bring the connection's next command.
+    private func forward(_ connection: ConnectionID) {
+        while let request = lines[connection]?.popFirst() {
+            clients.execute(request.command, of: connection, completion: request.completion)
+        }
+        lines[connection] = nil
+    }
+
+    private func backOff(_ name: Bytes?) {
+        let length: Int = backOffs[name].map { min(2 * $0.length + 1, Self.skippedCallsMax) } ?? 0
+        if backOffs.count >= Self.backOffsMax { backOffs = [:] }
+        backOffs[name] = BackOff(length: length, callsLeft: length)
+    }
+}

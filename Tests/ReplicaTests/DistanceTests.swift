@@ -1,0 +1,170 @@
+import Commands
+import Paxos
+import Replica
+import Rows
+import ShardState
+import Sharding
+import Testing
+
+/// Three datacenters, 60 ms of round trip apart, in virtual time. The first one leads.
+private final class Datacenters {
+    final class Call {
+        var reply: ServiceReply?
+        var roundTrips = Double.infinity
+        var text: String? {
+            if case .outcome(.value(let value))? = reply { value.map { String(decoding: $0, as: UTF8.self) } ?? "nil" } else { nil }
+        }
+    }
+
+    let world: World
+
+    init(_ reads: ReadMode) {
+        var cluster = ClusterSettings()
+        cluster.reads = reads
+        world = World(seed: 7, cluster: cluster, preferredLeader: NodeID(rawValue: 1))
+        world.network.latency = 30_000...30_000
+        for machine in world.machines {
+            machine.start()
+            machine.life?.server.streamsChanged(with: world.nodes.filter { $0 != machine.node })
+        }
+        pass(6000)
+        #expect(world.leader?.node == NodeID(rawValue: 1))
+        for node in UInt16(1)...3 {
+            wait(write("SET k old", at: node))
+            wait(run("push", "queue", at: node))
+        }
+        pass(300)
+    }
+
+    deinit { #expect(world.failures.isEmpty, "\(world.report)") }
+
+    func pass(_ milliseconds: Int64) { world.run(for: .milliseconds(milliseconds)) }
+
+    @discardableResult func wait(_ call: Call) -> Call {
+        #expect(world.run { call.reply != nil })
+        return call
+    }
+
+    @discardableResult func write(_ line: String, at node: UInt16) -> Call { send(.mutation(.request(line)), at: node, of: 9) }
+    func read(_ line: String, at node: UInt16, of connection: UInt64 = 1) -> Call { send(.query(.request(line)), at: node, of: connection) }
+
+    func run(_ name: String, _ key: String, at node: UInt16, _ position: Procedure.Position = .first) -> Call {
+        send(.mutation(.procedure(script(name, key, position))), at: node, of: 8)
+    }
+
+    func send(_ command: Command, at node: UInt16, of connection: UInt64 = 1) -> Call {
+        let call = Call()
+        let start = world.now
+        world[node].life?.server.execute(command, isLocal: false, connection: ConnectionID(rawValue: connection)) { [unowned world] in
+            call.reply = $0
+            call.roundTrips = (world.now - start).milliseconds / 60
+        }
+        return call
+    }
+}
+
+@Suite("Writes and reads far from the leader")
+struct DistanceTests {
+    @Test(arguments: [ReadMode.lease, .quorum]) func aFollowerAnswersAWriteAfterOneRoundTripAndTheLeaderShowsIt(reads: ReadMode) {
+        let cluster = Datacenters(reads)
+        #expect(cluster.wait(cluster.write("SET k new", at: 3)).roundTrips < 1.2)
+        #expect(cluster.wait(cluster.read("GET k", at: 1)).text == "new")
+    }
+
+    @Test func aMarkCoversTheWritesBeforeIt() {
+        let cluster = Datacenters(.lease)
+        let copy = cluster.write("COPY k copy", at: 3)
+        cluster.pass(25)
+        cluster.write("SET k new", at: 1)
+        cluster.wait(copy)
+        #expect(cluster.wait(cluster.read("GET k", at: 1)).text == "new")
+    }
+
+    @Test func theLeadersOwnWritesHoldUpNoRead() {
+        let cluster = Datacenters(.lease)
+        cluster.write("SET k new", at: 1)
+        cluster.pass(10)
+        #expect(cluster.wait(cluster.read("GET k", at: 1)).roundTrips < 0.1)
+    }
+
+    @Test func aReadOfAnotherKeyWaitsOnlyBehindItsOwnConnection() {
+        let cluster = Datacenters(.lease)
+        cluster.wait(cluster.write("SET k new", at: 3))
+        let reads = [cluster.read("GET k", at: 1), cluster.read("GET other", at: 1), cluster.read("GET other", at: 1, of: 2)]
+        #expect(reads.map { cluster.wait($0).roundTrips < 0.1 } == [false, false, true])
+    }
+
+    @Test func readsAndEntriesWithoutKeysConcernAll() {
+        let cluster = Datacenters(.lease)
+        cluster.wait(cluster.write("SET third 1", at: 3))
+        #expect(cluster.wait(cluster.send(.query(.count), at: 1)).reply == .outcome(.integer(3)))
+        cluster.wait(cluster.write("FLUSHALL", at: 3))
+        #expect(cluster.wait(cluster.read("GET k", at: 1)).text == "nil")
+    }
+
+    @Test func aScriptAtTheLeaderShowsAFollowersWrite() {
+        let cluster = Datacenters(.lease)
+        cluster.wait(cluster.write("SET k new", at: 3))
+        #expect(cluster.wait(cluster.run("get", "queue", at: 1)).roundTrips < 0.1)
+        #expect(cluster.wait(cluster.run("get", "k", at: 1)).text == "new")
+    }
+
+    @Test(arguments: UInt16(1)...3, UInt16(1)...3) func eachReplicaShowsTheWritesOfEach(writer: UInt16, reader: UInt16) {
+        let cluster = Datacenters(.everywhere)
+        #expect(cluster.wait(cluster.write("SET k new", at: writer)).roundTrips < (writer == 1 ? 1.2 : 1.7))
+        let read = cluster.wait(cluster.read("GET k", at: reader))
+        #expect(read.text == "new" && read.roundTrips < 0.1)
+        let script = cluster.wait(cluster.run("get", "k", at: reader))
+        #expect(script.text == "new" && script.roundTrips < 0.1)
+        #expect(cluster.world[reader].life?.server.report.forwardedReadCount == 0)
+    }
+
+    @Test func aHolderWaitsForAWriteThatItDoesNotKnowToBeChosen() {
+        let cluster = Datacenters(.everywhere)
+        cluster.world.network.setCut(true, from: NodeID(rawValue: 2), to: NodeID(rawValue: 3))
+        cluster.wait(cluster.write("SET k new", at: 1))
+        let calls = [cluster.read("GET k", at: 3), cluster.run("get", "k", at: 3), cluster.read("GET other", at: 3, of: 2)]
+        #expect(calls.map { cluster.wait($0).text } == ["new", "new", "nil"])
+        #expect(calls[2].roundTrips < 0.1)
+    }
+
+    @Test func aHolderThatIsCutOffPausesWritesOnceAndStopsReading() {
+        let cluster = Datacenters(.everywhere)
+        cluster.world.network.isolate(NodeID(rawValue: 3))
+        #expect(cluster.wait(cluster.write("SET k new", at: 1)).roundTrips < 600 / 60)
+        let calls = [cluster.read("GET k", at: 3), cluster.run("get", "k", at: 3)]
+        #expect(cluster.wait(cluster.write("SET other 1", at: 2)).roundTrips < 1.2)
+        cluster.world.network.heal()
+        #expect(calls.map { cluster.wait($0).text } == ["new", "new"])
+        #expect(cluster.world.run { cluster.world[3].life?.server.report.holdsReadLease == true })
+    }
+
+    @Test func aKeyThatHasJustExpiredTakesItsPipelineToTheLeader() {
+        let cluster = Datacenters(.everywhere)
+        cluster.wait(cluster.write("SET brief 1 PX 200", at: 3))
+        cluster.pass(300)
+        let reads = [cluster.read("GET brief", at: 3), cluster.read("GET k", at: 3), cluster.read("GET k", at: 3, of: 2)]
+        cluster.pass(10)
+        let late = cluster.read("GET k", at: 3)
+        #expect((reads + [late]).map { cluster.wait($0).roundTrips < 0.1 } == [false, false, true, false])
+        #expect(reads[0].text == "nil")
+        #expect(cluster.world[3].life?.server.report.forwardedReadCount == 3)
+        #expect(cluster.wait(cluster.read("GET k", at: 3)).roundTrips < 0.1)
+    }
+
+    @Test func aScriptThatWritesTakesTheLaterOnesToTheLeader() {
+        let cluster = Datacenters(.everywhere)
+        let calls = [
+            cluster.run("get", "n", at: 3), cluster.run("increment", "n", at: 3, .behindProcedures),
+            cluster.run("get", "n", at: 3, .behindProcedures),
+        ]
+        #expect(calls.map { cluster.wait($0).text } == ["-", "-", "1"])
+        #expect(calls[0].roundTrips < 0.1)
+    }
+
+    @Test func theLeaderAnswersForAHolderWhoseTableHangs() {
+        let cluster = Datacenters(.everywhere)
+        cluster.world[3].tableDelay = 60_000_000...60_000_000
+        #expect([cluster.read("GET k", at: 3), cluster.run("get", "k", at: 3)].map { cluster.wait($0).text } == ["old", "old"])
+    }
+}
