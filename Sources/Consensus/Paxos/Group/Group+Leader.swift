@@ -31,6 +31,7 @@ extension Group {
     {
         guard !contents.isEmpty, let entries = leadership?.propose(contents, stamp: stamp) else { return }
         append(entries, now, &output)
+        leadership?.awaitHolders(at: now)
         planMarks(forClientsAt: origins)
     }
 

@@ -9,9 +9,9 @@ struct MemberRequest: Hashable, Sendable {
 /// Changes the members and the feature level through the log, one change at a time. A newcomer joins as a learner, and votes once it has
 /// caught up (docs/internals/membership.md, "Replacing a member" and "Changing members").
 extension Group {
-    /// Whether a configuration or settings entry is not chosen yet, or a configuration does not govern all open slots yet. The two kinds
+    /// Whether a configuration or settings entry of this ballot is not chosen yet, or a configuration does not govern all open slots yet. The two kinds
     /// exclude each other: a new member has to support the settings, and the leader asks all members before it changes them.
-    var isChangeUnderWay: Bool { isConfigurationPending || log.changes.last ?? .none > chosenUpTo }
+    var isChangeUnderWay: Bool { isConfigurationPending || log.changes.contains { $0 > chosenUpTo && log[$0]?.ballot == acceptor.ballot } }
 
     /// Continues a change that this leader or an earlier one has begun.
     mutating func tickConfiguration(_ now: Instant, _ output: inout Output) {

@@ -27,7 +27,7 @@ extension Group {
         case .grant?: grantReadLease(at: index, answering: reply, now, &output)
         case .needsTrial? where proposalRoom > 0 && !refusesWrites:
             propose([.noOperation], now, &output)
-            leadership?.followers[index].holder.beginTrial(of: last.next, at: now)
+            leadership?.followers[index].holder.expect(last.next, acknowledged: follower.acknowledged, at: now)
         case .needsTrial?, .refuse?, nil: break
         }
     }

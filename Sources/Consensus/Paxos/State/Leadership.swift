@@ -78,6 +78,12 @@ struct Leadership: Hashable, Sendable {
         }
     }
 
+    mutating func awaitHolders(at now: Instant) {
+        for index in followers.indices where followers[index].holder.holdsLease {
+            followers[index].holder.expect(last, acknowledged: followers[index].acknowledged, at: now)
+        }
+    }
+
     mutating func mark(upTo slot: Slot, for index: Int) {
         markedUpTo = max(markedUpTo, slot)
         if followers[index].awaitedMark == slot { followers[index].awaitedMark = nil }

@@ -51,6 +51,8 @@ struct Freshness: Hashable, Sendable {
 
     mutating func note(probe: Instant, needs slot: Slot, appliedUpTo: Slot) {
         if let notBefore, probe < notBefore { return }
+        // The horizon of an earlier leader may never be chosen, and must not hold up this answer.
+        while let last = pending.last, last.needs > slot, last.probe <= probe { pending.removeLast() }
         if pending.count < Self.pendingMax { pending.append(Answer(probe: probe, needs: slot)) }
         applied(upTo: appliedUpTo)
     }

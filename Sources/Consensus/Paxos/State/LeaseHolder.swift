@@ -34,7 +34,7 @@ struct LeaseHolder: Hashable, Sendable {
         let age: TimeSpan = sample.map { sentAt - $0.takenAt } ?? .zero
         let isLate: Bool = isOwed && age > settings.lease / 3
         if holdsLease {
-            if !isOwed { sample = acknowledged < last ? Sample(slot: last, takenAt: now) : nil }
+            expect(last, acknowledged: acknowledged, at: now)
             return isLate ? .refuse : .grant
         }
         guard sample != nil else {
@@ -49,7 +49,10 @@ struct LeaseHolder: Hashable, Sendable {
         return isOwed ? .refuse : .grant
     }
 
-    mutating func beginTrial(of slot: Slot, at now: Instant) { sample = Sample(slot: slot, takenAt: now) }
+    /// Measures how long the follower takes for the slot, unless it still owes an earlier one. For one without a lease this begins a trial.
+    mutating func expect(_ slot: Slot, acknowledged: Slot, at now: Instant) {
+        if acknowledged >= sample?.slot ?? .none { sample = acknowledged < slot ? Sample(slot: slot, takenAt: now) : nil }
+    }
 
     mutating func grant(until end: Instant, horizon: Slot) {
         if endsAt == nil { admittedAfter = horizon }
