@@ -1,15 +1,12 @@
 extension ClusterDescription {
-    /// A running node reloads nodes, shards, addresses, families and users. All other settings need a restart.
+    /// A running node reloads nodes, shards, addresses, families, `reads` and users. All other settings need a restart.
     package func needsRestart(for next: ClusterDescription) -> Bool {
-        var own = settings
-        own.families = next.settings.families
-        return own != next.settings || encryption != next.encryption
+        settings.reloading(next.settings) != next.settings || encryption != next.encryption
     }
 
-    /// These nodes, shards and families, with what a node that runs with `running` keeps until it restarts.
+    /// This description, with what a node that runs with `running` keeps until it restarts.
     package func withSettings(of running: ClusterDescription) -> ClusterDescription {
-        var kept = running.settings
-        kept.families = settings.families
+        let kept: ClusterSettings = running.settings.reloading(settings)
         return ClusterDescription(name: name, nodes: nodes, shards: shards + removedShards, settings: kept).withAccess(of: running)
     }
 

@@ -46,6 +46,11 @@ package struct ClusterDescription: Hashable, Sendable {
 
     /// The nodes on which the cluster file places replicas of a shard, ascending.
     package func nodes(of shard: ShardDescription) -> [NodeID] { shard.nodes ?? nodes.map(\.id) }
+
+    /// Who answers a group's linearizable reads. Nodes poll the map in their own tables, so read leases would gain it nothing.
+    package func reads(of shard: ShardDescription) -> ReadMode {
+        shard.id == Self.mapID && settings.reads == .everywhere ? .lease : shard.reads ?? settings.reads
+    }
 }
 
 package struct NodeDescription: Hashable, Sendable {
@@ -92,15 +97,18 @@ package struct ShardDescription: Hashable, Sendable {
     package let isRemoved: Bool
     /// It has got keys that no shard had, while the cluster ran.
     package let isAdded: Bool
+    /// Nil means the cluster's setting.
+    package let reads: ReadMode?
 
     package init(
         id: ShardID, name: String, keys: KeyRange, preferredLeader: NodeID?, nodes: [NodeID]? = nil, source: ShardID? = nil,
-        witnesses: [NodeID] = [], target: ShardID? = nil, isRemoved: Bool = false, isAdded: Bool = false
+        witnesses: [NodeID] = [], target: ShardID? = nil, isRemoved: Bool = false, isAdded: Bool = false, reads: ReadMode? = nil
     ) {
         self.source = source
         self.target = target
         self.isRemoved = isRemoved
         self.isAdded = isAdded
+        self.reads = reads
         self.witnesses = witnesses
         self.id = id
         self.name = name
@@ -115,6 +123,6 @@ package struct ShardDescription: Hashable, Sendable {
     func with(keys: KeyRange) -> ShardDescription {
         ShardDescription(
             id: id, name: name, keys: keys, preferredLeader: preferredLeader, nodes: nodes, source: source, witnesses: witnesses,
-            target: target, isRemoved: isRemoved, isAdded: isAdded)
+            target: target, isRemoved: isRemoved, isAdded: isAdded, reads: reads)
     }
 }

@@ -33,4 +33,12 @@ package struct ClusterSettings: Hashable, Sendable {
     package var cacheBytes = 256 << 20
 
     package init() {}
+
+    /// Takes from `next` the settings that change without a restart.
+    func reloading(_ next: ClusterSettings) -> ClusterSettings {
+        var settings: ClusterSettings = self
+        settings.families = next.families
+        settings.reads = next.reads
+        return settings
+    }
 }

@@ -13,10 +13,10 @@ import Yams
 ///
 /// A node that has been taken out leaves `dc1: removed`.
 /// A shard may have `nodes: [NAME, …]` or `replicas: COUNT`, and the file `replicas: COUNT` for all shards that say neither.
-/// With `witnesses: [NAME, …]`, its replicas on these nodes have no rows.
+/// With `witnesses: [NAME, …]`, its replicas on these nodes have no rows. Its `reads:` overrides the cluster's.
 /// With `from: SHARD`, a shard gets its keys from another one. With `into: SHARD` it gives them all away, and with `removed: true` it has no group.
 /// `decree apply` writes `placed: { SHARD: [NAME, …] }` and `added: [SHARD, …]` (`ClusterRows.remembered`).
-/// A node may have `http: HOST:PORT` and `listen: HOST`. At the top level, optional: `reads: lease|quorum`, `transport: udp|tcp`,
+/// A node may have `http: HOST:PORT` and `listen: HOST`. At the top level, optional: `reads: lease|quorum|everywhere`, `transport: udp|tcp`,
 /// `request-timeout: 5s`, `staleness: 5s`, `monitoring: open|tls|users`,
 /// `tls: { certificates, plain, clients }`, `users` or `users-file`,
 /// `limits: { key-bytes, value-bytes, log-slots, log-bytes, snapshots, disk-reserve, cache-bytes }`.
@@ -103,10 +103,11 @@ package enum ClusterFile {
         guard removed == nil || removed?.lowercased() == "true" else {
             throw fields.problem("removed", "write true, or leave the field out")
         }
+        let reads: ReadMode? = try fields.choice("reads", of: ReadMode.self)
         try fields.refuseOthers()
         return ShardDescription(
             id: ShardID(name: fields.name), name: fields.name, keys: keys, preferredLeader: leader, nodes: ids, source: source,
-            witnesses: witnesses, target: target, isRemoved: removed != nil, isAdded: memory.isAdded)
+            witnesses: witnesses, target: target, isRemoved: removed != nil, isAdded: memory.isAdded, reads: reads)
     }
 
     private static func node(

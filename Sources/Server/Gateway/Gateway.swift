@@ -1,6 +1,7 @@
 package import Commands
 package import Loops
 package import NIOCore
+import Paxos
 import RESP
 package import Routing
 import Rows
@@ -40,6 +41,8 @@ package final class Gateway: LoopMember {
     package internal(set) var users = Users.everybody
     /// The text of the cluster file with which the node runs, for nodes that join.
     package var clusterFile = ""
+    /// The cluster's `reads`, for `CONFIG GET`. Unlike `settings`, it follows `decree apply`.
+    package var readMode: String
     /// Empty. It is kept so that a push allocates no queue.
     var sparePushes: [Push] = []
     /// How often shards have reported missed changes since all caches were emptied for that. Nil if that was not just now.
@@ -66,6 +69,7 @@ package final class Gateway: LoopMember {
         self.service = service
         eventLoop = loop.eventLoop
         settings = shared.settings
+        readMode = shared.settings.reads.rawValue
         limits = shared.limits
         options = shared.options.withLock { $0 }
         parser = CommandParser(settings, limits, wallClockMicroseconds: wallClockMicroseconds, random: random)

@@ -14,8 +14,8 @@ extension ClusterStatus {
         let rows: [(name: String, status: ClusterStatus)] = shardNames.enumerated().map { ($1, row($0)) }
         if listsAll || rows.count <= Self.listedMax {
             for (shard, row) in rows {
-                let size: [String] = row.size(of: shard).map { [$0.text] } ?? []
-                let head: [String] = [shard, "keys: \(row.keys(of: shard))", "level \(row.level(of: shard))"] + size + [""]
+                let details: [String] = [row.readsLine(of: shard), row.size(of: shard)?.text].compactMap(\.self)
+                let head: [String] = [shard, "keys: \(row.keys(of: shard))", "level \(row.level(of: shard))"] + details + [""]
                 table.append([head] + row.nodes.map { row.cell($0, shard) })
             }
         } else {

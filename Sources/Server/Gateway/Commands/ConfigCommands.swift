@@ -59,7 +59,7 @@ enum ConfigCommands {
             ("notify-keyspace-events", gateway.options.keyspaceEvents.text),
             ("port", String(gateway.address.port)),
             ("proto-max-bulk-len", String(gateway.limits.request.requestBytesMax)),
-            ("reads", settings.reads.rawValue),
+            ("reads", gateway.readMode),
             ("request-timeout", String(settings.requestTimeout.nanoseconds / 1_000_000)),
             ("save", ""),
             ("slowlog-log-slower-than", String(gateway.options.slowLog.thresholdMicroseconds ?? -1)),

@@ -20,6 +20,8 @@ struct ClusterPicture: Codable, Hashable, Sendable {
         var leader: String?
         /// How many keys it has, and their size, in words.
         var size: String?
+        /// Its `reads` setting in words, unless that is the default.
+        var reads: String?
         /// In the order of the nodes.
         var replicas: [Replica]
     }
@@ -27,6 +29,7 @@ struct ClusterPicture: Codable, Hashable, Sendable {
     struct Replica: Codable, Hashable, Sendable {
         var node: String
         var isLeader: Bool
+        var holdsReadLease: Bool
         /// What the replica does, in words.
         var state: String
         /// How many chosen slots it lacks.
@@ -63,12 +66,13 @@ extension ClusterPicture {
             let replicas = row.nodes.map { node in
                 let shard = node.status?.shards.first
                 return Replica(
-                    node: node.name, isLeader: shard?.role == "leader", state: row.cell(node, name)[0],
+                    node: node.name, isLeader: shard?.role == "leader", holdsReadLease: shard?.holdsReadLease == true,
+                    state: row.cell(node, name)[0],
                     lag: leader?.followers.first { $0.node == node.name }?.lag ?? 0, rate: traffic[node.name]?.shards[name])
             }
             return Shard(
                 name: name, keys: row.keys(of: name), leader: replicas.first(where: \.isLeader)?.node, size: row.size(of: name).map(\.text),
-                replicas: replicas)
+                reads: row.readsLine(of: name), replicas: replicas)
         }
         let rates = status.nodes.compactMap { node in traffic[node.name].map { (datacenter: node.datacenter, rate: $0.recent) } }
         totals = status.totals

@@ -128,6 +128,12 @@ struct NodeMetrics {
         metrics.gauge(
             "decree_shard_votes", "1 where this replica is a working member of its group.",
             each { ["leader", "follower"].contains($0.role) ? 1 : 0 })
+        metrics.gauge(
+            "decree_shard_read_lease", "1 while this follower answers linearizable reads itself.",
+            each { $0.holdsReadLease == true ? 1 : 0 })
+        metrics.counter(
+            "decree_shard_forwarded_reads_total", "Reads of this node's clients that went to a leader on another node.",
+            each { Double($0.forwardedReadCount ?? 0) })
         metrics.gauge("decree_shard_ballot_round", "It rises with each election.", each { Double($0.promised.round) })
         metrics.gauge("decree_shard_chosen_slot", "Up to here this replica knows the log to be chosen.", each { Double($0.chosenUpTo) })
         metrics.gauge("decree_shard_applied_slot", "Up to here this replica has applied the log.", each { Double($0.appliedUpTo) })

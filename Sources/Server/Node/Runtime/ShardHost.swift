@@ -70,6 +70,7 @@ package final class ShardHost {
     /// The last phase, once all loops have finished the first.
     package func route() {
         table.router?.use(cluster, shards: executors)
+        table.gateway?.readMode = cluster.settings.reads.rawValue
         table.gateway?.shardsChanged()
     }
 
@@ -98,7 +99,7 @@ package final class ShardHost {
         let shard: ShardDescription = groups.all[ordinal]
         // A timeout that is too short must not keep an operator from correcting it.
         var own: ClusterSettings = shard.isMap ? ClusterSettings() : cluster.settings
-        own.reads = cluster.settings.reads
+        own.reads = cluster.reads(of: shard)
         return ShardServer.Settings(
             shard: shard, node: node, nodes: cluster.nodes.map(\.id), cluster: own, group: groupSettings, limits: limits,
             receivers: cluster.history.receivers(of: shard), target: cluster.history.target(of: shard),

@@ -14,12 +14,21 @@ extension ClusterStatus {
             case "stranger": isMember(node.name, name) ? "stranger: does not vote" : "spare: does not vote"
             default: isLearner(node.name, shard) ? "learner" : shard.hasKeys ? shard.role : "witness"
             }
-        let marks = [shard.fetching.map(text), shard.hasRoom == false ? "no room" : nil].compactMap { $0 }
+        let marks: [String] = [
+            shard.holdsReadLease == true ? "read lease" : nil, shard.fetching.map(text), shard.hasRoom == false ? "no room" : nil,
+        ].compactMap { $0 }
         let lines = [
             ([role] + marks).joined(separator: ", "), "ballot \(shard.promised.round).\(shard.promised.node)",
             "applied \(shard.appliedUpTo)" + (lag > 0 ? ", lag \(lag)" : ""),
         ]
         return lines + [""]
+    }
+
+    /// The shard's `reads`, unless that is the default. Where nodes disagree, the leader's setting counts.
+    package func readsLine(of shard: String) -> String? {
+        let view: StatusDocument.Shard? =
+            leader(of: shard).flatMap { replica(of: shard, on: $0) } ?? newestShards.first { $0.name == shard }
+        return view?.unusualReads.map { "reads: \($0)" }
     }
 
     private func isLearner(_ node: String, _ shard: StatusDocument.Shard) -> Bool {

@@ -35,6 +35,7 @@ package struct StatusComposer {
             let group = group(shard)
             var view = group.report.map { status(shard, $0) } ?? status(shard, leader: group.remoteLeader)
             view.nodes = cluster.nodes(of: shard).map(name)
+            view.reads = cluster.reads(of: shard).rawValue
             view.fileBytes = group.fileBytes
             view.clockLeadMilliseconds = group.report?.clockLeadMilliseconds
             return view
@@ -87,7 +88,8 @@ package struct StatusComposer {
             undecided: report.transactions.isEmpty ? nil : report.transactions.prefix(Self.transactionsMax).map(transaction),
             genesis: report.genesisChecksum == 0 ? nil : hexadecimal(report.genesisChecksum),
             isConfigurationStored: report.isConfigurationStored, slowSyncMilliseconds: report.slowSyncTime.map { Int($0.milliseconds) },
-            unsyncedMilliseconds: report.ledgerStall.map { Int($0.milliseconds) })
+            unsyncedMilliseconds: report.ledgerStall.map { Int($0.milliseconds) }, holdsReadLease: report.holdsReadLease,
+            readLeaseHolders: report.holders.isEmpty ? nil : report.holders.map(name), forwardedReadCount: report.forwardedReadCount)
     }
 
     private static let transactionsMax: Int = 16

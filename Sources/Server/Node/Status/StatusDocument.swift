@@ -139,6 +139,14 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var slowSyncMilliseconds: Int?
         /// Set while the ledger stalls: how long it has owed a sync.
         package var unsyncedMilliseconds: Int?
+        /// `lease`, `quorum` or `everywhere`, as this node's cluster file has it for the shard. Nil before release 0.4.0.
+        package var reads: String?
+        /// Whether this follower answers linearizable reads. Nil without a replica, and before release 0.4.0.
+        package var holdsReadLease: Bool?
+        /// Filled in by the leader: the followers that it has granted read leases. Writes wait for them. Nil if there are none.
+        package var readLeaseHolders: [String]?
+        /// How many reads of this node's clients have gone to a leader on another node since the replica started.
+        package var forwardedReadCount: Int?
     }
 
     package struct Transaction: Codable, Hashable, Sendable {
@@ -266,6 +274,8 @@ extension StatusDocument.Shard {
     static let withoutReplica = "none"
 
     package var hasReplica: Bool { role != Self.withoutReplica }
+    /// Nil for the default.
+    package var unusualReads: String? { reads == ReadMode.lease.rawValue ? nil : reads }
     package var hasKeys: Bool { hasReplica && isWitness != true }
 
     /// Whether the node's replica is new, and has yet to find out that this one's group has another member there.

@@ -65,16 +65,18 @@ final class StatusSource: NodeDescriber {
         var replication = [("role", "master"), ("connected_slaves", "0")]
         replication += [("cluster", document.cluster), ("node", document.node), ("datacenter", document.datacenter)]
         for shard in document.shards {
-            let fields = [
+            let fields: [String] = [
                 "keys=\(shard.keys)", "role=\(shard.role)", "leader=\(shard.leader ?? "")",
                 "ballot=\(shard.promised.round).\(shard.promised.node)", "chosen=\(shard.chosenUpTo)", "applied=\(shard.appliedUpTo)",
                 "compacted=\(shard.compactedUpTo ?? 0)", "room=\(shard.hasRoom == false ? "no" : "yes")",
-                "level=\(shard.featureLevel ?? 1)",
+                "level=\(shard.featureLevel ?? 1)", "reads=\(shard.reads ?? "")",
+                "read_lease=\(shard.holdsReadLease == true ? "yes" : "no")",
             ]
             replication.append((shard.name, fields.joined(separator: ",")))
         }
         for peer in document.peers { replication.append(("peer_\(peer.node)", peer.path)) }
-        return ProcessUsage.sections + [("Replication", replication)]
+        let forwarded: Int = document.shards.compactMap(\.forwardedReadCount).reduce(0, +)
+        return ProcessUsage.sections + [("Replication", replication), ("Stats", [("forwarded_reads", String(forwarded))])]
     }
 
     /// What `/metrics` and the page need besides the status.

@@ -104,9 +104,9 @@ function draw(picture) {
   });
   shards.forEach((shard, row) => {
     const cells = table.tBodies[0].rows[row].cells;
-    fill(cells[0], "", [shard.name, shard.keys && `keys: ${shard.keys}`, shard.size]);
+    fill(cells[0], "", [shard.name, shard.keys && `keys: ${shard.keys}`, shard.reads, shard.size]);
     shard.replicas.forEach((replica, place) => {
-      const name = replica.isLeader ? "leader" : replica.state === "down" ? "down" : "";
+      const name = replica.isLeader ? "leader" : replica.holdsReadLease ? "holder" : replica.state === "down" ? "down" : "";
       const lag = replica.lag > 0 ? `${number.format(replica.lag)} ${replica.lag === 1 ? "write" : "writes"} behind` : "";
       fill(cells[place + 1], name, [replica.state, ...(replica.more ?? []), lag, ...(replica.rate?.commandsPerSecond > 0 ? rateLines(replica.rate) : [])]);
     });

@@ -19,6 +19,7 @@ struct MapChange {
     private let waitSeconds: Int
     /// The file's effect on each node that answered, by name.
     private let effects: [String: FileEffect]
+    private let reads: ReadsChange
 
     /// A new cluster needs time to create its map, and so does an election.
     private static let readingSeconds = 10
@@ -41,6 +42,8 @@ struct MapChange {
                 try Self.cluster(of: node, gather(), access)
             }
         let status = Self.status(file.cluster, running, access)
+        reads = ReadsChange(from: running, isOfFile: former.epoch <= ClusterMap.firstEpoch, to: file.cluster)
+        if let obstacle = reads.obstacle(status) { throw .configuration(obstacle) }
         // An earlier release would refuse the further lines. A map that has them keeps them, or its shards would move.
         if !status.showsEarlierRelease || ClusterRows.remembered.contains(where: { former.rows.values[$0] != nil }) {
             file = try FileMemory.add(of: running, to: given, name: path)
@@ -70,6 +73,7 @@ struct MapChange {
         for key in next.rows.keys(changedSince: former.rows) where key != "settings/placed" {
             lines += [former.rows.values[key].map { "- \(key): \($0)" }, next.rows.values[key].map { "+ \(key): \($0)" }].compactMap(\.self)
         }
+        lines += reads.plan
         let live = names(.live).joined(separator: ", ")
         let restarted = names(.restart).joined(separator: ", ")
         if !live.isEmpty { lines.append("\(live): will take up \(path) while their clients stay connected") }
