@@ -152,7 +152,7 @@ let package = Package(
                 "ClusterFile",
                 heap, nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
-        program("Verification/decree-simulate", ["Simulator", "Processes", arguments]),
+        program("Verification/decree-simulate", ["Simulator", "Paxos", "Processes", arguments]),
         library("Verification/Explorer", ["Invariants", "Paxos", "Rows", "Commands", "ShardState"]),
         program("Verification/decree-explore", ["Explorer", arguments]),
 
@@ -198,7 +198,7 @@ let package = Package(
         tests("Bench", ["Randomness", "Processes", "RESP", "Bench", arguments]),
         tests("Linearizability", ["Randomness", "Linearizability"]),
         tests("Cluster", ["Fuzzing", "Randomness", "Linearizability", "RESP", "Processes", "Bench", arguments]),
-        tests("Simulator", ["Fuzzing", "Simulator"]),
+        tests("Simulator", ["Fuzzing", "Paxos", "Simulator"]),
         tests("Explorer", ["Explorer"]),
         tests(
             "FaultVFS", ["Randomness", "FaultVFS", "SQLite", "Storage", "Simulator", "Replica", "Paxos", "Rows", "Commands", "ShardState"]),

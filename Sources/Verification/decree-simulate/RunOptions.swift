@@ -1,4 +1,5 @@
 import ArgumentParser
+import Paxos
 import Simulator
 
 /// Everything that determines a run, except its seed.
@@ -19,6 +20,7 @@ struct RunOptions: ParsableArguments {
     @Flag(help: "Whole nodes: clients speak RESP and send scripts, and an operator splits, moves and restores shards.")
     var wholeNode = false
     @Flag(help: "Shards have witnesses; without it, the seed decides.") var witnesses = false
+    @Option(help: "lease, quorum or everywhere; without it, the seed decides, and may switch under load.") var reads: ReadMode?
     @Flag(help: "No datagram is lost, doubled or spoiled but by a strike.") var withoutNoise = false
     @Flag(help: "No bounds of the production code that the seed draws.") var usualLimits = false
     @Option(help: "What happens instead of faults drawn at random: \(Scenario.allCases.map(\.rawValue).joined(separator: ", ")).")
@@ -66,12 +68,14 @@ struct RunOptions: ParsableArguments {
         options.isWholeNode = wholeNode
         options.scenario = scenario
         options.forcesWitnesses = witnesses
+        options.reads = reads
         if let fault, let faultNode, let faultCall { options.planned = PlannedFault(node: faultNode, call: faultCall, kind: fault) }
         return options
     }
 }
 
 extension Profile: ExpressibleByArgument {}
+extension ReadMode: ExpressibleByArgument {}
 
 struct NameList: ExpressibleByArgument {
     let names: [String]

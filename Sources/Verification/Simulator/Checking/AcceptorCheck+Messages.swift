@@ -23,10 +23,11 @@ extension AcceptorCheck {
         case .prepare(let message): check(message, &votes)
         case .accept(let message): check(message, &votes)
         case .accepted(let message): check(message.acknowledgement, votes)
+        case .mark(let message): check(Acknowledgement(ballot: message.ballot, upTo: message.upTo), votes)
         case .heartbeat(let message): claim(message.chosenUpTo, votes)
         case .heartbeatReply(let message): check(message.acknowledgement, votes) ?? claim(message.chosenUpTo, votes)
         case .chosenEntries(let message): check(message, votes)
-        case .introduction, .preVote, .preVoteReply, .rejection, .fetch, .handover, .mark, .readGrant: nil
+        case .introduction, .preVote, .preVoteReply, .rejection, .fetch, .handover, .readGrant: nil
         }
     }
 
@@ -44,7 +45,9 @@ extension AcceptorCheck {
         return nil
     }
 
-    private func check(_ message: Accept, _ votes: inout Votes) -> String? {
+    private mutating func check(_ message: Accept, _ votes: inout Votes) -> String? {
+        // The leader's marks are checked like acknowledgements.
+        record(message.ballot, message.ballotFirst)
         if message.ballot > promise { return "promises: entries are proposed at \(message.ballot) before it is synced" }
         for (offset, entry) in message.entries.enumerated() {
             if let problem = votes.proposed(SlottedEntry(slot: message.first.advanced(by: offset), entry: entry)) { return problem }

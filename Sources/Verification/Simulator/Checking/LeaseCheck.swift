@@ -23,6 +23,12 @@ struct LeaseCheck {
     private var elected = Ballot.zero
     /// For each ballot, when its leader's machine had started, on the clock that continues over restarts.
     private var machineBegun: [Ballot: Int64] = [:]
+    /// The nodes whose last heartbeat has asked for no lease.
+    private var unasked: Set<NodeID> = []
+    /// For each node, the highest ballot whose leader has sent it a read lease.
+    private var readGrants: [NodeID: Ballot] = [:]
+    /// The highest ballot whose leader has shown that it answers reads.
+    private(set) var readable: Ballot = .zero
 
     init(clocks: [NodeClock]) { self.clocks = clocks }
 
@@ -36,6 +42,9 @@ struct LeaseCheck {
 
     mutating func record(_ message: Message, at node: NodeID) {
         if case .prepare(let message) = message, let released = message.released { releases[node, default: [:]][message.ballot] = released }
+        if case .readGrant(let message) = message { readGrants[node] = max(readGrants[node] ?? .zero, message.ballot) }
+        guard case .heartbeat(let message) = message else { return }
+        if message.lease == .zero { unasked.insert(node) } else { unasked.remove(node) }
     }
 
     /// The promise is in force from here on, but no message tells of it before it is synced.
@@ -52,11 +61,14 @@ struct LeaseCheck {
         switch message {
         case .heartbeatReply(let message):
             let known = grants[node]
-            let grant = Grant(
-                ballot: message.ballot, askedAt: machineBegun[message.ballot, default: 0] + message.sentAt.nanoseconds, granter: granter)
+            let askedAt: Int64 = unasked.contains(node) ? .min : machineBegun[message.ballot, default: 0] + message.sentAt.nanoseconds
+            let grant = Grant(ballot: message.ballot, askedAt: askedAt, granter: granter)
             if known.map({ $0.ballot < grant.ballot || ($0.ballot == grant.ballot && $0.askedAt < grant.askedAt) }) ?? true {
                 grants[node] = grant
             }
+            return nil
+        case .heartbeat(let message) where message.answeredProbe != nil:
+            readable = max(readable, message.ballot)
             return nil
         case .promise(let message): return promises(message.ballot, releasing: releases[node]?[message.ballot], node)
         case .prepare(let message): return promises(message.ballot, releasing: message.released, node)
@@ -87,6 +99,12 @@ struct LeaseCheck {
     mutating func leads(_ ballot: Ballot) {
         elected = max(elected, ballot)
         machineBegun[ballot] = clock(of: ballot.node).begun
+    }
+
+    /// Checks a follower that relies on a read lease.
+    func holdsReadLease(_ node: NodeID, promised: Ballot) -> String? {
+        if elected > promised { return "read leases: \(node) holds one under \(promised), and \(elected) leads" }
+        return readGrants[node] ?? .zero < promised ? "read leases: \(node) holds one, and \(promised) has granted it none" : nil
     }
 
     /// Checks a leader that relies on its lease, under this configuration.

@@ -3,12 +3,12 @@ import Replica
 import Sharding
 
 extension Simulation {
-    /// Whether reads use leases, and the clocks keep the bound that leases need.
-    var areLeasesSafe: Bool { cluster.settings.reads == .lease && now >= clocksKeptBoundSince }
+    /// Whether reads may use leases, and the clocks keep the bound that leases need. A run that switches begins with leases.
+    var areLeasesSafe: Bool { cluster.settings.reads != .quorum && now >= clocksKeptBoundSince }
 
     /// Whether plain reads may be stale, because they use leases while clocks break the bound. Scenarios get no such exception: some exist
     /// to show stale reads.
-    var mayReadsBeStale: Bool { cluster.settings.reads == .lease && now < clocksKeptBoundSince && options.scenario == nil }
+    var mayReadsBeStale: Bool { cluster.settings.reads != .quorum && now < clocksKeptBoundSince && options.scenario == nil }
 
     func leads(_ ballot: Ballot, knowing known: Slot, shard ordinal: Int) {
         statistics.leaderships += 1
@@ -20,13 +20,58 @@ extension Simulation {
     }
 
     func checkLease(_ ordinal: Int, of server: ShardServer) {
-        let report = server.report
-        if report.holdsLease, cluster.settings.reads == .quorum {
-            fail("leases: one is held, where reads ask a quorum (\(cluster.shards[ordinal].name))")
+        checkLease(ordinal, of: server, server.report, shown: chosen[ordinal].lastSlot)
+    }
+
+    /// Call this when `first` has applied the slots after `former`, before any other replica.
+    func checkHorizons(_ ordinal: Int, appliedBy first: NodeID, after former: Slot) {
+        let others: [(server: ShardServer, report: ShardReport)] = nodes.filter { $0.id != first }.compactMap { node in
+            node.life?.shards[ordinal].openServer.map { ($0, $0.report) }
         }
-        guard areLeasesSafe, report.role == .leader, report.holdsLease else { return }
-        let governing = votes[ordinal].governing(report.chosenUpTo.next)
-        guard let problem = leases[ordinal].holds(report.promised, governing, at: now) else { return }
+        let applied: Slot = chosen[ordinal].lastSlot
+        let shown: Slot = others.reduce(applied) { max($0, $1.report.chosenUpTo) }
+        for (server, report) in others {
+            checkLease(ordinal, of: server, report, shown: shown)
+            if report.role == .leader, report.chosenUpTo < applied, report.horizon >= applied {
+                statistics.earlyChoices += max(former, report.chosenUpTo).distance(to: applied)
+            }
+        }
+    }
+
+    /// Checks a message by which a leader lets followers show slots, or tells them how fresh they are.
+    func horizonProblem(_ message: Message, of server: ShardServer, shard ordinal: Int) -> String? {
+        switch message {
+        case .mark(let mark):
+            let report: ShardReport = server.report
+            guard report.role == .leader else { return nil }
+            if report.horizon < mark.upTo { return "horizons: slot \(mark.upTo) is marked, and reads wait only for \(report.horizon)" }
+            return nil
+        case .heartbeat(let heartbeat) where heartbeat.answeredProbe != nil && heartbeat.horizon < chosen[ordinal].lastSlot:
+            guard areLeasesSafe, server.report.holdsLease else { return nil }
+            return "horizons: a heartbeat names slot \(heartbeat.horizon), and \(chosen[ordinal].lastSlot) is applied"
+        default: return nil
+        }
+    }
+
+    private func checkLease(_ ordinal: Int, of server: ShardServer, _ report: ShardReport, shown: Slot) {
+        guard report.holdsLease || report.holdsReadLease, let problem = leaseProblem(ordinal, server.settings, report, shown: shown) else {
+            return
+        }
         fail("\(problem) (\(cluster.shards[ordinal].name))")
+    }
+
+    /// A replica takes the slot `shown` for chosen.
+    private func leaseProblem(_ ordinal: Int, _ settings: ShardServer.Settings, _ report: ShardReport, shown: Slot) -> String? {
+        if settings.cluster.reads == .quorum { return "leases: one is held, where reads ask a quorum" }
+        if report.holdsReadLease, report.incarnation.isWitness { return "witnesses: \(settings.node) holds a read lease" }
+        guard areLeasesSafe else { return nil }
+        // A new leader has its lease before it answers reads.
+        if report.horizon < shown, report.holdsReadLease || leases[ordinal].readable == report.promised {
+            return "horizons: \(settings.node) may answer reads as of slot \(report.horizon), and slot \(shown) is shown"
+        }
+        guard report.holdsReadLease else {
+            return leases[ordinal].holds(report.promised, votes[ordinal].governing(report.chosenUpTo.next), at: now)
+        }
+        return leases[ordinal].holdsReadLease(settings.node, promised: report.promised)
     }
 }

@@ -15,8 +15,10 @@ final class Workload {
         case readSeveral, existSeveral, deleteSeveral, setSeveral
         /// These have schedules of their own: many writes at once, a scan through all keys, and a read of the node's own table.
         case burst, scan, localRead, library, collection, queue
+        /// A read at another node, right after an answer.
+        case readElsewhere
 
-        static let single = allCases.filter { ![.burst, .scan, .localRead, .library, .collection, .queue].contains($0) }
+        static let single = allCases.filter { ![.burst, .scan, .localRead, .library, .collection, .queue, .readElsewhere].contains($0) }
     }
 
     /// A client. It has its own random numbers, so that events at one client do not change what others do.
@@ -134,11 +136,21 @@ final class Workload {
             switch reply {
             case .outcome(let outcome):
                 if case .value(let bytes?) = outcome { seen[request.key] = String(decoding: bytes, as: UTF8.self) }
+                readElsewhere(after: request, client, at: node)
                 scheduleNext(client, at: node)
             case .failed(let failure): failure.isDefinite ? failOver(client) : failOver(client, with: request)
             }
         }
         if let number { watch(number, at: node) { [self] in failOver(client, with: request) } } else { failOver(client) }
+    }
+
+    /// Another replica lacks what an answer has shown only for a moment, which other reads seldom hit.
+    private func readElsewhere(after request: ClientRequest, _ client: Client, at node: SimulatedNode) {
+        guard simulation.options.aimsAtDistance, isWanted(.readElsewhere), client.random.isTrue(perMille: 400) else { return }
+        let other: SimulatedNode = client.random.pick(simulation.nodes.filter { $0 !== node })
+        simulation.after(client.random.span(1...50)) { [self] in
+            if !isOver { simulation.ask(ClientRequest(input: .get, key: request.key, isPair: request.isPair), at: other) }
+        }
     }
 
     /// Adds one to a number that only transactions write: reads it, and sets the next one if no other client has written meanwhile.
@@ -215,7 +227,7 @@ final class Workload {
         let shard = anyShard(client)
         let register = "\(shard):r\(client.random.below(registerCount))"
         switch kind {
-        case .get, .readSeveral, .existSeveral, .burst, .scan, .localRead, .library, .collection, .queue:
+        case .get, .readSeveral, .existSeveral, .burst, .scan, .localRead, .library, .collection, .queue, .readElsewhere:
             return ClientRequest(input: .get, key: register)
         case .set, .setSeveral: return ClientRequest(input: .set(newTag()), key: register)
         case .setForTime:

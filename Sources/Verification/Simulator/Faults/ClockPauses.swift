@@ -1,7 +1,8 @@
 import Linearizability
 import Paxos
+import Replica
 
-/// Pauses the machine that leads and resumes it, as a hypervisor does with a virtual machine. The machine's clocks stand still meanwhile,
+/// Pauses a machine with a lease and resumes it, as a hypervisor does with a virtual machine. The machine's clocks stand still meanwhile,
 /// and messages sent to it are lost.
 struct ClockPauses {
     let simulation: Simulation
@@ -18,7 +19,9 @@ struct ClockPauses {
         simulation.clocksKeptBoundSince = .distantFuture
         simulation.after(Self.interval) { [self] in
             guard isActive else { return }
-            if let leader = simulation.leader(ofShard: 0), let life = leader.life { pause(leader, life) }
+            let leader: SimulatedNode? = simulation.leader(ofShard: 0)
+            let holder: SimulatedNode? = leader?.life?.shards[0].server.report.holders.first.map(simulation.node)
+            if let node = holder ?? leader, let life = node.life { pause(node, life) }
             begin()
         }
     }
@@ -35,7 +38,7 @@ struct ClockPauses {
             if areCorrected { node.stampSkew += Int64(Self.length.milliseconds) }
             life.clockHasChanged()
             life.resume()
-            // These reads reach the old leader before it receives a message of the new one.
+            // These reads reach the node before any message of its peers.
             for key in ["r0", "r1", "r2", "c0"] {
                 simulation.ask(ClientRequest(input: .get, key: simulation.letter(ofShard: 0) + ":" + key), at: node)
             }

@@ -40,11 +40,16 @@ enum FaultKind: String, CaseIterable {
     case handover = "leadership given away"
     case contestedLease = "lease contested"
     case absence = "node away during a replacement"
+    case holderWithoutEntries = "holder without entries"
+    case holderCut = "holder cut off"
+    case holderCutAtHandover = "holder cut off in a handover"
+    case holderCutAtRestart = "holder cut off as its leader restarts"
+    case holderCutWithLeader = "holder cut off with its leader"
 
     private static let harshOnDisks: [FaultKind] = [.powerLossInOperation, .powerLossEverywhere, .failedSync, .diskError, .fullDisk]
 
     /// All kinds but those that belong to runs which are selected separately.
-    static let usual = allCases.filter { $0 != .absence && $0 != .lostReplies }
+    static let usual = allCases.filter { $0 != .absence && $0 != .lostReplies && $0.category != .holder }
 
     /// Damage that a run may draw. The other kinds of damage are known to go unnoticed sometimes: docs/internals/simulation-checks.md, "What is not covered".
     static let damage: [FaultKind] = [
@@ -52,7 +57,7 @@ enum FaultKind: String, CaseIterable {
         .rolledBack,
     ]
 
-    enum Category { case process, disk, rest, network, clock, leadership }
+    enum Category { case process, disk, rest, network, clock, leadership, holder }
 
     var category: Category {
         switch self {
@@ -66,6 +71,7 @@ enum FaultKind: String, CaseIterable {
             .rest
         case .clockJump, .clockRate, .clockBeyondBound: .clock
         case .handover, .contestedLease: .leadership
+        case .holderWithoutEntries, .holderCut, .holderCutAtHandover, .holderCutAtRestart, .holderCutWithLeader: .holder
         }
     }
 
@@ -73,7 +79,7 @@ enum FaultKind: String, CaseIterable {
         switch category {
         case .process: self == .pause ? nil : .crash
         case .disk, .rest: .diskFault
-        case .network: .networkFault
+        case .network, .holder: .networkFault
         case .clock: .clockFault
         case .leadership: nil
         }

@@ -38,7 +38,7 @@ extension FaultSchedule {
         later(300...900) { for node in others { node.tableDelay = SimulatedNode.usualTableDelay } }
     }
 
-    private func cut(_ links: [Link], _ traffic: SimulatedNetwork.Traffic = .everything, for time: ClosedRange<Int64> = 50...1_500) {
+    func cut(_ links: [Link], _ traffic: SimulatedNetwork.Traffic = .everything, for time: ClosedRange<Int64> = 50...1_500) {
         simulation.network.cut(links, traffic)
         later(time) { [self] in simulation.network.join(links, traffic) }
     }

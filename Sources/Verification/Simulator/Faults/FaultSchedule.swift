@@ -38,6 +38,7 @@ final class FaultSchedule {
             kinds = Self.kindsForWholeNodes(kinds, seed: simulation.options.seed)
             simulation.clocksKeptBoundSince = .zero
         }
+        if simulation.options.hasReadLeases, !kinds.isEmpty { kinds = Self.addingHolderFaults(to: kinds, seed: simulation.options.seed) }
         self.kinds = kinds
         schedule = simulation.faultRandom
         simulation.areElectionsCrowded = simulation.faultRandom.isTrue(perMille: 300)
@@ -136,7 +137,7 @@ final class FaultSchedule {
         let shard = simulation.faultRandom.below(simulation.cluster.shards.count)
         let node = simulation.faultRandom.isTrue(perMille: 500) ? simulation.leader(ofShard: shard) ?? any : any
         let other = simulation.faultRandom.pick(simulation.nodes.filter { $0 !== node })
-        if kind.category != .rest { simulation.count(kind.rawValue) }
+        if kind.category != .rest, kind.category != .holder { simulation.count(kind.rawValue) }
         if let feature = kind.feature { simulation.whole?.record(feature) }
         simulation.observe(.struck(number: strikes, fault: kind.rawValue))
         simulation.note("fault \(strikes): \(kind.rawValue), \(node.id), \(other.id)")
@@ -146,6 +147,7 @@ final class FaultSchedule {
         case .disk: strikeDisk(kind, node)
         case .rest: strikeAtRest(kind, any, shard: shard)
         case .clock: strikeClock(kind, any)
+        case .holder: strikeHolder(kind, shard: shard)
         case .leadership where kind == .contestedLease:
             if let leader = simulation.leader(ofShard: shard) { contest(leader, shard: shard) }
         case .leadership:

@@ -34,6 +34,7 @@ struct ClusterPlan {
         let source: Int?
         var families: Range<Int>
         var target: Int?
+        var reads: ReadMode?
         var isRemoved: Bool = false
 
         var isOwner: Bool { target == nil && !isRemoved }
@@ -46,6 +47,9 @@ struct ClusterPlan {
     /// By ordinal; nil for those that do not exist yet.
     private var shards: [Shard?]
     private var random: SeededRandom
+    /// Nil unless the maps differ in how shards read.
+    private var readsRandom: SeededRandom?
+    private var settings: ClusterSettings
 
     init(_ options: SimulationOptions) {
         var random = SeededRandom(seed: options.seed, .plan)
@@ -65,6 +69,8 @@ struct ClusterPlan {
         }
         if random.isTrue(perMille: 600) { settings.keyspaceEvents = "Ex" }
         base = ClusterDescription(name: cluster.name, nodes: cluster.nodes, shards: [], settings: settings)
+        self.settings = settings
+        readsRandom = options.switchesReads ? SeededRandom(seed: options.seed, .readModes) : nil
         shards = Array(repeating: nil, count: options.shardCount ?? (isFixed ? 3 : shardCount))
         familyCount = max(shards.count, 2)
         let hasWitnesses = random.isTrue(perMille: 300) || options.forcesWitnesses
@@ -113,6 +119,7 @@ struct ClusterPlan {
             add(ordinal, source: nil, families: cut(0, at: ordinal))
         }
         maps = [currentMap]
+        addReadSwitches()
         var missing = shards.indices.filter { shards[$0] == nil }
         // In ascending order, each shard is split off the one before it.
         if random.isTrue(perMille: 500) { missing.shuffle(using: &random) }
@@ -142,8 +149,10 @@ struct ClusterPlan {
             } else {
                 continue
             }
+            if case .change? = steps.last { drawReads() }
             maps.append(currentMap)
         }
+        addReadSwitches()
         guard joinCount > 0, random.isTrue(perMille: 400), let family = innerFamilies.randomElement(using: &random) else { return }
         let source: Int = owner(of: family)
         let ordinal: Int = splitAgain(at: family)
@@ -153,6 +162,24 @@ struct ClusterPlan {
         shards[ordinal]?.isRemoved = true
         maps.append(currentMap)
         steps.append(.callOff(ordinal))
+    }
+
+    /// Adds maps that change nothing but how shards read.
+    private mutating func addReadSwitches() {
+        for _ in 0..<(readsRandom?.pick([1, 1, 2]) ?? 0) {
+            drawReads()
+            steps.append(.change(splits: [], move: nil))
+            maps.append(currentMap)
+        }
+    }
+
+    private mutating func drawReads() {
+        guard var random = readsRandom else { return }
+        settings.reads = .drawn(&random)
+        for ordinal in shards.indices where shards[ordinal]?.isOwner == true {
+            shards[ordinal]?.reads = random.isTrue(perMille: 400) ? .drawn(&random) : nil
+        }
+        readsRandom = random
     }
 
     /// Draws a step that merges, or that follows a merge. Nil if none is possible. The families `keeping` have yet to get their own shards.
@@ -237,9 +264,9 @@ struct ClusterPlan {
                 id: Self.id(ordinal), name: "shard\(ordinal + 1)",
                 keys: KeyRange(lower: Array(lower.utf8), upper: upper.map { Array($0.utf8) }, text: text), preferredLeader: shard.leader,
                 nodes: shard.members, source: shard.source.map(Self.id), witnesses: shard.members.filter { $0 == witnesses[ordinal] },
-                target: shard.target.map(Self.id), isRemoved: shard.isRemoved)
+                target: shard.target.map(Self.id), isRemoved: shard.isRemoved, reads: shard.reads)
         }
-        return ClusterDescription(name: base.name, nodes: base.nodes, shards: descriptions, settings: base.settings)
+        return ClusterDescription(name: base.name, nodes: base.nodes, shards: descriptions, settings: settings)
     }
 }
 

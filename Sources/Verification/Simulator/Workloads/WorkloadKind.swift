@@ -46,10 +46,10 @@ struct Keyspace {
 
 enum WorkloadKind: String, CaseIterable {
     case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds, messages, bulk
-    case spans, tokens, pipelines, crossings, ageing, joins, priorities, pairs, types, order
+    case spans, tokens, pipelines, crossings, ageing, joins, priorities, pairs, types, order, fresh, overtaking
 
     /// Databases that a single workload has to itself.
-    static let (listingDatabase, flushedDatabase) = (7, 9)
+    static let (listingDatabase, flushedDatabase, countedDatabase, emptiedDatabase) = (7, 9, 11, 12)
     /// Tests and planted bugs name lower seeds.
     private static let firstCrossingSeed: UInt64 = 30_000
     private static let firstAgeingSeed: UInt64 = 50_000
@@ -61,7 +61,10 @@ enum WorkloadKind: String, CaseIterable {
         let weighted: [WorkloadKind] =
             [.appends, .jobs, .jobs, .spans, .spans, .tokens]
             + allCases.filter {
-                ![.values, .sizes, .bulk, .pipelines, .crossings, .ageing, .joins, .priorities, .pairs, .types, .order].contains($0)
+                ![
+                    .values, .sizes, .bulk, .pipelines, .crossings, .ageing, .joins, .priorities, .pairs, .types, .order, .fresh,
+                    .overtaking,
+                ].contains($0)
             }
         let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
         let seed: UInt64 = run.simulation.options.seed
@@ -73,6 +76,9 @@ enum WorkloadKind: String, CaseIterable {
         if seed >= firstAgeingSeed { kinds.append([.ageing, .ageing, .priorities, .pairs, .joins][Int(seed % 5)]) }
         if seed >= firstTypesSeed, seed % 4 == 3 { kinds.append(.types) }
         if seed >= firstOrderSeed, seed % 4 == 0 { kinds.append(.order) }
+        if run.simulation.options.aimsAtDistance {
+            kinds += [[.fresh], [.fresh], [.fresh], [.fresh], [.overtaking], [.overtaking], []][Int(seed % 7)]
+        }
         let favourite = 1 + random.below(run.plan.familyCount - 1)
         let omitted = run.simulation.options.omissions.commands
         return kinds.enumerated().compactMap { index, kind in
@@ -109,6 +115,8 @@ enum WorkloadKind: String, CaseIterable {
         case .priorities: PriorityWorkload(space, variant: variant)
         case .pairs: PairWorkload(space, variant: variant)
         case .types: WrongTypeWorkload(space, variant: variant)
+        case .fresh: FreshWorkload(space, variant: variant)
+        case .overtaking: OvertakingWorkload(space, variant: variant)
         case .order: OrderWorkload(space, variant: variant)
         case .crossings: CrossingWorkload(space, variant: variant)
         }

@@ -15,7 +15,7 @@ extension NodeLife {
 
     func received(_ message: NodeMessage, from sender: NodeID) {
         carryOut(leases.received(message, from: sender, shards[0]))
-        guard case .reply = message else { return }
+        if case .heartbeat(let heartbeat) = message, heartbeat.readGrants == nil { return }
         for shard in replicas { simulation.checkLease(shard.ordinal, of: shard.server) }
     }
 

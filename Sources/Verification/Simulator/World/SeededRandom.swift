@@ -26,7 +26,7 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
     enum Stream: UInt64 {
         case cluster = 1
         case limits, network, faults, play, releases, lastingCut, absence, speeds, judgement, members, transfers, lulls, witnesses
-        case maps, formerRelease, plan, programs, wholeNode, merges
+        case maps, formerRelease, plan, programs, wholeNode, merges, readLeases, readSwitches, readModes, holderFaults, lastRelease
     }
 
     package mutating func next() -> UInt64 { numbers.next() }

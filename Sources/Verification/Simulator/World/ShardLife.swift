@@ -29,6 +29,8 @@ final class ShardLife {
     /// A snapshot is being installed. Only at the end is it known which table the ledger names.
     private(set) var isInstalling = false
 
+    /// Whether the replica has got a read lease since it last became leader.
+    private var wasGrantedReads: Bool = false
     private var isIterationRequested = false
     private var wakeNumber: UInt64 = 0
     private var wakesAt = Instant.distantFuture
@@ -106,7 +108,8 @@ final class ShardLife {
         let history: ShardHistory = simulation.map(at: node.id).history
         let cluster: ClusterDescription = simulation.cluster
         let settings: ShardServer.Settings = ShardServer.Settings(
-            shard: description, node: node.id, nodes: cluster.nodes.map(\.id), cluster: cluster.settings, group: life.groupSettings,
+            shard: description, node: node.id, nodes: cluster.nodes.map(\.id), cluster: node.settings(ofShard: ordinal),
+            group: life.groupSettings,
             limits: simulation.limits.shard, receivers: history.receivers(of: description), target: history.target(of: description),
             firstRange: simulation.options.movesKeys ? cluster.history.firstRange(of: description) : nil)
         startServer(settings, procedures: self)?.shard = { [weak life] in life?.anyRouter?.plainShard($0) }
@@ -121,7 +124,10 @@ final class ShardLife {
             procedures: procedures(), network: self, timing: self, client: ShardClients.init,
             elections: life.elections, leases: node.supportedLevel > .v1 ? life.leases : nil, ordinal: ordinal)
         server.onNotice = { [unowned self] notice in
-            if case .leads(let ballot) = notice { simulation.leads(ballot, knowing: self.server.report.chosenUpTo, shard: ordinal) }
+            if case .leads(let ballot) = notice {
+                wasGrantedReads = false
+                simulation.leads(ballot, knowing: self.server.report.chosenUpTo, shard: ordinal)
+            }
             simulation.note("\(label) \(notice)")
         }
         openServer = server
@@ -204,6 +210,9 @@ final class ShardLife {
         simulation.leases[ordinal].record(envelope.message, at: node.id)
         server.received(envelope)
         if case .heartbeatReply = envelope.message { simulation.checkLease(ordinal, of: server) }
+        guard case .readGrant = envelope.message else { return }
+        wasGrantedReads = true
+        simulation.checkLease(ordinal, of: server)
     }
 
     func received(_ message: ServiceMessage, from sender: NodeID) {
@@ -241,19 +250,31 @@ extension ShardLife: LedgerPort, TablePort {
     func read(_ request: LedgerRead) { stores?.ledger.read(request) }
 
     func apply(_ entries: [SlottedEntry]) {
+        let former: Slot = simulation.chosen[ordinal].lastSlot
         for row in entries { check(simulation.checkMayBeApplied(row, ofShard: ordinal, by: node)) }
+        if simulation.chosen[ordinal].lastSlot > former { simulation.checkHorizons(ordinal, appliedBy: node.id, after: former) }
         stores?.table.apply(entries)
     }
 
-    func read(_ queries: [Query], at time: ReadTime) { stores?.table.read(queries, at: time) }
+    func read(_ queries: [Query], at time: ReadTime) {
+        if time.followsLog, wasGrantedReads { simulation.statistics.holderReads += 1 }
+        stores?.table.read(queries, at: time)
+    }
+
     func dropReads(keeping count: Int) { stores?.table.dropReads(keeping: count) }
     func dropLongReads(through number: UInt64) { stores?.table.dropLongReads(through: number) }
     func run(_ job: any TableJob) { stores?.table.run(job) }
 
-    func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? { stores?.table.answerAtOnce(query, at: point) }
+    func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? {
+        let outcome: Outcome? = stores?.table.answerAtOnce(query, at: point)
+        if outcome != nil, wasGrantedReads { simulation.statistics.holderReads += 1 }
+        return outcome
+    }
 
     func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        stores?.table.lendString(of: key, at: point, to: body) ?? false
+        let isRead: Bool = stores?.table.lendString(of: key, at: point, to: body) ?? false
+        if isRead, wasGrantedReads { simulation.statistics.holderReads += 1 }
+        return isRead
     }
 
     func readAtOnce(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
@@ -297,6 +318,7 @@ extension ShardLife: NetworkPort {
             simulation.fail("witnesses: \(label) hands leadership over to one")
         }
         if case .heartbeat = envelope.message { simulation.checkLease(ordinal, of: server) }
+        if let openServer { check(simulation.horizonProblem(envelope.message, of: openServer, shard: ordinal)) }
         check(node.acceptors[ordinal].sends(envelope.message, &simulation.votes[ordinal]))
         simulation.network.send(envelope, shard: shard, from: node)
         simulation.faults?.sent(envelope.message, by: node, shard: ordinal)

@@ -44,7 +44,7 @@ final class SimulatedNetwork {
     /// No message of this shard's group arrives.
     var lostShard: ShardID?
 
-    enum Traffic { case everything, datagrams, connections, outcomes, prepares, commits }
+    enum Traffic { case everything, datagrams, connections, outcomes, prepares, commits, entries }
 
     private struct Connection {
         var number: UInt64 = 0
@@ -123,6 +123,10 @@ final class SimulatedNetwork {
     }
 
     func send(_ envelope: Envelope, shard: ShardID, from sender: SimulatedNode) {
+        switch envelope.message {
+        case .accept, .chosenEntries: if isCut(Link(from: sender.id, to: envelope.to.node), .entries) { return }
+        default: break
+        }
         if shard != lostShard { send(.envelope(envelope, shard), from: sender, to: envelope.to.node) }
     }
 
@@ -132,6 +136,9 @@ final class SimulatedNetwork {
 
     private func send(_ section: Section, from sender: SimulatedNode, to receiver: NodeID, byStream: Bool = false) {
         let link = Link(from: sender.id, to: receiver)
+        if simulation.node(receiver).supportedLevel < .v4, section.needsFourthLevel {
+            simulation.fail("levels: \(receiver) runs a former release, and is sent \(section.transcriptText)")
+        }
         guard !isCut(link, .everything) else { return }
         simulation.statistics.messages += 1
         let bytes = frame(section, from: sender, to: receiver)
@@ -284,6 +291,18 @@ extension NodeLife {
 }
 
 extension Section {
+    /// Frames of every version can carry these. A simulated former release would understand them, unlike a real one.
+    fileprivate var needsFourthLevel: Bool {
+        if case .node(.heartbeat(let heartbeat)) = self { return heartbeat.readGrants != nil }
+        guard case .envelope(let envelope, _) = self else { return false }
+        return switch envelope.message {
+        case .mark, .readGrant: true
+        case .handover(let message): !message.holders.isEmpty
+        case .accepted(let message): message.acknowledgement.ballot.node != envelope.to.node
+        default: false
+        }
+    }
+
     /// Whether the decoded section equals the sent one. An older version omits some fields, so this compares the encoded bytes.
     fileprivate func encodesLike(_ sent: Section, version: UInt8) -> Bool { bytes(version) == sent.bytes(version) }
 

@@ -32,6 +32,8 @@ final class SimulatedNode {
     var epoch = 0
     /// Until then the node does not look for a newer map.
     var missesMapUntil = Instant.zero
+    /// By shard, where a switch has replaced the cluster's setting. Whole nodes go by their maps instead.
+    var reads: [Int: ReadMode] = [:]
     var usersText = UserWorkload.defaultUser
     /// Measured on the node's own clock.
     private(set) var lastLifeEndedAt: Instant?

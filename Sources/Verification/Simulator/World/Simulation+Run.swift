@@ -34,6 +34,7 @@ extension Simulation {
         if options.changesMembers { for ordinal in cluster.shards.indices { changeMembers(ofShard: ordinal) } }
         if options.movesKeys { for ordinal in cluster.shards.indices.dropFirst() { moveKeys(toShard: ordinal) } }
         if options.changesMaps { changeMaps(within: load) }
+        if options.switchesReads { switchReads(within: load) }
         run(for: load)
         if isJudgedUnderLoad {
             faults.stop(down: [])

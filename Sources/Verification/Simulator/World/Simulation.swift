@@ -211,7 +211,7 @@ extension ClusterDescription {
         let shardCount = options.shardCount ?? (options.scenario == nil ? usualShards : 1)
         var settings = ClusterSettings()
         let drawnReads: ReadMode = random.isTrue(perMille: 700) ? .lease : .quorum
-        settings.reads = options.scenario?.reads ?? drawnReads
+        settings.reads = options.reads ?? options.scenario?.reads ?? (options.hasReadLeases ? .everywhere : drawnReads)
         settings.requestTimeout = random.milliseconds(1_500...5_000)
         // With quorum reads, a probe is answered after two round trips, and the next one replaces it after two more, so the bound can't be
         // shorter.

@@ -27,6 +27,8 @@ package struct SimulationOptions: Hashable, Sendable {
     package var recordsCallsOfNode: Int?
     /// Gives shards witnesses, whatever the seed draws.
     package var forcesWitnesses = false
+    /// How all shards read throughout the run; nil if the seed decides.
+    package var reads: ReadMode?
     /// Runs the nodes with their gateways and scripts. Clients speak RESP, and an operator changes the map.
     package var isWholeNode = false
     /// Keeps a line of text for each event. This does not change the run.
@@ -70,10 +72,20 @@ package struct SimulationOptions: Hashable, Sendable {
     /// Whether running nodes adopt new maps. Like witnesses, low seeds do not draw this.
     var changesMaps: Bool { isPlain && seed >= 10_000 && draws(.maps, perMille: movesKeys ? 600 : 100) }
 
+    /// Whether the run has the clients and faults that aim at early learning and read leases. Tests and mutants name lower seeds.
+    var aimsAtDistance: Bool { scenario == nil && planned == nil && recordsCallsOfNode == nil && (seed >= 80_000 || reads != nil) }
+
+    /// Whether shards have `reads: everywhere`, at least some of them for some time.
+    var hasReadLeases: Bool { reads.map { $0 == .everywhere } ?? (aimsAtDistance && draws(.readLeases, perMille: 550)) }
+
+    /// Whether shards differ in how they read, and change that under load.
+    var switchesReads: Bool { reads == nil && hasReadLeases && draws(.readSwitches, perMille: 450) }
+
     /// The feature level of the release with which all nodes start; nil for the newest. Low seeds draw only the first release.
     func formerLevel(_ random: inout SeededRandom) -> FeatureLevel? {
         guard random.isTrue(perMille: 300), !changesMembers, !movesKeys, scenario == nil, planned == nil, !omissions.noise, !hasWitnesses
         else { return nil }
+        if aimsAtDistance, draws(.lastRelease, perMille: 400) { return .v3 }
         let isSecond = draws(.formerRelease, perMille: 500)
         // The first release has few of the commands that clients of whole nodes send.
         if isWholeNode { return isSecond ? .v2 : seed >= 70_000 ? .v3 : nil }
@@ -87,6 +99,7 @@ package struct SimulationOptions: Hashable, Sendable {
         var arguments = omissions.arguments
         if isWholeNode, scenario == nil { arguments.append("--whole-node") }
         if forcesWitnesses { arguments.append("--witnesses") }
+        if let reads { arguments.append("--reads \(reads.rawValue)") }
         if let scenario { arguments.append("--scenario \(scenario.rawValue)") }
         if let planned { arguments.append("--fault \(planned.kind.rawValue) --fault-node \(planned.node) --fault-call \(planned.call)") }
         return (["decree-simulate --seed \(seed) --profile \(profile.rawValue)\(nodes)\(shards)"] + arguments)
@@ -114,6 +127,10 @@ package struct SimulationStatistics: Hashable, Sendable {
     package var virtualTime = TimeSpan.zero
     package var commandsAcknowledged = 0
     package var localReads = 0
+    /// Slots that a follower has applied before its leader knew them to be chosen.
+    package var earlyChoices: Int = 0
+    /// Linearizable reads of a follower's table. A batch counts once.
+    package var holderReads: Int = 0
     /// Failures after which the client knows that nothing happened, and failures after which it does not know.
     package var definiteFailures = 0
     package var indeterminateFailures = 0
@@ -134,6 +151,8 @@ package struct SimulationStatistics: Hashable, Sendable {
         virtualTime = virtualTime + other.virtualTime
         commandsAcknowledged += other.commandsAcknowledged
         localReads += other.localReads
+        earlyChoices += other.earlyChoices
+        holderReads += other.holderReads
         definiteFailures += other.definiteFailures
         indeterminateFailures += other.indeterminateFailures
         slotsApplied += other.slotsApplied

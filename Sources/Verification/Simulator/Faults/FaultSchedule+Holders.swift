@@ -1,0 +1,40 @@
+import Paxos
+import Replica
+
+/// Faults that leave a follower with a read lease while its group goes on.
+extension FaultSchedule {
+    /// Some runs have few other faults, since a follower gets a lease only while it keeps up.
+    static func addingHolderFaults(to kinds: [FaultKind], seed: UInt64) -> [FaultKind] {
+        var random: SeededRandom = SeededRandom(seed: seed, .holderFaults)
+        let weight: Int = 1 + kinds.count / random.pick([1, 5, 20])
+        let drawn: [FaultKind] = FaultKind.allCases.filter { $0.category == .holder && random.isTrue(perMille: 600) }
+        return kinds + drawn.flatMap { Array(repeating: $0, count: weight) }
+    }
+
+    func strikeHolder(_ kind: FaultKind, shard ordinal: Int) {
+        guard let leader = simulation.leader(ofShard: ordinal), let life = leader.activeLife,
+            let holder = life.shards[ordinal].server.report.holders.randomElement(using: &simulation.faultRandom)
+        else { return }
+        simulation.count(kind.rawValue)
+        simulation.note("the fault strikes \(holder), a holder of \(life.shards[ordinal].label)")
+        let others: [NodeID] = simulation.nodes.map(\.id).filter { $0 != holder && $0 != leader.id }
+        let links: [Link] = Link.between(holder, others + [leader.id])
+        switch kind {
+        case .holderWithoutEntries: cut(links, .entries, for: 100...2_500)
+        case .holderCutWithLeader: cut(Link.between(holder, others) + Link.between(leader.id, others), for: 400...1_500)
+        case .holderCutAtHandover:
+            cut(links, for: 200...1_000)
+            later(0...60) { [weak life] in life?.perform { life?.shards[ordinal].openServer?.handOver {} } }
+        case .holderCutAtRestart:
+            // The others lose the leader first, so they are ready for an election while the holder's lease is new.
+            let early: [Link] = Link.between(leader.id, others)
+            simulation.network.cut(early, .everything)
+            later(0...500) { [self] in
+                simulation.network.join(early, .everything)
+                cut(links, for: 200...1_000)
+                restart(leader)
+            }
+        default: cut(simulation.faultRandom.pick([links, Link.between(holder, [leader.id]), Link.between(holder, others)]))
+        }
+    }
+}

@@ -1,0 +1,47 @@
+import Paxos
+import Replica
+import Sharding
+
+/// Shards change how they read under load. Each node follows at a moment of its own, so the nodes disagree for a while.
+extension Simulation {
+    func switchReads(within load: TimeSpan) {
+        var random: SeededRandom = SeededRandom(seed: options.seed, .readModes)
+        var time: TimeSpan = random.milliseconds(0...1_000)
+        while time < load {
+            let reads: ReadMode = .drawn(&random)
+            let ordinals: [Int] = random.isTrue(perMille: 500) ? Array(cluster.shards.indices) : [random.below(cluster.shards.count)]
+            for node in nodes {
+                after(time + random.milliseconds(0...random.pick([5, 100, 1_500]))) {
+                    for ordinal in ordinals { node.use(reads, inShard: ordinal) }
+                }
+            }
+            time = time + random.milliseconds(50...1_500)
+        }
+    }
+}
+
+extension ReadMode {
+    static func drawn(_ random: inout SeededRandom) -> ReadMode { random.pick([.everywhere, .everywhere, .everywhere, .lease, .quorum]) }
+}
+
+extension SimulatedNode {
+    func settings(ofShard ordinal: Int) -> ClusterSettings {
+        var settings: ClusterSettings = simulation.cluster.settings
+        settings.reads = reads[ordinal] ?? settings.reads
+        return settings
+    }
+
+    fileprivate func use(_ mode: ReadMode, inShard ordinal: Int) {
+        reads[ordinal] = mode
+        life?.perform { [unowned self] in
+            guard let shard = life?.shards[ordinal], shard.server.settings.cluster != settings(ofShard: ordinal) else { return }
+            let former: ShardServer.Settings = shard.server.settings
+            simulation.note("\(shard.label) switches to reads: \(settings(ofShard: ordinal).reads)")
+            simulation.count("reads switched")
+            shard.server.use(
+                ShardServer.Settings(
+                    shard: former.shard, node: id, nodes: former.nodes, cluster: settings(ofShard: ordinal), group: former.group,
+                    limits: former.limits, receivers: former.receivers, target: former.target, firstRange: former.firstRange))
+        }
+    }
+}

@@ -1,0 +1,171 @@
+import Paxos
+import RESP
+import Sharding
+
+/// As soon as any reply has shown a change, a client at each node reads it. None may find the state from before.
+final class FreshWorkload: NodeWorkload {
+    /// A number that never falls.
+    private final class Gauge {
+        let database: Int
+        /// The last value of the reply is the number, times `sign`.
+        let read: (Program) -> Request
+        let sign: Int
+        /// The highest number that a reply has shown.
+        var shown: Int = .min
+
+        init(in database: Int, sign: Int = 1, read: @escaping (Program) -> Request) {
+            self.database = database
+            self.sign = sign
+            self.read = read
+        }
+    }
+
+    private var gauge: Gauge?
+    /// While this holds, the readers also read unasked, since a read may be the first to show the change.
+    private var isChanging: Bool = false
+    private var newsCount: Int = 0
+    private var readers: [Program] = []
+    private var addedKeyCount: Int = 0
+
+    override func start() {
+        space.repeating(needsNewestLevel: true) { [self] program, _ in
+            for _ in 0..<3 {
+                try change(program)
+                try program.sleep(milliseconds: 1...30)
+            }
+        }
+        for node in space.run.simulation.nodes { space.run.startClient(space.name) { [self] in try follow($0, at: node) } }
+    }
+
+    // MARK: Changes
+
+    private func change(_ program: Program) throws {
+        switch program.random.below(10) {
+        case 0, 1: try raiseCounter(program)
+        case 2, 3: try raiseElement(program)
+        case 4, 5: try raisePair(program)
+        case 6: try addKey(program)
+        // Each flush makes a merge begin again.
+        case 7 where space.run.mergeBeganAt == nil: try flush(program)
+        default: try expire(program)
+        }
+    }
+
+    /// A copy goes through the log, and may show a write that its own client still waits for.
+    private func raiseCounter(_ program: Program) throws {
+        let (key, copy): (String, String) = (space.key("counter"), space.key("copy"))
+        let next: Gauge = Gauge(in: space.database) { [space] reader in
+            guard reader.random.isTrue(perMille: 200) else { return Request(["GET", key], space.run.way(reader)) }
+            return Request(.transaction, keys: [key, copy], [["COPY", key, copy, "REPLACE"], ["GET", copy]])
+        }
+        try change(next, by: Request(["INCR", key], space.run.way(program)), program) { $0.number }
+    }
+
+    private func raiseElement(_ program: Program) throws {
+        let (hash, scores, list): (String, String, String) = (space.key("hash"), space.key("scores"), space.key("list"))
+        let (write, read): ([String], [String]) = program.random.pick([
+            (["HINCRBY", hash, "f", "1"], ["HGET", hash, "f"]), (["ZINCRBY", scores, "1", "m"], ["ZSCORE", scores, "m"]),
+            (["RPUSH", list, "e"], ["LLEN", list]),
+        ])
+        let next: Gauge = Gauge(in: space.database) { [space] in Request(read, space.run.way($0)) }
+        try change(next, by: Request(write, space.run.way(program)), program) { $0.number }
+    }
+
+    /// Two counters, which may be in two shards, are always equal.
+    private func raisePair(_ program: Program) throws {
+        let keys: [String] = [space.key("pair"), space.key("pair", family: (space.family + 1) % space.run.plan.familyCount)]
+        let next: Gauge = Gauge(in: space.database) { [space] reader in
+            let order: [String] = keys.shuffled(using: &reader.random)
+            guard reader.random.isTrue(perMille: 400) else { return Request(["GET", order[0]], space.run.way(reader)) }
+            return Request(reader.random.pick([.transaction, .crossShardScript]), keys: order, order.map { ["GET", $0] })
+        }
+        try change(next, by: Request(.transaction, keys: keys, keys.map { ["INCR", $0] }), program) { $0.number }
+    }
+
+    private func addKey(_ program: Program) throws {
+        let next: Gauge = Gauge(in: WorkloadKind.countedDatabase) { _ in Request(keyless: ["DBSIZE"]) }
+        try change(next, by: Request(["SET", space.newKey("k"), "1"]), program) { _ in
+            addedKeyCount += 1
+            return addedKeyCount
+        }
+    }
+
+    private func flush(_ program: Program) throws {
+        let key: String = space.newKey("k")
+        let next: Gauge = Gauge(in: WorkloadKind.emptiedDatabase, sign: -1) { [space] in Request(["EXISTS", key], space.run.way($0)) }
+        guard try ClientConnection(program, database: next.database).send(Request(["SET", key, "1"])).isDone else { return }
+        try change(next, by: Request(keyless: ["FLUSHDB"]), program) { _ in 0 }
+    }
+
+    /// Keys expire one after the other. An entry that writes none of them may be the first to show that.
+    private func expire(_ program: Program) throws {
+        let keys: [String] = (0..<6).map { _ in space.newKey("x") }
+        let other: String = space.key("other")
+        let next: Gauge = Gauge(in: space.database, sign: -1) { [space] in Request(space.run.way($0), keys: keys, [["EXISTS"] + keys]) }
+        let spacing: Int = program.random.pick([10, 30, 60])
+        let writes: [[String]] = keys.enumerated().map { ["SET", $1, "1", "PX", "\(($0 + 1) * spacing)"] }
+        guard try space.connection(program).send(Request(.transaction, keys: keys, writes)).isDone else { return }
+        for _ in 0..<3 {
+            try change(next, by: Request(.transaction, keys: keys, [["INCR", other], ["EXISTS"] + keys]), program) { $0.number }
+            try program.sleep(milliseconds: 1...Int64(spacing))
+        }
+    }
+
+    private func change(_ next: Gauge, by request: Request, _ program: Program, number: (Reply) -> Int?) throws {
+        gauge = next
+        isChanging = true
+        let response: Response = try ClientConnection(program, database: next.database).send(request)
+        isChanging = false
+        if let value = response.values.last.flatMap(number) { show(value * next.sign, of: next) }
+    }
+
+    private func show(_ number: Int, of gauge: Gauge) {
+        guard number > gauge.shown else { return }
+        gauge.shown = number
+        newsCount += 1
+        for reader in readers { reader.simulation.after(.zero) { [weak reader] in reader?.wake() } }
+    }
+
+    // MARK: Readers
+
+    private func follow(_ program: Program, at node: SimulatedNode) throws {
+        readers.append(program)
+        defer { readers.removeAll { $0 === program } }
+        var connections: [Int: ClientConnection] = [:]
+        // A connection that ends by itself would do so in the dictionary's order, which differs from run to run.
+        defer { for database in connections.keys.sorted() { connections[database]?.close() } }
+        var knownCount: Int = 0
+        while program.simulation.isUnderLoad {
+            let hasNews: Bool = try program.wait(atMost: program.random.milliseconds(5...300)) { newsCount > knownCount }
+            knownCount = newsCount
+            guard let gauge, hasNews || isChanging else { continue }
+            let connection: ClientConnection = connections[gauge.database] ?? ClientConnection(program, database: gauge.database, at: node)
+            connections[gauge.database] = connection
+            if program.random.isTrue(perMille: 80) { try findLogEnd(program, connection) } else { try read(gauge, program, connection) }
+        }
+    }
+
+    private func read(_ gauge: Gauge, _ program: Program, _ connection: ClientConnection) throws {
+        let shown: Int = gauge.shown
+        let request: Request = gauge.read(program)
+        guard let reply = try connection.send(request).values.last else { return }
+        let number: Int = reply.number ?? 0
+        try program.expect(
+            number * gauge.sign >= shown,
+            "stale read: \(request.way) \(request.commands) gives \(number), and an earlier reply \(shown * gauge.sign)")
+        // `DBSIZE` counts keys twice while they move between shards.
+        if gauge.database != WorkloadKind.countedDatabase { show(number * gauge.sign, of: gauge) }
+    }
+
+    /// A backup ends there, so that slot has to cover every write that may have been acknowledged.
+    private func findLogEnd(_ program: Program, _ connection: ClientConnection) throws {
+        let map: ClusterDescription = space.run.plan.maps[space.run.epoch]
+        guard let index = map.ordinal(owning: Array(space.key("").utf8)), !space.run.holdsClients else { return }
+        let shard: ShardDescription = map.shards[index]
+        let applied: Slot = program.simulation.chosen[program.simulation.ordinal(of: shard.id)].lastSlot
+        let request: Request = Request(keyless: ["DECREE", "LOG", "END", shard.name]).expecting("ERR", "NOTLEADER")
+        guard let end = try connection.send(request).value.number else { return }
+        try program.expect(
+            end >= applied.rawValue, "backups: the log of \(shard.name) ends at slot \(end), and \(applied) was applied before")
+    }
+}

@@ -1,0 +1,35 @@
+import RESP
+
+/// A read that waits for a write, or goes to the leader, is not passed by the later reads of its pipeline.
+///
+/// Each read has a counter, which never falls. Some also name a key that is written all the time, or one that is about to expire.
+final class OvertakingWorkload: NodeWorkload {
+    private var counter: String { space.key("counter") }
+    private var busy: String { space.key("busy") }
+    private var expiring: String { space.key("expiring") }
+
+    override func start() {
+        space.repeating(count: 4, needsNewestLevel: true) { [self] program, connection in
+            for _ in 0..<3 {
+                let writes: [[String]] = [["INCR", counter], ["INCR", busy], ["INCR", busy], ["SET", expiring, "1", "NX", "PX", "100"]]
+                _ = try connection.send(Request(program.random.pick(writes)))
+            }
+        }
+        space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in
+            for _ in 0..<3 { try read(program, connection) }
+        }
+    }
+
+    private func read(_ program: Program, _ connection: ClientConnection) throws {
+        let isPlain: Bool = program.random.isTrue(perMille: 600)
+        let reads: [Request] = [[busy, expiring].filter { _ in program.random.isTrue(perMille: 600) }, [], []].map { others in
+            let keys: [String] = [counter] + others
+            return Request(isPlain ? .plain : space.run.way(program), keys: keys, [[others.isEmpty ? "GET" : "MGET"] + keys])
+        }
+        let counts: [Int] = try connection.send(reads).filter(\.isDone).map { response in
+            if case .array(let values) = response.value { values.first?.number ?? 0 } else { response.value.number ?? 0 }
+        }
+        try program.expect(counts == counts.sorted(), "order: a pipeline of \(reads.map(\.way)) reads the rising \(counter) as \(counts)")
+        try program.sleep(milliseconds: 0...20)
+    }
+}
