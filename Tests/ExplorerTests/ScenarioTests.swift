@@ -15,6 +15,19 @@ struct ScenarioTests {
         #expect(exploration.stateCount > 1000 && exploration.depth > 15)
     }
 
+    @Test(arguments: ["marks-handover", "holders", "holder-admission"])
+    func marksAndReadLeasesKeepTheProperties(name: String) throws {
+        everyStateKeepsTheProperties(scenario: try #require(Scenario.named(name)))
+    }
+
+    @Test func aScenarioThatMissesItsGoalsIsNotComplete() {
+        guard case .notComplete(let reason) = Exploration(.noHolders).run(statesMax: 1 << 20, progress: { _ in }) else {
+            Issue.record("the missing read leases are not noticed")
+            return
+        }
+        #expect(reason.contains("a read at a holder"))
+    }
+
     @Test func oneScenarioIsOneExploration() {
         let first = Exploration(.oneLeader)
         let second = Exploration(.oneLeader)

@@ -13,7 +13,7 @@ extension Exploration {
             try claim(state.ledger.rows(from: Slot(1), through: slot), &state)
         }
         try claim(turn.applied, &state)
-        for packet in turn.packets where !deaf.contains(packet.receiver) {
+        for packet in turn.packets where !isLost(packet) {
             let number = vocabulary.number(of: packet)
             let place = state.sent.firstIndex { $0 >= number } ?? state.sent.count
             if place < state.sent.count, state.sent[place] == number { continue }
@@ -30,6 +30,10 @@ extension Exploration {
                 property: "a read sees the table at slot \(seen), and slot \(read.required) had been applied somewhere before it began")
         }
         return state
+    }
+
+    private func isLost(_ packet: Packet) -> Bool {
+        isOpeningOver && (scenario.deaf.contains(packet.receiver) || scenario.losesHeartbeats && packet.isGroupHeartbeat)
     }
 
     private func endLife(_ state: inout ReplicaState) {
@@ -81,9 +85,13 @@ extension Exploration {
             for row in message.rows { try propose(row, &state) }
         case .accepted(let message): try judge(message.acknowledgement, state)
         case .heartbeatReply(let message): try judge(message.acknowledgement, state)
+        case .mark(let message):
+            guard state.ledger[message.upTo]?.ballot == message.ballot else {
+                throw Violation(property: "slot \(message.upTo) is marked at \(message.ballot), and is not durable")
+            }
         case .chosenEntries(let message):
             try claim(message.rows, &state)
-        case .introduction, .preVote, .preVoteReply, .rejection, .heartbeat, .fetch, .handover, .mark, .readGrant: break
+        case .introduction, .preVote, .preVoteReply, .rejection, .heartbeat, .fetch, .handover, .readGrant: break
         }
     }
 

@@ -17,6 +17,8 @@ extension Exploration {
             case .loseAll: try change(&world) { state, _ in state.sent = [] }
             case .loseSent(let nodes):
                 try change(&world) { state, _ in if nodes.contains(Int(state.group.identity.node.rawValue) - 1) { state.sent = [] } }
+            case .loseSentTo(let node):
+                try change(&world) { state, vocabulary in state.sent.removeAll { vocabulary.messages[Int($0)].receiver == node } }
             case .loseProposals:
                 try change(&world) { state, vocabulary in
                     state.sent.removeAll { vocabulary.messages[Int($0)].envelope?.message.standsOrKeepsLease == false }
@@ -25,11 +27,14 @@ extension Exploration {
                 try change(&world) { state, vocabulary in
                     state.sent.removeAll { vocabulary.messages[Int($0)].envelope?.message.isOfPreVote ?? false }
                 }
+            case .loseHeartbeats:
+                try change(&world) { state, vocabulary in state.sent.removeAll { vocabulary.messages[Int($0)].isGroupHeartbeat } }
             case .budgetsRefill: try change(&world) { state, _ in state.refill() }
             }
         }
         invariant(scenario.nextMembers == nil || !vocabulary.members.isEmpty, "the opening has proposed the next members")
-        deaf = scenario.deaf
+        isOpeningOver = true
+        missedGoals = scenario.goals
         try change(&world) { state, vocabulary in
             state.sent.removeAll { scenario.deaf.contains(vocabulary.messages[Int($0)].receiver) }
         }

@@ -16,8 +16,9 @@ package final class Exploration {
     private var introductions: [[Int]: Int32] = [:]
     /// What happened before the first state.
     var opening: [Step] = []
-    /// The replicas that no message reaches any more.
-    var deaf: [Int] = []
+    var isOpeningOver: Bool = false
+    /// The scenario's goals that no step after the opening has reached yet.
+    var missedGoals: [Goal] = []
 
     package enum Outcome {
         case complete
@@ -50,7 +51,7 @@ package final class Exploration {
                 current += 1
                 if current & 0xFFFF == 0 { progress(self) }
             }
-            return .complete
+            return missedGoals.isEmpty ? .complete : .notComplete("it never reaches \(missedGoals.text)")
         } catch let found as Found {
             return .violated(Counterexample(self, endingWith: found))
         } catch let limit as LimitReached {
@@ -81,8 +82,9 @@ package final class Exploration {
             guard let state = step.state, reached.insert(state, reachedFrom: index), let node = step.node else { return }
             let before = tables[node].summaries[world[node]]
             let after = tables[node].summaries[state[node]]
-            guard after.differsInWhatIsJudged(from: before) else { return }
             do throws(Violation) {
+                if scenario.hasMarks { try properties(of: state).checkHorizons(at: scenario.instant(at: state.time)) }
+                guard after.differsInWhatIsJudged(from: before) else { return }
                 let properties = properties(of: state)
                 try properties.check(vocabulary)
                 try properties.check(proposals: after.proposed & ~before.proposed, of: node, vocabulary)
@@ -186,6 +188,7 @@ extension Exploration {
             let turn = try self.turn(event, tables[node].states[number], time)
             let state = try remember(turn, event)
             underWay = nil
+            missedGoals.removeAll { $0.isReached(by: turn, event, from: tables[node].states[number]) }
             return try tables[node].number(of: state, scenario, vocabulary)
         } catch let violation as Violation {
             throw Found(step: Step(node: node, event: event, state: nil), violation: violation)
@@ -193,7 +196,7 @@ extension Exploration {
     }
 
     func turn(_ event: Event, _ state: ReplicaState, _ time: Int) throws(Violation) -> Turn {
-        var turn = Turn(state, scenario, time: scenario.times.lowerBound + time)
+        var turn = Turn(state, scenario, at: scenario.instant(at: time))
         if case .receive(let message) = event {
             try turn.carryOut(event, message: vocabulary.messages[message])
         } else {

@@ -7,6 +7,8 @@ enum Packet: Hashable {
 
     var envelope: Envelope? { if case .group(let envelope) = self { envelope } else { nil } }
 
+    var isGroupHeartbeat: Bool { if case .heartbeat? = envelope?.message { true } else { false } }
+
     /// The receiver's place in the scenario.
     var receiver: Int {
         switch self {
@@ -26,7 +28,9 @@ enum Packet: Hashable {
     var text: String {
         switch self {
         case .group(let envelope): envelope.message.text
-        case .node(.heartbeat(let message), _, _): "node heartbeat(sent at \(message.sentAt.instant.nanoseconds / Scenario.unit))"
+        case .node(.heartbeat(let message), _, _):
+            "node heartbeat(sent at \(message.sentAt.instant.nanoseconds / Scenario.unit)"
+                + (message.readGrants == nil ? ")" : ", with a read lease)")
         case .node(.reply(let message), _, _):
             "node heartbeat reply(\(message.groups.contains(0) ? "granted" : "not granted"), "
                 + "of \(message.sentAt.instant.nanoseconds / Scenario.unit))"

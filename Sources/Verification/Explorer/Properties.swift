@@ -60,6 +60,14 @@ struct Properties {
         }
     }
 
+    /// Checks the rule of docs/internals/distance.md. It covers every read that could arrive under a lease, and adds no states.
+    func checkHorizons(at now: Instant) throws(Violation) {
+        let shown: Int = max(first.chosenUpTo, second.chosenUpTo, third.chosenUpTo)
+        for (index, summary) in summaries.enumerated() where now < summary.readsUntil && summary.horizon < shown {
+            throw Violation(property: "n\(index + 1) may answer reads with a horizon of \(summary.horizon), and slot \(shown) is shown")
+        }
+    }
+
     /// Checks that proposals are safe (Paxos Made Simple, §2.2, P2c). A proposal is safe if no other value is chosen, or can become chosen,
     /// at a lower ballot. So each quorum must hold a replica that has promised more and has not voted for that value.
     func check(proposals: UInt64, of node: Int, _ vocabulary: Vocabulary) throws(Violation) {

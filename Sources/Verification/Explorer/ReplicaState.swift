@@ -46,7 +46,7 @@ struct ReplicaState: Hashable {
     struct Read: Hashable {
         let ballot: Ballot
         let arrivedAt: Instant
-        /// The core's chosen index when the read arrived. The table must have been given as much before it is read.
+        /// The core's horizon when the read arrived. The table must have been given as much before it is read.
         let needs: Slot
         /// What some replica had applied when the read arrived, and so may have answered for.
         let required: Slot
@@ -63,6 +63,13 @@ struct ReplicaState: Hashable {
 
     var restarts: Int { Int(group.identity.boot.rawValue) - 1 }
     var table: Slot { group.appliedUpTo }
+
+    /// The end of the lease under which this replica answers reads, with its node's renewals. Zero if it has none.
+    var readsUntil: Instant {
+        var current: Group = group
+        leases?.update(&current)
+        return current.status.readsUnder == nil ? .zero : current.readStatus.leaseEnd ?? .zero
+    }
 
     mutating func refill() {
         timeOuts = 0

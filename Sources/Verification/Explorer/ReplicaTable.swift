@@ -12,6 +12,8 @@ final class ReplicaTable {
         let chosenUpTo: Int
         let applied: Int
         let restarts: Int
+        let horizon: Int
+        let readsUntil: Instant
         let mayRead: Bool
 
         /// The chosen values only grow, and so does what each replica has claimed. Where none of this has changed, the earlier judgement still holds.
@@ -49,8 +51,8 @@ final class ReplicaTable {
             Summary(
                 votes: state.votes, proposed: state.proposed, claimed: state.claimed, promise: state.ledger.promise,
                 chosenUpTo: Int(state.group.chosenUpTo.rawValue), applied: Int(state.table.rawValue), restarts: state.restarts,
-                mayRead: state.group.leads != nil && state.group.isReadable && state.read == nil
-                    && Int(state.reads) < scenario.readsMax[node]))
+                horizon: Int(state.group.horizon.rawValue), readsUntil: state.readsUntil,
+                mayRead: state.group.status.readsUnder != nil && state.read == nil && Int(state.reads) < scenario.readsMax[node]))
         var outgoing = Array(repeating: [Int32](), count: Scenario.nodeCount)
         for message in state.sent {
             outgoing[vocabulary.messages[Int(message)].receiver].append(vocabulary.places[Int(message)])

@@ -2,22 +2,22 @@ import Paxos
 
 /// The scenarios by name. The names must not change: documents, and the tables of which scenario finds which bug, refer to them.
 extension Scenario {
-    package static let all =
+    package static let all: [Scenario] =
         [oneLeader, twoLeaders, preVote, refusals, slowLeader, slowDisks] + [restart, restartLeader, recovery, catchUp]
         + [lease, leaseRestart, quorumReads, newLeaderReads, handover] + [nodeLease, nodeLeaseRestart, nodeLeaseAgain]
-        + [fewerMembers, newMembers, witness]
+        + [fewerMembers, newMembers, witness] + withMarks + withReadLeases
 
     package static func named(_ name: String) -> Scenario? { all.first { $0.name == name } }
 
-    private static let quick = [Disk.immediate, .immediate, .immediate]
-    private static let nobody = [0, 0, 0]
+    static let quick = [Disk.immediate, .immediate, .immediate]
+    static let nobody = [0, 0, 0]
     /// n1 and n2 have a ballot each. That of n1 is the lower one.
     private static let bothStand = [Opening.prepare([0, 1]), .losePreVotes, .budgetsRefill]
     /// n1 leads. Its own entry is chosen and applied everywhere, and no message is on its way.
-    private static let leading = [Opening.prepare([0]), .settle([0, 1, 2]), .loseAll, .budgetsRefill]
+    static let leading = [Opening.prepare([0]), .settle([0, 1, 2]), .loseAll, .budgetsRefill]
 
     /// n1 leads with n3's promise, and has its lease if there are leases. n2 has a ballot too, and its `prepare` may reach anybody at any time.
-    private static let contested = [Opening.prepare([0, 1]), .losePreVotes, .settle([0, 2]), .loseProposals, .budgetsRefill]
+    static let contested = [Opening.prepare([0, 1]), .losePreVotes, .settle([0, 2]), .loseProposals, .budgetsRefill]
 
     // MARK: Ballots, values, disks
 
@@ -111,10 +111,10 @@ extension Scenario {
 
     /// n1 leads, and is quiescent together with n3. Only n2's `prepare` is on its way. It takes three heartbeats: n3 learns what is
     /// chosen, says that it has applied it, and takes the offer.
-    private static let quiescent: [Opening] = Array(
+    static let quiescent: [Opening] = Array(
         [[.prepare([0, 1]), .losePreVotes], exchange, heartbeat, heartbeat, heartbeat, [.budgetsRefill]].joined())
-    private static let heartbeat = [Opening.happens(.heartbeat, at: 0)] + exchange
-    private static let exchange = [Opening.settle([0, 2]), .loseSent(by: [0, 2])]
+    static let heartbeat = [Opening.happens(.heartbeat, at: 0)] + exchange
+    static let exchange = [Opening.settle([0, 2]), .loseSent(by: [0, 2])]
 
     static let nodeLease = Scenario(
         name: "node-lease",

@@ -10,8 +10,16 @@ extension Scenario {
         return Configuration(number: 1, members: all)
     }
 
+    var hasReadLeases: Bool { settings.reads == .everywhere }
+    var hasMarks: Bool { hasReadLeases || !origins.isEmpty }
+
+    /// `time` counts from the scenario's first moment.
+    func instant(at time: Int) -> Instant { Instant(nanoseconds: Int64(times.lowerBound + time) * Self.unit) }
+
+    func streamsChanged(at node: Int) -> Input { .streamsChanged(with: streams[node].map { members[$0] }) }
+
     var replicatedSettings: ReplicatedSettings {
-        ReplicatedSettings(level: nextMembers == nil ? .v1 : .v2, alpha: settings.alpha)
+        ReplicatedSettings(level: hasMarks ? .v4 : nextMembers == nil ? .v1 : .v2, alpha: settings.alpha)
     }
 
     private func incarnation(of node: NodeID) -> Incarnation {
@@ -42,6 +50,7 @@ extension Scenario {
             for other in members.indices where other != node {
                 _ = group.step(.received(introduction(of: life(1, of: other), to: replica)), at: .zero)
             }
+            _ = group.step(streamsChanged(at: node), at: .zero)
             return ReplicaState(group: group, leases: leases)
         }
     }

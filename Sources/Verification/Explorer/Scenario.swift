@@ -14,6 +14,10 @@ package struct Scenario: Sendable {
     var timeOutsMax = [1, 1, 0]
     /// How many commands each replica takes while it leads.
     var commandsMax = [1, 1, 0]
+    /// The replicas whose clients wait for each command. They get marks.
+    var origins: [Int] = []
+    /// With which others each replica has streams. It grants read leases to those only.
+    var streams: [[Int]] = [[], [], []]
     /// How often each replica sends heartbeats while it leads.
     var heartbeatsMax = [0, 0, 0]
     var readsMax = [0, 0, 0]
@@ -39,6 +43,10 @@ package struct Scenario: Sendable {
     var deaf: [Int] = []
     /// Whether refusals are always lost. Then the exploration leaves out what they would cause.
     var losesRefusals = false
+    /// Whether the group's heartbeats are lost if they are sent after the opening. Their replies multiply the states.
+    var losesHeartbeats: Bool = false
+    /// The exploration is not complete unless it comes across each of these.
+    var goals: [Goal] = []
 
     /// What has happened before. This is one sequence of events, not all that are possible.
     var opening: [Opening] = []
@@ -61,7 +69,9 @@ package struct Scenario: Sendable {
         /// No message that was sent so far will arrive.
         case loseAll
         case loseSent(by: [Int])
+        case loseSentTo(Int)
         case losePreVotes
+        case loseHeartbeats
         /// Of the messages sent so far, only those that ask for promises or keep the lease may still arrive.
         case loseProposals
         /// What has happened so far does not count against the limits.
@@ -107,6 +117,14 @@ extension Settings {
     static var changing: Settings {
         var settings = timeless.with(alpha: 2)
         settings.handoverSteadiness = .zero
+        return settings
+    }
+
+    /// The same settings with read leases. From time 10 on, a follower's first reply shows that its table keeps up.
+    var everywhere: Settings {
+        var settings: Settings = self
+        settings.reads = .everywhere
+        settings.handoverSteadiness = TimeSpan(nanoseconds: 20 * Scenario.unit)
         return settings
     }
 

@@ -45,9 +45,10 @@ extension Message {
                 + "of \(message.sentAt.nanoseconds / Scenario.unit))"
         case .fetch(let message): "fetch(\(message.from)...\(message.through))"
         case .chosenEntries(let message): "chosen entries([\(message.rows.map(\.text).joined(separator: ", "))])"
-        case .handover(let message): "handover(\(message.ballot))"
-        case .mark(let message): "mark(\(message.ballot), up to \(message.upTo))"
-        case .readGrant(let message): "readGrant(\(message.ballot), needs \(message.needs))"
+        case .handover(let message): "handover(\(message.ballot), holders \(message.holders))"
+        case .mark(let message): "mark(\(message.ballot), up to \(message.upTo), holders \(message.holders))"
+        case .readGrant(let message):
+            "read grant(\(message.ballot), from \(message.probe.nanoseconds / Scenario.unit), needs \(message.needs))"
         }
     }
 }

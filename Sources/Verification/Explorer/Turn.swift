@@ -9,14 +9,15 @@ struct Turn {
     private(set) var synced: [LedgerWrite] = []
     /// Applied in this turn, and so taken for chosen.
     private(set) var applied: [SlottedEntry] = []
+    private(set) var received: Packet?
     private(set) var served: ReplicaState.Read?
     private let scenario: Scenario
     private let now: Instant
 
-    init(_ state: ReplicaState, _ scenario: Scenario, time: Int) {
+    init(_ state: ReplicaState, _ scenario: Scenario, at now: Instant) {
         self.state = state
         self.scenario = scenario
-        now = Instant(nanoseconds: Int64(time) * Scenario.unit)
+        self.now = now
     }
 
     mutating func carryOut(_ event: Event, message: Packet? = nil) throws(Violation) {
@@ -31,8 +32,9 @@ struct Turn {
         case .command:
             state.commands += 1
             let node = state.group.identity.node.rawValue
+            let origins: [NodeID] = scenario.origins.map { scenario.members[$0] }
             // Clocks differ. A node with a higher number has newer stamps.
-            try step(.proposed([[UInt8(node), state.commands]], stamp: Stamp(rawValue: UInt64(node))))
+            try step(.proposed([[UInt8(node), state.commands]], stamp: Stamp(rawValue: UInt64(node)), origins: origins))
         case .sync(let count): try sync(count)
         case .restart(let kept, let keepsTable): try restart(kept, keepsTable)
         case .ledgerRead:
@@ -48,6 +50,7 @@ struct Turn {
             state.changes += 1
             try step(.membersWanted((scenario.nextMembers ?? []).map { scenario.members[$0] }))
         case .receive:
+            received = message
             switch message {
             case .group(let envelope):
                 handle(envelope.message)
@@ -61,7 +64,7 @@ struct Turn {
     /// No group is woken, since safety must not depend on that. Other messages wake it at any time.
     private mutating func send(_ output: NodeLeases.Output?) {
         for (message, receiver) in output?.messages ?? [] {
-            packets.append(.node(message.withoutProbes, from: state.group.identity.node, to: receiver))
+            packets.append(.node(scenario.hasReadLeases ? message : message.withoutProbes, from: state.group.identity.node, to: receiver))
         }
     }
 
@@ -95,7 +98,7 @@ struct Turn {
                 throw Violation(property: "a replica that lost nothing is no member: \(reason)")
             }
         }
-        for envelope in output.messages { packets.append(.group(envelope.withoutProbes)) }
+        for envelope in output.messages { packets.append(.group(envelope.simplified(keepsProbe: scenario.hasReadLeases))) }
         if let write = output.write { state.pending.append(write) }
         renumber()
         // A request that is repeated while it waits has the same answer, so it is kept once.
@@ -150,6 +153,7 @@ struct Turn {
         for node in 0..<Scenario.nodeCount where scenario.members[node] != old.node && scenario.restartsMax[node] == 0 {
             _ = state.group.step(.received(scenario.introduction(of: scenario.life(1, of: node), to: identity)), at: now)
         }
+        _ = state.group.step(scenario.streamsChanged(at: node), at: now)
         applied = state.ledger.rows(from: Slot(1), through: table)
     }
 }
@@ -158,11 +162,12 @@ struct Turn {
 
 extension Turn {
     private mutating func beginRead(_ required: Int) throws(Violation) {
-        guard let ballot = state.group.leads else { return }
+        // A holder checks its lease when the read arrives, and a leader when the table has answered.
+        guard let ballot = state.group.status.readsUnder, state.group.leads != nil || now < state.readsUntil else { return }
         state.reads += 1
         // Much may happen within one unit of time. A message sent earlier in it must not count as sent after the read arrived.
         state.read = ReplicaState.Read(
-            ballot: ballot, arrivedAt: now + TimeSpan(nanoseconds: 1), needs: state.group.chosenUpTo, required: Slot(UInt64(required)))
+            ballot: ballot, arrivedAt: now + TimeSpan(nanoseconds: 1), needs: state.group.horizon, required: Slot(UInt64(required)))
         settleRead()
     }
 
@@ -175,11 +180,12 @@ extension Turn {
     }
 
     private mutating func settleRead() {
-        guard let read = state.read else { return }
-        if read.isConfirming || read.seen == nil, state.group.leads != read.ballot {
+        guard var read = state.read else { return }
+        if read.isConfirming || read.seen == nil, state.group.status.readsUnder != read.ballot {
             state.read = nil
         } else if read.seen == nil, state.handed >= read.needs {
-            state.read?.seen = state.handed
+            read.seen = state.handed
+            if state.group.leads == nil { serve(read) } else { state.read = read }
         } else if read.isConfirming, let confirmedAt = state.group.confirmedAt, confirmedAt >= read.arrivedAt {
             serve(read)
         }
@@ -200,9 +206,9 @@ extension LedgerWrite {
 }
 
 extension Envelope {
-    /// Removes probes. The exploration does not cover the freshness of followers' tables, and nothing else depends on probes. The replies
-    /// also lose their feature level and reach, so the group never raises its level here.
-    fileprivate var withoutProbes: Envelope {
+    /// Removes probes. The exploration does not cover the freshness of followers' tables, and only read leases need a reply's probe.
+    /// The replies also lose their feature level and reach, so the group never raises its level here.
+    fileprivate func simplified(keepsProbe: Bool) -> Envelope {
         switch message {
         case .heartbeat(let message):
             saying(
@@ -217,7 +223,7 @@ extension Envelope {
                     HeartbeatReply(
                         ballot: message.ballot, sentAt: message.sentAt, acknowledgement: message.acknowledgement,
                         chosenUpTo: message.chosenUpTo,
-                        appliedUpTo: message.appliedUpTo, probe: .zero, isQuiescent: message.isQuiescent)))
+                        appliedUpTo: message.appliedUpTo, probe: keepsProbe ? message.probe : .zero, isQuiescent: message.isQuiescent)))
         default: self
         }
     }

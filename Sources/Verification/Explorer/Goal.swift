@@ -1,0 +1,35 @@
+import Paxos
+
+/// Something that a scenario is about. Without goals, a change of the core could leave a scenario with nothing to check, and it would pass.
+enum Goal: String, Sendable {
+    case earlyChoice = "an early choice"
+    case waitingRead = "a read that waits for an open slot"
+    case holderRead = "a read at a holder"
+    case admission = "a new read lease"
+    case leaseAfterRestart = "a read lease after a restart"
+    case nodeRenewal = "a read lease that the nodes renew"
+    case excuse = "a choice without an excused holder"
+    case newLeader = "a new leader"
+    case newMembers = "new members"
+
+    func isReached(by turn: Turn, _ event: Event, from before: ReplicaState) -> Bool {
+        let after: ReplicaState = turn.state
+        let follows: Bool = after.group.leads == nil
+        let hasChosen: Bool = after.group.chosenUpTo > before.group.chosenUpTo
+        switch self {
+        case .earlyChoice: if case .mark? = turn.received?.envelope?.message { return hasChosen } else { return false }
+        case .waitingRead: return after.read?.needs ?? .none > after.group.chosenUpTo
+        case .holderRead: return follows && turn.served != nil
+        case .admission: return follows && before.readsUntil == .zero && after.readsUntil > .zero
+        case .leaseAfterRestart: return follows && after.restarts > 0 && after.readsUntil > .zero
+        case .nodeRenewal: if case .node? = turn.received { return follows && after.readsUntil > before.readsUntil } else { return false }
+        case .excuse: return event == .heartbeat && hasChosen && after.group.holders.count < before.group.holders.count
+        case .newLeader: return after.group.isReadable && after.group.promised != before.group.status.readsUnder
+        case .newMembers: return after.group.configuration != before.group.configuration
+        }
+    }
+}
+
+extension [Goal] {
+    var text: String { map(\.rawValue).joined(separator: ", ") }
+}
