@@ -15,6 +15,16 @@ extension Cluster {
         }
     }
 
+    /// A leader or holder whose lease is in force knows a slot at or above all that are shown.
+    mutating func checkHorizons() throws {
+        guard distance != nil else { return }
+        for node in nodes {
+            guard let group = node.group, group.answersReads(at: node.local(time)) else { continue }
+            if group.leads == nil { holdersChecked += 1 }
+            try check(group.horizon >= shownUpTo, "\(node.node) reads with a horizon of \(group.horizon), but \(shownUpTo) is shown")
+        }
+    }
+
     /// Within the lease that it has granted, a replica promises no other ballot, and does not become a candidate, unless the lease was
     /// released. This also holds for grants from before a restart. The replica may still follow a leader that others have elected.
     mutating func checkGranted(_ index: Int, promised: Ballot, _ input: Input, _ output: Output) throws {
@@ -95,6 +105,7 @@ extension Cluster {
                 try check(ledger[row.slot] == row.entry, "\(node) reports slot \(row.slot) before it is durable")
             }
         case .accepted(let message): try checkAcknowledged(message.acknowledgement, index)
+        case .mark(let message): try checkAcknowledged(Acknowledgement(ballot: message.ballot, upTo: message.upTo), index)
         case .heartbeatReply(let message):
             try check(message.ballot >= nodes[index].saidBallot, "\(node) follows \(message.ballot) after \(nodes[index].saidBallot)")
             try checkAcknowledged(message.acknowledgement, index)
@@ -108,7 +119,7 @@ extension Cluster {
             for (offset, entry) in message.entries.enumerated() {
                 try checks.applied(SlottedEntry(slot: message.first.advanced(by: offset), entry: entry), by: node)
             }
-        case .preVote, .preVoteReply, .rejection, .heartbeat, .fetch, .handover, .mark, .readGrant: break
+        case .preVote, .preVoteReply, .rejection, .heartbeat, .fetch, .handover, .readGrant: break
         }
     }
 

@@ -128,6 +128,7 @@ extension Cluster {
             nodes[index].ledger.promise >= nodes[index].saidBallot,
             "\(node) forgot that it promised \(nodes[index].saidBallot): its ledger says \(nodes[index].ledger.promise)")
         record("\(node) starts, boot \(nodes[index].ledger.boot.rawValue), chosen \(table), promised \(nodes[index].ledger.promise)")
+        if distance != nil { try feed(.streamsChanged(with: members.filter { $0 != node }), to: node) }
         try feed(.ticked(random: random.next()), to: node)
     }
 }

@@ -77,7 +77,8 @@ extension Cluster {
             }
             // The wall clocks of the nodes differ by seconds.
             let stamp = Stamp(rawValue: UInt64(time / Faults.millisecond + Int64(node.rawValue) * 1000 + random.number(0...50)))
-            try feed(.proposed(commands, stamp: stamp), to: node)
+            let origins = members.filter { _ in distance?.isTrue(perThousand: 400) == true }
+            try feed(.proposed(commands, stamp: stamp, origins: origins), to: node)
         }
     }
 
@@ -94,5 +95,14 @@ extension Cluster {
         }
         reads.removeAll { $0.startedAt + 2000 * Faults.millisecond < time }
         if random.isTrue(perThousand: hasFaults ? 2 : 0) { try feed(.handoverWanted, to: random.pick(members)) }
+        try disturbHolders()
+    }
+
+    /// Nodes disagree on the setting, and leadership moves while read leases are in force.
+    private mutating func disturbHolders() throws {
+        guard hasFaults, settings.reads == .everywhere, distance?.isTrue(perThousand: 50) == true, let node = distance?.pick(members),
+            let input = distance?.pick([Input.readsChanged(.lease), .readsChanged(.everywhere), .handoverWanted, .pauseNoticed])
+        else { return }
+        try feed(input, to: node)
     }
 }

@@ -17,6 +17,7 @@ extension Cluster {
         case .hasNoReplica(let node): "hears that \(node) has no replica"
         case .roomChanged(let hasRoom): hasRoom ? "has room again" : "has no room"
         case .streamsChanged(let nodes): "has streams with \(nodes)"
+        case .readsChanged(let reads): "is told to read by \(reads)"
         case .pauseNoticed: "notices a pause"
         case .confirmationWanted: "is asked to confirm"
         case .longCommandComes: "expects a long command"

@@ -42,6 +42,8 @@ struct Cluster {
     var proposed: [(slot: Slot, node: NodeID, ballot: Ballot, command: [UInt8])] = []
     /// The first slot that each ballot's leader has proposed.
     var firstSlots: [Ballot: Slot] = [:]
+    /// The highest slot that any replica has ever taken for chosen.
+    var shownUpTo = Slot.none
     var hasFaults = true
     var digest: UInt64 = 0
     var trace: [String] = []
@@ -54,6 +56,10 @@ struct Cluster {
     var losses: SeededRandom
     var lossCount = 0
     var snapshotCount = 0
+    /// Separate random numbers for marks and read leases. Nil in a run without them.
+    var distance: SeededRandom?
+    var earlyChoices = 0
+    var holdersChecked = 0
 
     struct PendingRead {
         let node: NodeID
@@ -64,7 +70,7 @@ struct Cluster {
         let startedAt: Int64
     }
 
-    init(seed: UInt64, hasLosses: Bool = false, traceMax: Int = 0) {
+    init(seed: UInt64, hasLosses: Bool = false, isDistant: Bool = false, traceMax: Int = 0) {
         self.seed = seed
         losses = SeededRandom(seed: ~seed)
         self.traceMax = traceMax
@@ -77,6 +83,8 @@ struct Cluster {
         settings.retainedEntriesMax = random.pick([4, 50, 4096])
         settings.applyingEntriesMax = random.pick([32, 256, 4096])
         settings.reads = random.isTrue(perThousand: 150) ? .quorum : .lease
+        if isDistant { distance = SeededRandom(seed: Checksum.combine(seed, 1)) }
+        if distance?.isTrue(perThousand: 700) == true { settings.reads = .everywhere }
         members = (1...UInt16(count)).map { NodeID(rawValue: $0) }
         preferred = random.isTrue(perThousand: 700) ? members[0] : nil
         faults = Faults(&random)
@@ -100,6 +108,7 @@ struct Cluster {
             eventCount += 1
             try handle(event)
             try checkLeases()
+            try checkHorizons()
         }
     }
 
@@ -161,6 +170,7 @@ struct Cluster {
         }
         let now = nodes[index].local(time)
         let promisedBefore = nodes[index].group?.promised ?? .zero
+        let chosenBefore = nodes[index].group?.chosenUpTo ?? .none
         guard let output = nodes[index].group?.step(input, at: now) else { return }
         guard let group = nodes[index].group else { return }
         if group.promised > promisedBefore { try checkGranted(index, promised: group.promised, input, output) }
@@ -170,6 +180,8 @@ struct Cluster {
         digest = Checksum.combine(digest, group.chosenUpTo.rawValue << 20 ^ group.promised.round)
         digest = Checksum.combine(digest, UInt64(output.messages.count) << 32 ^ UInt64(output.apply.count))
         if case .proposed = input { noteProposed(output, by: node) }
+        if case .received(let envelope) = input, envelope.isMark, group.chosenUpTo > chosenBefore { earlyChoices += 1 }
+        shownUpTo = max(shownUpTo, group.chosenUpTo)
         try carryOut(output, of: node)
         try checkLearned(index)
         try checkStaleness(index)

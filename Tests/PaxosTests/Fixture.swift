@@ -160,8 +160,8 @@ struct Fixture {
         try settle(losing: isLost)
     }
 
-    mutating func propose(_ texts: [String], at node: NodeID, stamp: UInt64 = 1) {
-        step(node, .proposed(texts.map { Array($0.utf8) }, stamp: Stamp(rawValue: stamp)))
+    mutating func propose(_ texts: [String], at node: NodeID, stamp: UInt64 = 1, origins: [NodeID] = []) {
+        step(node, .proposed(texts.map { Array($0.utf8) }, stamp: Stamp(rawValue: stamp), origins: origins))
     }
 
     mutating func tick(_ node: NodeID) { step(node, .ticked(random: 0)) }

@@ -15,43 +15,7 @@ extension Fixture {
         return fixture
     }
 
-    /// Drives groups and leases as a node does. Nothing passes to or from the nodes that are `cutOff`. Returns how many messages groups sent.
-    @discardableResult
-    fileprivate mutating func run(for milliseconds: Int, cutOff: Set<NodeID> = []) throws -> Int {
-        var count = 0
-        for _ in 0..<milliseconds / 50 {
-            pass(.milliseconds(50))
-            for node in members {
-                carryOut(leases[node]?.tick(at: now), at: node, cutOff)
-                if now >= self[node].deadline { tick(node) }
-                try settle { envelope in
-                    count += 1
-                    return cutOff.contains(envelope.from.node) || cutOff.contains(envelope.to.node)
-                }
-            }
-        }
-        return count
-    }
-
-    fileprivate mutating func carryOut(_ output: NodeLeases.Output?, at node: NodeID, _ cutOff: Set<NodeID> = []) {
-        for (message, receiver) in output?.messages ?? [] where cutOff.isDisjoint(with: [node, receiver]) {
-            carryOut(deliver(message, from: node, to: receiver), at: receiver, cutOff)
-        }
-        if output?.wake.isEmpty == false { step(node, .wakeWanted) }
-    }
-
-    fileprivate mutating func deliver(_ message: NodeMessage, from sender: NodeID, to receiver: NodeID) -> NodeLeases.Output? {
-        leases[receiver]?.received(message, from: sender, at: now)
-    }
-
-    /// The group as a read finds it.
-    fileprivate func updated(_ node: NodeID) -> Group {
-        var group = self[node]
-        leases[node]?.update(&group)
-        return group
-    }
-
-    fileprivate func nodeHeartbeat() throws -> NodeHeartbeat {
+    fileprivate mutating func nodeHeartbeat() throws -> NodeHeartbeat {
         let heartbeats = leases[n1]?.tick(at: now).messages.compactMap { sent -> NodeHeartbeat? in
             if case .heartbeat(let heartbeat) = sent.message, sent.to == n2 { heartbeat } else { nil }
         }
@@ -128,7 +92,8 @@ struct QuiescenceTests {
 
     @Test func aNodeDoesNotNameAGroupWhoseLeaseIsOver() throws {
         let fixture = try Fixture.quiescent()
-        let output = try #require(fixture.leases[n1]?.tick(at: fixture.now + fixture.settings.lease))
+        var leases = try #require(fixture.leases[n1])
+        let output = leases.tick(at: fixture.now + fixture.settings.lease)
         #expect(output.messages.isEmpty && output.wake == [9])
     }
 
@@ -157,11 +122,12 @@ struct QuiescenceTests {
     }
 
     @Test func aPauseWakesAllGroupsOfANode() throws {
-        var fixture = try Fixture.quiescent()
+        let fixture = try Fixture.quiescent()
         let now = fixture.now
         for node in [n1, n2] {
-            fixture.leases[node]?.pauseNoticed(at: now)
-            let output = try #require(fixture.leases[node]?.tick(at: now))
+            var leases = try #require(fixture.leases[node])
+            leases.pauseNoticed(at: now)
+            let output = leases.tick(at: now)
             #expect(output.messages.isEmpty && output.wake == [9])
         }
     }

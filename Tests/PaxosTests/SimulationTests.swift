@@ -15,21 +15,24 @@ import Testing
         var reads: Int
         var losses = 0
         var snapshots = 0
+        var earlyChoices = 0
+        var holdersChecked = 0
     }
 
-    static func run(seed: UInt64, hasLosses: Bool = false, trace: Int = 0) throws -> Run {
-        var cluster = Cluster(seed: seed, hasLosses: hasLosses, traceMax: trace)
+    static func run(seed: UInt64, hasLosses: Bool = false, isDistant: Bool = false, trace: Int = 0) throws -> Run {
+        var cluster = Cluster(seed: seed, hasLosses: hasLosses, isDistant: isDistant, traceMax: trace)
         do {
             try cluster.runThrough()
         } catch {
             let lines = cluster.trace.joined(separator: "\n")
-            guard trace > 0 else { return try run(seed: seed, hasLosses: hasLosses, trace: 80) }
+            guard trace > 0 else { return try run(seed: seed, hasLosses: hasLosses, isDistant: isDistant, trace: 80) }
             throw Violation(description: "seed \(seed) at \(cluster.time / 1_000_000) ms: \(error)\n\(lines)")
         }
         return Run(
             digest: cluster.digest, elections: cluster.checks.elections, chosenUpTo: cluster.checks.chosenUpTo,
             acknowledged: cluster.checks.acknowledgedCount, events: cluster.eventCount, reads: cluster.readsAnswered,
-            losses: cluster.lossCount, snapshots: cluster.snapshotCount)
+            losses: cluster.lossCount, snapshots: cluster.snapshotCount, earlyChoices: cluster.earlyChoices,
+            holdersChecked: cluster.holdersChecked)
     }
 
     @Test(arguments: [false, true]) func furtherSeedsKeepEveryPromise(hasLosses: Bool) throws {
@@ -57,6 +60,11 @@ import Testing
         print("core simulation: \(total)")
         #expect(total.elections > 0 && total.acknowledged > 0 && total.reads > 0)
         #expect((total.losses > 0) == hasLosses && (total.snapshots > 0) == hasLosses)
+    }
+
+    @Test(arguments: [false, true]) func marksAndReadLeasesKeepEveryPromise(hasLosses: Bool) throws {
+        let runs = try TestSeeds.some(15).map { try Self.run(seed: $0, hasLosses: hasLosses, isDistant: true) }
+        #expect(runs.contains { $0.earlyChoices > 0 } && runs.contains { $0.holdersChecked > 0 })
     }
 
     /// Regression seeds. They reproduce a defect only as long as the simulation draws its random numbers in the same way. `CoreRuleTests`
