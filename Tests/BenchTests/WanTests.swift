@@ -58,13 +58,24 @@ struct WanTests {
         _ = try relay.stop()
     }
 
-    @Test("Bounds: to the leader and back, and for a write to the node that is nearest to it")
+    @Test("Bounds: to the leader and back, and for a write by a majority or by all holders")
     func bounds() throws {
         let settings = try Wan.parse([])
-        #expect((0..<3).map { settings.bound(.write, client: $0, leader: 0) } == [30, 60, 90])
-        #expect((0..<3).map { settings.bound(.write, client: $0, leader: 1) } == [60, 30, 120])
+        #expect((0..<3).map { settings.bound(.write, client: $0, leader: 0) } == [30, 30, 60])
+        #expect((0..<3).map { settings.bound(.write, client: $0, leader: 1) } == [30, 30, 90])
         #expect((0..<3).map { settings.bound(.read, client: $0, leader: 1) } == [30, 0, 90])
         #expect((0..<3).map { settings.bound(.local, client: $0, leader: 1) } == [0, 0, 0])
+        #expect((0..<3).map { settings.bound(.read, client: $0, leader: 0, reads: .everywhere) } == [0, 0, 0])
+        #expect((0..<3).map { settings.bound(.write, client: $0, leader: 0, reads: .everywhere) } == [60, 90, 90])
+        let detour = try Wan.parse(["--rtt", "10", "10", "500"])
+        #expect((0..<3).map { detour.bound(.write, client: $0, leader: 0, reads: .everywhere) } == [10, 20, 20])
+    }
+
+    @Test(arguments: [("mix", "101"), ("mix-rate", "0"), ("mix-rate", "nan"), ("keys", "0"), ("docs", "/absent")])
+    func wrongOptionsAreRefused(name: String, value: String) {
+        let testbed = Testbed(program: "/bin/false", directory: "/absent", say: { _ in })
+        let failure = #expect(throws: BenchFailure.self) { try Wan.parse(["--\(name)", value]).run(on: testbed) }
+        #expect(failure?.description.contains(name) == true)
     }
 
     /// A port that was free a moment ago.

@@ -98,16 +98,21 @@ extension ClusterTests {
         let bars: [Int] = try GeneratedDocs.Chart.allCases.map { chart in
             try String(contentsOfFile: "\(root)/\(chart.path)", encoding: .utf8).ranges(of: "height=\"16.0\"").count
         }
-        #expect(bars == [6, 2, 6, 2])
+        #expect(bars == [6, 2, 6, 2, 12])
     }
 
     @Test(.timeLimit(.minutes(2))) func noWriteIsFasterThanTheDistancesAllow() throws {
-        let writes = try measure(Wan.parse(words("--rtt 4 6 8 --seconds 1")).run).findings.filter { $0.scenario == "write" }
+        let report = try measure(Wan.parse(words("--rtt 4 6 8 --seconds 1 --mix 50 --mix-rate 50 --keys 100")).run)
+        let writes = report.findings.filter { $0.scenario == "write" }
         let medians: [Double] = writes.flatMap(\.figures).filter { $0.name == "p50" }.map(\.value)
         // Whichever node leads, a write needs the shortest round trip. A load without a success has a median of 0.
         let measured: [Double] = medians.filter { $0 > 0 }
         #expect(medians.count == 6)
         #expect((measured.min() ?? 0) >= 4000)
+        let mixed = report.findings.filter { $0.scenario == "mixed-write" }
+        #expect(mixed.count == 6 && mixed.flatMap(\.figures).allSatisfy { $0.name != "p50" || $0.value >= 4000 })
+        #expect(report.findings.flatMap(\.figures).contains { $0.name == "sent to the leader" && $0.value > 0 })
+        #expect(report.html.contains("<svg"))
     }
 
     @Test(.timeLimit(.minutes(2))) func aBenchmarkMeasuresNoOtherClusterInTheServersPlace() async throws {
@@ -162,7 +167,7 @@ extension ClusterTests {
     }
 
     /// The first of `count` consecutive free ports.
-    private func firstOfFreePorts(count: UInt16) -> Int {
+    func firstOfFreePorts(count: UInt16) -> Int {
         var ports = FreePorts.pick(Int(count))
         while ports[ports.count - 1] - ports[0] != count - 1 { ports = FreePorts.pick(Int(count)) }
         return Int(ports[0])

@@ -36,7 +36,10 @@ struct BenchWan: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "wan",
         abstract: "Three datacenters far apart, on this machine: latencies of clients in each against what geometry allows.",
-        discussion: "A relay between the nodes delays datagrams and connections. It reports its own lateness.")
+        discussion: """
+            A relay between the nodes delays datagrams and connections. It reports its own lateness. Measures each kind of operation, and \
+            then a mixed load without and with reads: everywhere. --html has a plot.
+            """)
 
     @OptionGroup var benchmark: Wan
     @OptionGroup var testbed: TestbedOptions

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Bench
 import Operator
 
 struct Demo: AsyncParsableCommand {
@@ -12,6 +13,16 @@ struct Demo: AsyncParsableCommand {
     @Option(help: "The first of three client ports; peers use those from 100 above it.")
     var port = 7001
 
+    @Option(help: ArgumentHelp("The round trip between any two nodes, such as 30ms.", valueName: "time"), transform: Self.milliseconds)
+    var distance: Int = 0
+
+    private static func milliseconds(_ text: String) throws -> Int {
+        guard let number = Int(text.hasSuffix("ms") ? String(text.dropLast(2)) : text), DemoCluster.distanceRange.contains(number) else {
+            throw ValidationError("write a round trip from 0ms to \(DemoCluster.distanceRange.upperBound)ms, such as 30ms")
+        }
+        return number
+    }
+
     func validate() throws {
         guard DemoCluster.portRange.contains(port) else {
             throw ValidationError("--port goes from 1 to \(DemoCluster.portRange.upperBound), so that the ports above it exist")
@@ -19,6 +30,8 @@ struct Demo: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await DemoCluster.run(directory: data, firstPort: port)
+        try await DemoCluster.run(directory: data, firstPort: port, distanceMilliseconds: distance) { host, ports in
+            _ = try Relay.start(ports.map { Relay.Link(host: host, port: $0, target: $0, delay: UInt64(distance) * 1_000_000 / 2) })
+        }
     }
 }

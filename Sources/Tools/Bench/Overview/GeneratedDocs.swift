@@ -10,7 +10,7 @@ package struct GeneratedDocs {
     }
 
     package enum Chart: String, CaseIterable {
-        case throughput, latency, shards, recovery
+        case throughput, latency, shards, recovery, wan
 
         package var path: String { "docs/plots/\(rawValue).svg" }
     }
@@ -27,13 +27,18 @@ package struct GeneratedDocs {
         }
     }
 
+    package func write(_ figures: OverviewFigures) throws { try write(figures.markdown, Chart.allCases.map { ($0, figures.chart($0)) }) }
+
+    /// Leaves the other blocks and plots as they are.
+    func write(_ figures: WanFigures) throws { try write({ $0 == .wan ? figures.markdown : nil }, [(.wan, figures.chart)]) }
+
     /// Reads the pages again, since they may have been edited during the run.
-    package func write(_ figures: OverviewFigures) throws {
-        let files: [(path: String, text: String)] = try pages(figures.markdown) + Chart.allCases.map { ($0.path, figures.chart($0).svg) }
+    private func write(_ markdown: (Block) -> String?, _ charts: [(Chart, BarChart)]) throws {
+        let files: [(path: String, text: String)] = try pages(markdown) + charts.map { ($0.path, $1.svg) }
         for (path, text) in files { try text.write(toFile: "\(root)/\(path)", atomically: true, encoding: .utf8) }
     }
 
-    private func pages(_ markdown: (Block) -> String) throws -> [(path: String, text: String)] {
+    private func pages(_ markdown: (Block) -> String?) throws -> [(path: String, text: String)] {
         try Block.allCases.map(\.page).distinct.map { page in
             guard let text = try? String(contentsOfFile: "\(root)/\(page)", encoding: .utf8) else {
                 throw BenchFailure.usage("can't read \(root)/\(page): --docs takes a checkout of Decree")
@@ -45,7 +50,7 @@ package struct GeneratedDocs {
                 guard let first = lines.firstIndex(of: opening), lines.lastIndex(of: opening) == first,
                     let last = lines[(first + 1)...].firstIndex(where: { $0.hasPrefix("<!--") }), lines[last] == "<!-- end -->"
                 else { throw BenchFailure.usage("\(root)/\(page) needs one line \(opening), and then a line <!-- end -->") }
-                lines.replaceSubrange(first + 1..<last, with: ["", markdown(block), ""])
+                if let text = markdown(block) { lines.replaceSubrange(first + 1..<last, with: ["", text, ""]) }
             }
             return (page, lines.joined(separator: "\n"))
         }

@@ -102,7 +102,8 @@ package struct Overview: ParsableArguments {
             let sizes: String = "--sizes 1 8 64 --keys \(keys) --seconds \(Text.short(seconds))"
             return try plan("cluster --rounds \(rounds) --scenarios shards \(sizes)", ClusterBenchmark.run)
         case .wan where hasDecree:
-            return try plan("wan --seconds \(Text.short(seconds))", Wan.run)
+            // Few operations of its mixed load write, and their p99 needs some hundred.
+            return try plan("wan --seconds \(Text.short(4 * seconds))", Wan.run)
         case .large where hasDecree:
             return try plan("cluster --scenarios large --types hash zset --sizes \(keys)", ClusterBenchmark.run)
         case .operations where hasDecree:

@@ -40,6 +40,7 @@ package struct OverviewFigures {
                     panel("The leader is killed under load", "outage", "recovery/leader"),
                     panel("All nodes restart, with \(keys) keys", "first write", "recovery/all"),
                 ])
+        case .wan: return wan.chart
         }
     }
 
@@ -49,7 +50,7 @@ package struct OverviewFigures {
         case .setup: setup
         case .load: load
         case .recovery: recovery
-        case .wan: wan
+        case .wan: wan.markdown
         case .large: large
         case .operations: operations
         }
@@ -100,17 +101,7 @@ package struct OverviewFigures {
         return Text.markdownTable([head] + rows)
     }
 
-    private var wan: String {
-        let rows: [[String]] = systems("wan/write").map { datacenter in
-            [datacenter]
-                + ["wan/write", "wan/read", "wan/local"].map { scenario in
-                    let bound: Double = values("bound", scenario, datacenter, variant: "shard1").median
-                    let least: String = bound > 0 ? " (\(Text.short(bound / 1000)))" : ""
-                    return cell("p50", scenario, datacenter, variant: "shard1") + least
-                }
-        }
-        return Text.markdownTable([["clients in", "write", "read", "`READONLY` read"]] + rows)
-    }
+    private var wan: WanFigures { WanFigures(report, prefix: "wan/") }
 
     private var large: String {
         let size: String = report.findings.first { $0.scenario == "large/large" }?.variant ?? Self.absent

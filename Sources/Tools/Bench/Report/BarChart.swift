@@ -1,4 +1,4 @@
-/// Panels of horizontal bars, as an SVG file of its own. Each panel has its own linear scale, and each bar shows its value.
+/// Panels of horizontal bars, as an SVG file of its own. Scales are linear, and each bar shows its value.
 struct BarChart {
     struct Bar {
         let name: String
@@ -6,8 +6,14 @@ struct BarChart {
         let values: [Double]
         let unit: Figure.Unit
         let isHighlighted: Bool
+        /// A high percentile. The line goes on to it.
+        var tail: Double?
+        /// The best possible value, shown as a tick.
+        var bound: Double?
 
         var label: String { unit.text(values.median) }
+        var range: [Double] { values + [tail].compactMap(\.self) }
+        var extent: [Double] { range + [bound].compactMap(\.self) }
     }
 
     struct Panel {
@@ -18,8 +24,14 @@ struct BarChart {
     let title: String
     /// Two panels share a row.
     let panels: [Panel]
+    /// A line below the panels.
+    private let legend: String?
+    /// Otherwise each panel has its own scale.
+    private let sharesScale: Bool
 
-    init(_ title: String, _ panels: [Panel]) {
+    init(_ title: String, _ panels: [Panel], legend: String? = nil, sharesScale: Bool = false) {
+        self.legend = legend
+        self.sharesScale = sharesScale
         self.title = title
         self.panels = panels.filter { !$0.bars.isEmpty }
     }
@@ -37,9 +49,15 @@ struct BarChart {
         for first in stride(from: 0, to: panels.count, by: 2) {
             let row: ArraySlice<Panel> = panels[first...].prefix(2)
             for (column, panel) in row.enumerated() {
-                parts += Self.draw(panel, left: Self.margin + Double(column) * Self.panelWidth, top: top)
+                let scaled: [Bar] = sharesScale ? panels.flatMap(\.bars) : panel.bars
+                let axis: Axis = Axis(scaled.flatMap(\.extent), .linear, label: Text.short)
+                parts += Self.draw(panel, on: axis, left: Self.margin + Double(column) * Self.panelWidth, top: top)
             }
             top += Double(row.map(\.bars.count).max() ?? 0) * Self.lineHeight + 40
+        }
+        if let legend {
+            parts.append(Self.text(legend, x: Self.margin, y: top - 4, ##"fill="#5a6475""##))
+            top += 28
         }
         let width: Int = Int(Self.margin + 2 * Self.panelWidth)
         let height: Int = Int(top - 16)
@@ -60,8 +78,7 @@ struct BarChart {
         panels.map { "\n\($0.title): " + $0.bars.map { "\($0.name) \($0.label)" }.joined(separator: "; ") + "." }.joined() + "\n"
     }
 
-    private static func draw(_ panel: Panel, left: Double, top: Double) -> [String] {
-        let axis: Axis = Axis(panel.bars.flatMap(\.values), .linear, label: Text.short)
+    private static func draw(_ panel: Panel, on axis: Axis, left: Double, top: Double) -> [String] {
         let origin: Double = left + nameWidth
         func x(_ value: Double?) -> Double { origin + axis.share(value ?? 0) * barWidth }
         var parts: [String] = [text(panel.title, x: left, y: top, #"font-weight="600""#)]
@@ -69,10 +86,11 @@ struct BarChart {
             let middle: Double = top + 20 + Double(index) * lineHeight
             parts.append(text(bar.name, x: origin - 8, y: middle + 4.5, #"text-anchor="end""#))
             parts.append(box(from: origin, to: x(bar.values.median), middle: middle, height: 16, bar.isHighlighted ? "#3b82f6" : "#b4bcc9"))
-            if bar.values.count > 1 {
-                parts.append(box(from: x(bar.values.min()), to: x(bar.values.max()), middle: middle, height: 1.5, "#1d2430"))
+            if bar.range.count > 1 {
+                parts.append(box(from: x(bar.range.min()), to: x(bar.range.max()), middle: middle, height: 1.5, "#1d2430"))
             }
-            parts.append(text(bar.label, x: x(bar.values.max()) + 6, y: middle + 4.5, #"text-anchor="start""#))
+            if let bound = bar.bound { parts.append(box(from: x(bound) - 1, to: x(bound) + 1, middle: middle, height: 22, "#c2410c")) }
+            parts.append(text(bar.label, x: x(bar.extent.max()) + 6, y: middle + 4.5, #"text-anchor="start""#))
         }
         return parts
     }

@@ -1,7 +1,7 @@
 /// One measured number.
 package struct Figure: Encodable, Sendable {
     package enum Unit: String, Encodable, Sendable {
-        case seconds, microseconds, perSecond, count, bytes, ratio, percentile
+        case seconds, microseconds, perSecond, count, bytes, ratio, percentile, percent
 
         /// For a table.
         func text(_ value: Double) -> String {
@@ -12,6 +12,7 @@ package struct Figure: Encodable, Sendable {
             case .count: Text.number(Int(value.rounded()))
             case .bytes: Text.bytes(value)
             case .ratio, .percentile: Text.plain(value, digits: 2)
+            case .percent: Text.plain(value, digits: 1) + " %"
             }
         }
 
@@ -24,7 +25,7 @@ package struct Figure: Encodable, Sendable {
                 value >= 1e6 ? Text.short(value / 1e6) + "M" : value >= 1000 ? Text.short(value / 1000) + "k" : Text.short(value)
             case .count, .ratio: Text.short(value)
             case .bytes: Text.bytes(value)
-            case .percentile: Text.short(value) + " %"
+            case .percentile, .percent: Text.short(value) + " %"
             }
         }
     }

@@ -27,6 +27,8 @@ package struct FindingReport: Encodable {
     /// What a reader must know to compare the figures, such as each system's guarantees.
     package private(set) var notes: [String]
     package private(set) var findings: [Finding] = []
+    /// The page shows it above the tables.
+    var chart: BarChart?
 
     package init(title: String, subtitle: String, sections: [Section], notes: [String] = []) {
         self.title = title
@@ -72,7 +74,9 @@ package struct FindingReport: Encodable {
 
     package var html: String {
         let tables: [String] = filled.map { HTML.section($0.title, note: $0.note, [HTML.table(table($0, $1))] + plots($1)) }
-        return HTML.page(title: title, subtitle: subtitle, tables + (notes.isEmpty ? [] : [HTML.section("Notes", [HTML.list(notes)])]))
+        let summary: [String] = chart.map { [HTML.section("Summary", [$0.svg])] } ?? []
+        return HTML.page(
+            title: title, subtitle: subtitle, summary + tables + (notes.isEmpty ? [] : [HTML.section("Notes", [HTML.list(notes)])]))
     }
 
     // Tables

@@ -10,6 +10,8 @@ struct DecreeDriver: SystemDriver {
             let appliedUpTo: UInt64
             let promised: Ballot
             let fetching: Fetching?
+            let holdsReadLease: Bool?
+            let forwardedReadCount: Int?
         }
 
         struct Ballot: Decodable { let round: UInt64 }

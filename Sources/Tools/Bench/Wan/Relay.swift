@@ -6,13 +6,15 @@ import Synchronization
 ///
 /// TCP's flow control ends at the relay. So the window of a connection does not limit its throughput, as it would over a real distance.
 package final class Relay {
-    /// Forwards everything from `port` to `target`, after `delay` nanoseconds. The way back of a connection has the same delay.
+    /// Forwards everything from `port` of `host` to `target` of 127.0.0.1, after `delay` nanoseconds. The way back of a connection has the same delay.
     package struct Link: Hashable, Sendable {
+        package let host: String
         package let port: Int
         package let target: Int
         package let delay: UInt64
 
-        package init(port: Int, target: Int, delay: UInt64) {
+        package init(host: String = "127.0.0.1", port: Int, target: Int, delay: UInt64) {
+            self.host = host
             self.port = port
             self.target = target
             self.delay = delay
@@ -67,9 +69,9 @@ package final class Relay {
         random = SplitMix64(seed: seed)
         for (index, link) in links.enumerated() {
             let target = try Endpoint(port: link.target).resolved()
-            let datagrams = try Socket.bound(to: link.port, SOCK_DGRAM)
+            let datagrams = try Socket.bound(to: link.port, SOCK_DGRAM, host: link.host)
             sources[Int(datagrams)] = .datagrams(index)
-            let listener = try Socket.bound(to: link.port, SOCK_STREAM)
+            let listener = try Socket.bound(to: link.port, SOCK_STREAM, host: link.host)
             sources[Int(listener)] = .listener(index)
             listeners.append(Listener(link: link, target: target, datagrams: datagrams, connections: listener))
             for socket in [datagrams, listener] { poller.add(socket, as: Int(socket), forWriting: false) }
@@ -139,6 +141,8 @@ package final class Relay {
     private func accept(_ index: Int) {
         let accepted = Glibc.accept(listeners[index].connections, nil, nil)
         guard accepted >= 0 else { return }
+        // A server that starts later would inherit the socket, and keep the connection open.
+        _ = fcntl(accepted, F_SETFD, FD_CLOEXEC)
         let target = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         // Within one machine, connect(2) succeeds or fails at once.
         guard listeners[index].target.with({ connect(target, $0, $1) }) == 0 else {

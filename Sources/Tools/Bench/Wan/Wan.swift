@@ -1,9 +1,15 @@
 import ArgumentParser
+import Processes
 
 /// Measures Decree with nodes and clients in three datacenters that are far apart.
 package struct Wan: ParsableArguments {
     package enum Kind: CaseIterable {
         case write, read, local
+    }
+
+    /// The values of the cluster file's `reads` that are compared.
+    package enum Reads: CaseIterable {
+        case lease, everywhere
     }
 
     @Option(
@@ -17,11 +23,23 @@ package struct Wan: ParsableArguments {
     @Option(help: ArgumentHelp("Of datagrams.", valueName: "percent"))
     var loss: Double = 0
 
-    @Option(help: "How long is measured.")
+    @Option(help: "How long each of the three loads is measured.")
     var seconds: Double = 20
 
     @Option(help: ArgumentHelp("Of each kind of operation, for each datacenter and shard.", valueName: "per-second"))
     var rate: Double = 20
+
+    @Option(help: "Of the mixed load: the percentage of reads.")
+    var mix: Double = 95
+
+    @Option(help: ArgumentHelp("Of the mixed load, for each datacenter.", valueName: "per-second"))
+    var mixRate: Double = 500
+
+    @Option(help: "How many keys each shard has.")
+    var keys: Int = 1000
+
+    @Option(help: ArgumentHelp("A checkout of Decree, whose docs get the table and the plot.", valueName: "dir"))
+    var docs: String?
 
     @Option(help: "The first of 40 ports on 127.0.0.1.")
     var port: Int = 17_500
@@ -34,11 +52,16 @@ package struct Wan: ParsableArguments {
     /// In milliseconds.
     private func roundTrip(_ one: Int, _ other: Int) -> Double { one == other ? 0 : rtt[one + other - 1] }
 
-    /// The lower bound that the distances set: a round trip to the leader and, for a write, another one from the leader to the nearest
-    /// other node.
-    package func bound(_ kind: Kind, client: Int, leader: Int) -> Double {
-        let nearest = (0..<3).filter { $0 != leader }.map { roundTrip(leader, $0) }.min() ?? 0
-        return kind == .local ? 0 : roundTrip(client, leader) + (kind == .write ? nearest : 0)
+    /// The lower bound that the distances set, in milliseconds. A write goes to the leader, and from there to a majority, or to all
+    /// replicas that answer reads. The client's node has to hear from these.
+    package func bound(_ kind: Kind, client: Int, leader: Int, reads: Reads = .lease) -> Double {
+        guard kind == .write else { return kind == .read && reads == .lease ? roundTrip(client, leader) : 0 }
+        let toLeader: Double = roundTrip(client, leader)
+        let byFollower: [Double] = (0..<3).filter { $0 != leader }.map { follower in
+            let onward: Double = roundTrip(leader, follower)
+            return (toLeader + onward + min(roundTrip(follower, client), onward + toLeader)) / 2
+        }
+        return (reads == .lease ? byFollower.min() : byFollower.max()) ?? 0
     }
 
     package func run(on testbed: Testbed) throws -> FindingReport {
@@ -46,6 +69,10 @@ package struct Wan: ParsableArguments {
         try require((0...1000).contains(jitter), "jitter: 0 to 1000 ms")
         try require((0...50).contains(loss), "loss: 0 to 50 %")
         try require(seconds > 0 && rate > 0 && rate <= 1000, "seconds: above 0; rate: above 0, up to 1000")
+        try require((0...100).contains(mix), "mix: 0 to 100 % of reads")
+        try require(mixRate > 0 && mixRate <= 10_000, "mix-rate: above 0, up to 10000")
+        try require((1...1_000_000).contains(keys), "keys: 1 to 1000000")
+        let pages: GeneratedDocs? = try docs.map { try GeneratedDocs(root: $0) }
         var driver = DecreeDriver(program: testbed.program, port: port)
         driver.relayPort = { [port] from, to in from == to ? nil : port + 30 + 3 * from + to }
         let links = (0..<3).flatMap { from in
@@ -56,24 +83,75 @@ package struct Wan: ParsableArguments {
             }
         }
         let relay = try Relay.start(links, jitter: UInt64(jitter * 1e6), loss: loss / 100, seed: seed)
-        let cluster = try testbed.start(driver)
-        try cluster.wait("the preferred leaders", seconds: 60) { driver.leader(of: "shard1") == 0 && driver.leader(of: "shard2") == 1 }
-        testbed.say("three datacenters serve; shards are led by dc1 and dc2")
-        var report = emptyReport(notes: testbed.notes)
-        let rounds = driver.rounds()
-        try measure(driver, into: &report)
-        let elections = Figure("elections", max(0, Int(driver.rounds()) - Int(rounds)))
-        cluster.kill(cluster.nodes)
-        report.add(Measurement(try relay.stop().figures + [elections]), "relay", "relay")
+        var report: FindingReport = emptyReport(notes: testbed.notes)
+        var elections: Int = 0
+        for reads in Reads.allCases {
+            driver.settings = "reads: \(reads)\n"
+            elections += try measure(reads, driver, on: testbed, into: &report)
+        }
+        report.add(Measurement(try relay.stop().figures + [Figure("elections", elections)]), "relay", "relay")
+        let figures: WanFigures = WanFigures(report)
+        report.chart = figures.chart
+        try pages?.write(figures)
         return report
     }
 
+    /// Runs the loads on a new cluster. Returns the number of elections meanwhile.
+    private func measure(_ reads: Reads, _ driver: DecreeDriver, on testbed: Testbed, into report: inout FindingReport) throws -> Int {
+        let cluster: Cluster = try testbed.start(driver)
+        defer { cluster.kill(cluster.nodes) }
+        try cluster.wait("the preferred leaders", seconds: 60) { driver.leader(of: "shard1") == 0 && driver.leader(of: "shard2") == 1 }
+        testbed.say("three datacenters serve with reads: \(reads); shards are led by dc1 and dc2")
+        let rounds: UInt64 = driver.rounds()
+        let spaces: [KeySpace] = try ["a", "b"].map { try KeySpace(count: keys, prefixes: [.init($0)]) }
+        for (shard, space) in spaces.enumerated() { try driver.load(space, at: shard).filling().run() }
+        switch reads {
+        case .lease: try measureEachKind(spaces, driver, into: &report)
+        case .everywhere:
+            // A follower that is too far away gets no lease. That is a result too.
+            _ = Deadline(20).wait { [1, 2].allSatisfy { driver.status($0)?.shards.first?.holdsReadLease == true } }
+        }
+        try measureMix(spaces[0], reads, driver, into: &report)
+        return max(0, Int(driver.rounds()) - Int(rounds))
+    }
+
+    /// All datacenters read and write the same keys of the first shard at once.
+    private func measureMix(_ keys: KeySpace, _ reads: Reads, _ driver: DecreeDriver, into report: inout FindingReport) throws {
+        func forwardedCount(_ node: Int) -> Int? { driver.status(node)?.shards.first?.forwardedReadCount }
+        let before: [Int?] = (0..<3).map(forwardedCount)
+        // There is no warm-up, since the nodes would count its reads too.
+        let loads: [Background<LoadOutcome>] = try (0..<3).map { client in
+            var load: LoadSettings = driver.load(keys, at: client)
+            load.mix = try Mix(Text.short(mix))
+            load.rate = mixRate
+            // An operation must not have to wait for a free connection.
+            load.clients = min(1000, 16 + Int(mixRate * 2 * (rtt.max() ?? 0) / 1000))
+            load.seconds = seconds
+            load.seed = seed &+ UInt64(client)
+            return load.start()
+        }
+        for (client, outcome) in try loads.map({ try $0.result() }).enumerated() {
+            let result: LoadResult = outcome.result
+            // The node also counts the reads that were answered after the end.
+            let readCount: Int = outcome.completed - (result.operations.first { $0.name == OperationKind.write.name }?.count ?? 0)
+            for kind in [Kind.read, .write] {
+                let operation: LoadResult.Operation? = result.operations.first { $0.name == "\(kind)" }
+                let bound: Double = bound(kind, client: client, leader: 0, reads: reads)
+                var figures: [Figure] = operation.map { Self.figures($0.latency, count: $0.count, bound: bound) } ?? []
+                if kind == .read, operation != nil, readCount > 0, let first = before[client], let last = forwardedCount(client) {
+                    figures.append(Figure(WanFigures.forwarded, min(100, 100 * Double(last - first) / Double(readCount)), .percent))
+                }
+                // A load does not tell errors of reads from those of writes.
+                let measured: Measurement = Measurement(figures, errors: kind == .write ? result.errors : [:], variant: "\(reads)")
+                report.add(measured, WanFigures.scenario(kind), "Datacenter\(client + 1)")
+            }
+        }
+    }
+
     /// Each shard's leader is the node with the same index.
-    private func measure(_ driver: DecreeDriver, into report: inout FindingReport) throws {
+    private func measureEachKind(_ spaces: [KeySpace], _ driver: DecreeDriver, into report: inout FindingReport) throws {
         var loads: [(kind: Kind, client: Int, shard: Int, load: Background<LoadOutcome>)] = []
-        for (shard, prefix) in ["a", "b"].enumerated() {
-            let keys = try KeySpace(count: 1000, prefixes: [.init(prefix)])
-            try driver.load(keys, at: shard).filling().run()
+        for (shard, keys) in spaces.enumerated() {
             for client in 0..<3 {
                 for kind in Kind.allCases {
                     var load = driver.load(keys, at: client)
@@ -89,28 +167,43 @@ package struct Wan: ParsableArguments {
         }
         for (kind, client, shard, load) in loads {
             let result = try load.result().result
-            let bound = 1000 * bound(kind, client: client, leader: shard)
-            var figures = [
-                Figure("bound", bound, .microseconds), Figure("p50", result.latency(\.p50), .microseconds),
-                Figure("p99", result.latency(\.p99), .microseconds), Figure("operations", result.count),
-            ]
-            if bound > 0 { figures.append(Figure("p50 / bound", result.latency(\.p50) / bound, .ratio)) }
+            let figures: [Figure] = Self.figures(
+                result.operations.first?.latency ?? LoadResult.Latency(), count: result.count,
+                bound: bound(kind, client: client, leader: shard))
             report.add(Measurement(figures, errors: result.errors, variant: "shard\(shard + 1)"), "\(kind)", "Datacenter\(client + 1)")
         }
     }
 
+    private static func figures(_ latency: LoadResult.Latency, count: Int, bound milliseconds: Double) -> [Figure] {
+        let bound: Double = 1000 * milliseconds
+        let figures: [Figure] = [
+            Figure("bound", bound, .microseconds), Figure("p50", latency.p50, .microseconds), Figure("p99", latency.p99, .microseconds),
+            Figure("operations", count),
+        ]
+        return bound > 0 ? figures + [Figure("p50 / bound", latency.p50 / bound, .ratio)] : figures
+    }
+
     private func emptyReport(notes: [String]) -> FindingReport {
-        FindingReport(
+        let mixed: String = "\(Text.short(mix)) % reads over \(Text.number(keys)) keys of shard1, from all datacenters at once"
+        return FindingReport(
             title: "Three datacenters",
             subtitle: "Round trips of \(rtt.map { Text.number($0) }.joined(separator: "/")) ms, jitter of up to \(Text.number(jitter)) ms, "
                 + "\(Text.number(loss)) % of datagrams lost; open loops of \(Text.number(rate)) operations a second each, for "
                 + "\(Text.seconds(seconds)). shard1 is led by Datacenter1, shard2 by Datacenter2.",
             sections: [
                 .init(
-                    "write", "Writes", note: "The bound: a round trip to the leader, and one to its nearest peer.", variantTitle: "shard"),
+                    "write", "Writes", note: "The bound: a round trip to the leader, or from the leader to its nearest peer.",
+                    variantTitle: "shard"),
                 .init(
                     "read", "Linearizable reads", note: "The bound: a round trip to the leader, which has a lease.", variantTitle: "shard"),
                 .init("local", "READONLY reads", note: "Answered by the client's own datacenter.", variantTitle: "shard"),
+                .init(
+                    WanFigures.scenario(.read), "\(mixed): reads", note: "\(Text.short(mixRate)) operations a second in each datacenter.",
+                    variantTitle: "reads"),
+                .init(
+                    WanFigures.scenario(.write), "\(mixed): writes",
+                    note: "With reads: everywhere, a write goes by the leader to all replicas. Errors include those of reads.",
+                    variantTitle: "reads"),
                 .init("relay", "The relay", note: "How late it delivers, and its CPU use. Elections count from when all nodes served."),
             ], notes: notes)
     }

@@ -1,14 +1,25 @@
 package import ClusterFile
 import Foundation
+import Paxos
 import Processes
 import Sharding
 
 /// Starts three nodes on this machine, and watches them until Ctrl-C.
 package enum DemoCluster {
     package static let portRange = 1...65_333
+    /// In milliseconds. A lease has to outlast a round trip and the time to the next heartbeat.
+    package static let distanceRange: ClosedRange<Int> = 0...200
 
-    package static func run(directory: String, firstPort: Int) async throws(ExitFailure) {
-        let layout = try DemoLayout(directory: directory, port: firstPort)
+    /// `startRelay` has to forward these ports of a host to the same ones of 127.0.0.1, after half the distance, until the process ends.
+    package static func run(
+        directory: String, firstPort: Int, distanceMilliseconds distance: Int, startRelay: (_ host: String, _ ports: [Int]) throws -> Void
+    ) async throws(ExitFailure) {
+        let layout: DemoLayout = try DemoLayout(directory: directory, port: firstPort, isRelayed: distance > 0)
+        if !layout.relayedPorts.isEmpty {
+            do { try startRelay(DemoLayout.relayHost, layout.relayedPorts) } catch {
+                throw .unavailable("can't delay the nodes' messages: \(error)")
+            }
+        }
         let events = DemoEvents()
         let servers: LocalCluster<Int> = LocalCluster()
         let input: Pipe = Pipe()
@@ -19,7 +30,7 @@ package enum DemoCluster {
         }
         for node in nodes { try node.start() }
         nodes.waitUntilServing()
-        show(welcome(layout, nodes))
+        show(welcome(layout, nodes, distance: distance))
         events.listen()
         loop: for await event in events.stream {
             switch event {
@@ -36,7 +47,7 @@ package enum DemoCluster {
         if let text { StandardOutput.write(lines: text + "\n") }
     }
 
-    private static func welcome(_ layout: DemoLayout, _ nodes: [DemoNode]) -> String {
+    private static func welcome(_ layout: DemoLayout, _ nodes: [DemoNode], distance: Int) -> String {
         let ports = nodes.map(\.description.client.port)
         let first = nodes[0]
         let shard = layout.cluster.shards[0].name
@@ -58,8 +69,30 @@ package enum DemoCluster {
               sqlite3 \(layout.data(of: first.description))/\(shard)/ledger.sqlite 'SELECT * FROM log_entries'
               \(CommandLine.arguments[0]) status --endpoint \(first.description.client)
               kill -9 \(first.processID ?? 0)      kills \(first.description.datacenter); type 1 and Enter here to start it again
-
+            \(distance > 0 ? tour(layout, distance: distance) : "")
             Ctrl-C stops all three; what was acknowledged stays in \(layout.directory)/.
+            """
+    }
+
+    private static func tour(_ layout: DemoLayout, distance: Int) -> String {
+        let clients: [String] = layout.cluster.nodes.map { "time redis-cli -p \($0.client.port) -r 20" }
+        let far: String = clients[clients.count - 1]
+        let isOn: Bool = layout.cluster.settings.reads == .everywhere
+        let file: String = layout.clusterFile
+        let change: String =
+            isOn
+            ? "Let only the leader answer reads, and try again. Writes then wait for a majority only:"
+            : "Let every datacenter answer reads, just as current, and try again. Writes then wait for all three:"
+        return """
+
+            A round trip between datacenters takes \(distance) ms. Feel it, with 20 commands each:
+              \(clients[0]) GET a:1      # beside the leader: no round trip
+              \(far) GET a:1      # far from it: \(isOn ? "none either, with reads: everywhere" : "one round trip each")
+              \(far) INCR a:n     # a write: \(isOn ? "one and a half round trips" : "one round trip, from any datacenter")
+            \(change)
+              \(isOn ? "sed -i '/^reads:/d'" : "echo 'reads: everywhere' >>") \(file)
+              \(CommandLine.arguments[0]) apply --config \(file)
+
             """
     }
 }

@@ -8,20 +8,29 @@ struct DemoLayout {
     let directory: String
     let cluster: ClusterDescription
 
+    /// With a distance, nodes know each other by this loopback address, where a relay listens. So they still share one cluster file,
+    /// and `decree apply` works.
+    static let relayHost: String = "127.0.0.2"
+
+    var relayedPorts: [Int] { cluster.nodes.filter { $0.peer.host == Self.relayHost && $0.listen != nil }.map { Int($0.peer.port) } }
     var clusterFile: String { directory + "/cluster.yaml" }
     func data(of node: NodeDescription) -> String { "\(directory)/\(node.name)" }
     func log(of node: NodeDescription) -> String { "\(directory)/\(node.name).log" }
 
     /// Uses the cluster file that exists, or writes a new one. A new one is written only after its ports have been found free, since the
     /// next attempt would have to use the same ports.
-    init(directory: String, port: Int) throws(ExitFailure) {
+    init(directory: String, port: Int, isRelayed: Bool) throws(ExitFailure) {
         self.directory = directory
         let path = directory + "/cluster.yaml"
-        let text = FileManager.default.fileExists(atPath: path) ? nil : Self.clusterText(port: port)
-        cluster = if let text { try ParsedFile(text: text, name: path).cluster } else { try ClusterFile.cluster(at: path) }
+        let former: String? = if FileManager.default.fileExists(atPath: path) { try ParsedFile(path: path).text } else { nil }
+        let text: String = Self.routed(former ?? Self.clusterText(port: port), isRelayed: isRelayed)
+        cluster = try ParsedFile(text: text, name: path).cluster
+        guard !isRelayed || relayedPorts.count == cluster.nodes.count else {
+            throw ExitFailure.configuration("\(path) has nodes that the demo has not written: --distance needs another --data")
+        }
         try checkPort(port, in: path)
         try checkPorts()
-        guard let text else { return }
+        guard text != former else { return }
         do {
             try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
             try text.write(toFile: path, atomically: true, encoding: .utf8)
@@ -42,12 +51,19 @@ struct DemoLayout {
     private func checkPorts() throws(ExitFailure) {
         for node in cluster.nodes {
             let addresses = [("client", node.client), ("peer", node.peer)] + (node.http.map { [("http", $0)] } ?? [])
-            for (role, address) in addresses where !PortCheck.isFree(address) {
+            for (role, address) in addresses where !PortCheck.isFree(node.listening(for: address)) {
                 throw ExitFailure.unavailable(
                     "port \(address.port) (\(role) port of \(node.name)) is in use: is another demo running? Else choose others: --port 8001 --data OTHER"
                 )
             }
         }
+    }
+
+    /// The same directory may run with a distance, and later without.
+    private static func routed(_ text: String, isRelayed: Bool) -> String {
+        isRelayed
+            ? text.replacing(/peer: 127\.0\.0\.1:(\d+),/) { "peer: \(relayHost):\($0.1), listen: 127.0.0.1," }
+            : text.replacing(/peer: 127\.0\.0\.2:(\d+), listen: 127\.0\.0\.1,/) { "peer: 127.0.0.1:\($0.1)," }
     }
 
     private static func clusterText(port: Int) -> String {

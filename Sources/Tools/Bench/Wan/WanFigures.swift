@@ -1,0 +1,58 @@
+/// The figures of the mixed load of `decree bench wan`, as a plot and as Markdown.
+struct WanFigures {
+    private let findings: [Finding]
+    private let prefix: String
+
+    private static let kinds: [Wan.Kind] = [.read, .write]
+    static let forwarded: String = "sent to the leader"
+
+    /// An overview puts a `prefix` before the names of the scenarios.
+    init(_ report: FindingReport, prefix: String = "") {
+        findings = report.findings
+        self.prefix = prefix
+    }
+
+    static func scenario(_ kind: Wan.Kind) -> String { "mixed-\(kind)" }
+
+    var chart: BarChart {
+        BarChart(
+            "What clients wait in each datacenter, while dc1 leads (less is better)",
+            Self.kinds.flatMap { kind in Wan.Reads.allCases.map { panel(kind, $0) } },
+            legend: "Bars and figures are medians, and lines end at p99. A red tick marks the least that the distances allow.",
+            sharesScale: true)
+    }
+
+    var markdown: String {
+        let head: [String] = ["clients in", "`reads`", "read", "p99", "reads \(Self.forwarded)", "write", "p99"]
+        let lines: [[String]] = Wan.Reads.allCases.flatMap { reads in
+            zip(rows(.read, reads), rows(.write, reads)).map { read, write -> [String] in
+                [
+                    read.system, "`\(reads)`", median(read), cell("p99", read), cell(Self.forwarded, read), median(write),
+                    cell("p99", write),
+                ]
+            }
+        }
+        return Text.markdownTable([head] + lines)
+    }
+
+    /// One for each datacenter.
+    private func rows(_ kind: Wan.Kind, _ reads: Wan.Reads) -> [Finding] {
+        findings.filter { $0.scenario == prefix + Self.scenario(kind) && $0.variant == "\(reads)" }
+    }
+
+    private func panel(_ kind: Wan.Kind, _ reads: Wan.Reads) -> BarChart.Panel {
+        let bars: [BarChart.Bar] = rows(kind, reads).enumerated().compactMap { index, row in
+            value("p50", row).map {
+                BarChart.Bar(
+                    name: "dc\(index + 1)", values: [$0], unit: .microseconds, isHighlighted: reads == .everywhere, tail: value("p99", row),
+                    bound: value("bound", row))
+            }
+        }
+        return BarChart.Panel(
+            title: "\(kind == .read ? "GET" : "SET") \(reads == .lease ? "by default" : "with reads: \(reads)")", bars: bars)
+    }
+
+    private func value(_ name: String, _ row: Finding) -> Double? { row.figures.first { $0.name == name }?.value }
+    private func cell(_ name: String, _ row: Finding) -> String { row.figures.filter { $0.name == name }.summary ?? "–" }
+    private func median(_ row: Finding) -> String { "\(cell("p50", row)) (\(Text.short((value("bound", row) ?? 0) / 1000)))" }
+}
