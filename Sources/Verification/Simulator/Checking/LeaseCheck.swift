@@ -27,6 +27,8 @@ struct LeaseCheck {
     private var unasked: Set<NodeID> = []
     /// For each node, the highest ballot whose leader has sent it a read lease.
     private var readGrants: [NodeID: Ballot] = [:]
+    private var releasedBallots: Set<Ballot> = []
+    private var sentPromises: [NodeID: Ballot] = [:]
     /// The highest ballot whose leader has shown that it answers reads.
     private(set) var readable: Ballot = .zero
 
@@ -84,6 +86,8 @@ struct LeaseCheck {
     }
 
     private mutating func promises(_ ballot: Ballot, releasing released: Ballot?, _ node: NodeID) -> String? {
+        sentPromises[node] = ballot
+        if let released { releasedBallots.insert(released) }
         guard let message = broken[node], message.promise == ballot else { return nil }
         guard message.lease == released else {
             return "leases: \(node) promises \(ballot) within the lease that it granted to \(message.lease)"
@@ -101,19 +105,30 @@ struct LeaseCheck {
         machineBegun[ballot] = clock(of: ballot.node).begun
     }
 
-    /// Checks a follower that relies on a read lease.
-    func holdsReadLease(_ node: NodeID, promised: Ballot) -> String? {
-        if elected > promised { return "read leases: \(node) holds one under \(promised), and \(elected) leads" }
-        return readGrants[node] ?? .zero < promised ? "read leases: \(node) holds one, and \(promised) has granted it none" : nil
+    /// Checks a follower that relies on a read lease of this ballot.
+    func holdsReadLease(_ node: NodeID, of ballot: Ballot, _ configuration: Configuration?, at now: Instant) -> String? {
+        var holds: String { "read leases: \(node) holds one under \(ballot)" }
+        if elected > ballot { return "\(holds), and \(elected) leads" }
+        if readGrants[node] ?? .zero < ballot { return "\(holds), which has granted it none" }
+        // After a release the successor waits for the holders.
+        guard !releasedBallots.contains(ballot), let configuration else { return nil }
+        if let promise = sentPromises[ballot.node], promise > ballot { return "\(holds), whose leader has promised \(promise)" }
+        // Granters allow for the slowest clock, and the holder's may be that much slower than the leader's.
+        let moment: Instant = now - (Settings().grantSpan(for: lease) - lease)
+        let others: Int = granters(of: ballot, configuration, at: moment).count { $0 != node }
+        return others + 2 >= configuration.majority ? nil : "\(holds), and only \(others) others grant its leader a lease"
+    }
+
+    private func granters(of ballot: Ballot, _ configuration: Configuration?, at now: Instant) -> [NodeID] {
+        grants.filter { node, grant in
+            grant.ballot == ballot && node != ballot.node && isInForce(grant, at: now) && configuration?.names(grant.granter) == true
+        }.map(\.key)
     }
 
     /// Checks a leader that relies on its lease, under this configuration.
     func holds(_ ballot: Ballot, _ configuration: Configuration?, at now: Instant) -> String? {
         if elected > ballot { return "leases: \(ballot.node) holds one under \(ballot), and \(elected) leads" }
-        let granters = grants.values.count { grant in
-            guard grant.ballot == ballot, grant.granter.node != ballot.node, isInForce(grant, at: now) else { return false }
-            return configuration?.names(grant.granter) ?? false
-        }
+        let granters: Int = granters(of: ballot, configuration, at: now).count
         if let configuration, granters + 1 >= configuration.majority { return nil }
         return "leases: \(ballot.node) takes its lease under \(ballot) to hold, and only \(granters) others still grant it"
     }

@@ -14,7 +14,11 @@ extension Simulation {
         statistics.leaderships += 1
         leases[ordinal].leads(ballot)
         if let problem = votes[ordinal].leads(ballot, knowing: known) { fail("\(problem) (\(cluster.shards[ordinal].name))") }
-        for node in nodes where node.id != ballot.node {
+        checkLeases(ordinal, besides: ballot.node)
+    }
+
+    func checkLeases(_ ordinal: Int, besides own: NodeID) {
+        for node in nodes where node.id != own {
             if let server = node.life?.shards[ordinal].openServer { checkLease(ordinal, of: server) }
         }
     }
@@ -29,6 +33,7 @@ extension Simulation {
             node.life?.shards[ordinal].openServer.map { ($0, $0.report) }
         }
         let applied: Slot = chosen[ordinal].lastSlot
+        freshness[ordinal].shows(former.next...applied, at: now)
         let shown: Slot = others.reduce(applied) { max($0, $1.report.chosenUpTo) }
         for (server, report) in others {
             checkLease(ordinal, of: server, report, shown: shown)
@@ -45,7 +50,8 @@ extension Simulation {
             let report: ShardReport = server.report
             guard report.role == .leader else { return nil }
             if report.horizon < mark.upTo { return "horizons: slot \(mark.upTo) is marked, and reads wait only for \(report.horizon)" }
-            return nil
+            let isChanging: Bool = hasOpenConfiguration(ordinal, at: mark.ballot.node, report, through: mark.upTo)
+            return isChanging ? "horizons: the mark of slot \(mark.upTo) covers a change of members" : nil
         case .heartbeat(let heartbeat) where heartbeat.answeredProbe != nil && heartbeat.horizon < chosen[ordinal].lastSlot:
             guard areLeasesSafe, server.report.holdsLease else { return nil }
             return "horizons: a heartbeat names slot \(heartbeat.horizon), and \(chosen[ordinal].lastSlot) is applied"
@@ -54,6 +60,12 @@ extension Simulation {
     }
 
     private func checkLease(_ ordinal: Int, of server: ShardServer, _ report: ShardReport, shown: Slot) {
+        if clocksKeptBoundSince == .zero, let staleness = report.staleness,
+            let problem = freshness[ordinal].problem(
+                at: server.settings.node, appliedUpTo: report.appliedUpTo, staleness: staleness, now: now)
+        {
+            fail("\(problem) (\(cluster.shards[ordinal].name))")
+        }
         guard report.holdsLease || report.holdsReadLease, let problem = leaseProblem(ordinal, server.settings, report, shown: shown) else {
             return
         }
@@ -72,6 +84,22 @@ extension Simulation {
         guard report.holdsReadLease else {
             return leases[ordinal].holds(report.promised, votes[ordinal].governing(report.chosenUpTo.next), at: now)
         }
-        return leases[ordinal].holdsReadLease(settings.node, promised: report.promised)
+        if hasOpenConfiguration(ordinal, at: settings.node, report, through: report.horizon) || report.isConfigurationPending {
+            return "read leases: \(settings.node) holds one while members change"
+        }
+        if let leader = node(report.promised.node).life?.shards[ordinal].openServer?.report, leader.role == .leader,
+            !leader.holders.contains(settings.node)
+        {
+            return "read leases: \(settings.node) holds one, and its leader does not wait for it"
+        }
+        return leases[ordinal].holdsReadLease(settings.node, of: report.promised, votes[ordinal].governing(report.chosenUpTo.next), at: now)
+    }
+
+    /// Whether the replica has synced a configuration of its ballot that it does not know to be chosen.
+    private func hasOpenConfiguration(_ ordinal: Int, at id: NodeID, _ report: ShardReport, through last: Slot) -> Bool {
+        stride(from: report.chosenUpTo.next, through: last, by: 1).contains { slot in
+            guard let entry = node(id).acceptors[ordinal].row(at: slot), case .configuration = entry.content else { return false }
+            return entry.ballot == report.promised
+        }
     }
 }

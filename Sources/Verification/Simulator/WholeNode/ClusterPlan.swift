@@ -166,7 +166,7 @@ struct ClusterPlan {
 
     /// Adds maps that change nothing but how shards read.
     private mutating func addReadSwitches() {
-        for _ in 0..<(readsRandom?.pick([1, 1, 2]) ?? 0) {
+        for _ in 0..<(readsRandom?.pick([0, 1, 1]) ?? 0) {
             drawReads()
             steps.append(.change(splits: [], move: nil))
             maps.append(currentMap)

@@ -89,6 +89,7 @@ extension Simulation {
         chosen[ordinal].restore(at: cut, adding: added)
         tableHashes[ordinal] = TableHashCheck()
         votes[ordinal].restore(at: cut, adding: added)
+        freshness[ordinal] = FreshnessCheck()
         leases[ordinal] = LeaseCheck(clocks: nodes.map(\.clock))
     }
 }

@@ -38,6 +38,8 @@ struct Request {
         end
         return replies
         """
+    /// A node takes shortcuts for a script that it has never seen write.
+    static let readingScript: String = "return redis.call('MGET', unpack(KEYS))[1]"
     static let loadedScript = "-- loaded\n" + callEach
     static let library = "#!lua name=ways\nredis.register_function('each', function(KEYS, ARGV)\n\(callEach)\nend)"
 

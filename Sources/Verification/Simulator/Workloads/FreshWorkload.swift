@@ -12,6 +12,8 @@ final class FreshWorkload: NodeWorkload {
         let sign: Int
         /// The highest number that a reply has shown.
         var shown: Int = .min
+        /// False where a read may be ahead of later ones, so that only the replies to changes count.
+        var trustsReads: Bool = true
 
         init(in database: Int, sign: Int = 1, read: @escaping (Program) -> Request) {
             self.database = database
@@ -26,6 +28,8 @@ final class FreshWorkload: NodeWorkload {
     private var newsCount: Int = 0
     private var readers: [Program] = []
     private var addedKeyCount: Int = 0
+    /// Nil after a load has failed, since that may still replace a later version.
+    private var libraryVersion: Int? = 0
 
     override func start() {
         space.repeating(needsNewestLevel: true) { [self] program, _ in
@@ -40,13 +44,14 @@ final class FreshWorkload: NodeWorkload {
     // MARK: Changes
 
     private func change(_ program: Program) throws {
-        switch program.random.below(10) {
-        case 0, 1: try raiseCounter(program)
-        case 2, 3: try raiseElement(program)
-        case 4, 5: try raisePair(program)
-        case 6: try addKey(program)
+        switch program.random.below(13) {
+        case 0...3: try raiseCounter(program)
+        case 4, 5: try raiseElement(program)
+        case 6, 7: try raisePair(program)
+        case 8: try addKey(program)
+        case 9: try replaceLibrary(program)
         // Each flush makes a merge begin again.
-        case 7 where space.run.mergeBeganAt == nil: try flush(program)
+        case 10 where space.run.mergeBeganAt == nil: try flush(program)
         default: try expire(program)
         }
     }
@@ -54,9 +59,14 @@ final class FreshWorkload: NodeWorkload {
     /// A copy goes through the log, and may show a write that its own client still waits for.
     private func raiseCounter(_ program: Program) throws {
         let (key, copy): (String, String) = (space.key("counter"), space.key("copy"))
+        let far: String = space.key("absent", family: program.random.below(space.run.plan.familyCount))
         let next: Gauge = Gauge(in: space.database) { [space] reader in
-            guard reader.random.isTrue(perMille: 200) else { return Request(["GET", key], space.run.way(reader)) }
-            return Request(.transaction, keys: [key, copy], [["COPY", key, copy, "REPLACE"], ["GET", copy]])
+            switch reader.random.below(6) {
+            case 0: Request(.transaction, keys: [key, copy], [["COPY", key, copy, "REPLACE"], ["GET", copy]])
+            case 1: Request(.transaction, keys: [far, key], [["GET", far], ["GET", key]])
+            case 2, 3: Request(script: Request.readingScript, keys: [key])
+            default: Request(["GET", key], space.run.way(reader))
+            }
         }
         try change(next, by: Request(["INCR", key], space.run.way(program)), program) { $0.number }
     }
@@ -84,9 +94,27 @@ final class FreshWorkload: NodeWorkload {
 
     private func addKey(_ program: Program) throws {
         let next: Gauge = Gauge(in: WorkloadKind.countedDatabase) { _ in Request(keyless: ["DBSIZE"]) }
+        // `DBSIZE` counts keys twice while they move between shards.
+        next.trustsReads = false
         try change(next, by: Request(["SET", space.newKey("k"), "1"]), program) { _ in
             addedKeyCount += 1
             return addedKeyCount
+        }
+    }
+
+    private func replaceLibrary(_ program: Program) throws {
+        guard let version = libraryVersion.take() else { return }
+        let key: String = space.key("absent")
+        let next: Gauge = Gauge(in: space.database) { _ in
+            let call: Request = Request(.plain, keys: [key], [["FCALL", "fresh", "1", key]])
+            return version == 0 ? call.expecting("Function not found") : call
+        }
+        // A load reaches the shards one by one, and the key may move meanwhile.
+        next.trustsReads = false
+        let source: String = "#!lua name=fresh\nredis.register_function('fresh', function() return \(version) end)"
+        try change(next, by: Request(keyless: ["FUNCTION", "LOAD", "REPLACE", source]), program) { _ in
+            libraryVersion = version + 1
+            return version
         }
     }
 
@@ -153,8 +181,7 @@ final class FreshWorkload: NodeWorkload {
         try program.expect(
             number * gauge.sign >= shown,
             "stale read: \(request.way) \(request.commands) gives \(number), and an earlier reply \(shown * gauge.sign)")
-        // `DBSIZE` counts keys twice while they move between shards.
-        if gauge.database != WorkloadKind.countedDatabase { show(number * gauge.sign, of: gauge) }
+        if gauge.trustsReads { show(number * gauge.sign, of: gauge) }
     }
 
     /// A backup ends there, so that slot has to cover every write that may have been acknowledged.

@@ -7,29 +7,35 @@ final class OvertakingWorkload: NodeWorkload {
     private var counter: String { space.key("counter") }
     private var busy: String { space.key("busy") }
     private var expiring: String { space.key("expiring") }
+    /// The load lasts as long as the operator works, and these clients would slow a long run down.
+    private var roundsLeft: Int = 500
 
     override func start() {
         space.repeating(count: 4, needsNewestLevel: true) { [self] program, connection in
-            for _ in 0..<3 {
+            for _ in 0..<3 where roundsLeft > 0 {
                 let writes: [[String]] = [["INCR", counter], ["INCR", busy], ["INCR", busy], ["SET", expiring, "1", "NX", "PX", "100"]]
                 _ = try connection.send(Request(program.random.pick(writes)))
             }
         }
         space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in
-            for _ in 0..<3 { try read(program, connection) }
+            for _ in 0..<3 where roundsLeft > 0 { try read(program, connection) }
         }
     }
 
     private func read(_ program: Program, _ connection: ClientConnection) throws {
+        roundsLeft -= 1
         let isPlain: Bool = program.random.isTrue(perMille: 600)
         let reads: [Request] = [[busy, expiring].filter { _ in program.random.isTrue(perMille: 600) }, [], []].map { others in
             let keys: [String] = [counter] + others
+            if !isPlain, program.random.isTrue(perMille: 400) { return Request(script: Request.readingScript, keys: keys) }
             return Request(isPlain ? .plain : space.run.way(program), keys: keys, [[others.isEmpty ? "GET" : "MGET"] + keys])
         }
         let counts: [Int] = try connection.send(reads).filter(\.isDone).map { response in
             if case .array(let values) = response.value { values.first?.number ?? 0 } else { response.value.number ?? 0 }
         }
-        try program.expect(counts == counts.sorted(), "order: a pipeline of \(reads.map(\.way)) reads the rising \(counter) as \(counts)")
+        try program.expect(
+            counts == counts.sorted(),
+            "order: a pipeline of \(reads.map { "\($0.way) \($0.commands[0][0])" }) reads the rising \(counter) as \(counts)")
         try program.sleep(milliseconds: 0...20)
     }
 }

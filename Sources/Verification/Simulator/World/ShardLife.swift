@@ -317,7 +317,11 @@ extension ShardLife: NetworkPort {
         if case .handover = envelope.message, simulation.isWitness(simulation.node(envelope.to.node), shard: ordinal) {
             simulation.fail("witnesses: \(label) hands leadership over to one")
         }
-        if case .heartbeat = envelope.message { simulation.checkLease(ordinal, of: server) }
+        switch envelope.message {
+        case .heartbeat: simulation.checkLease(ordinal, of: server)
+        case .prepare, .promise: simulation.checkLeases(ordinal, besides: node.id)
+        default: break
+        }
         if let openServer { check(simulation.horizonProblem(envelope.message, of: openServer, shard: ordinal)) }
         check(node.acceptors[ordinal].sends(envelope.message, &simulation.votes[ordinal]))
         simulation.network.send(envelope, shard: shard, from: node)

@@ -43,6 +43,7 @@ package final class Simulation {
     lazy var queues: [JobQueue] = cluster.shards.indices.map { JobQueue(self, ofShard: $0) }
     var tableHashes: [TableHashCheck]
     var leases: [LeaseCheck] = []
+    lazy var freshness: [FreshnessCheck] = cluster.shards.map { _ in FreshnessCheck() }
     /// Before this moment, clocks may have exceeded the bound that leases need.
     var clocksKeptBoundSince = Instant.zero
     /// Nodes whose wall clocks have jumped, or do not keep time.
