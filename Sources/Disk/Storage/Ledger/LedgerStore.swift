@@ -83,6 +83,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     ) {
         executor.enqueue { [self] in
             if let result = file.perform({ (file) throws(StorageError) in try body(&file) }) { then(result) }
+            _ = file.perform { (file) throws(StorageError) in try file.checkpointIfDue() }
         }
     }
 
