@@ -152,6 +152,17 @@ struct DistanceTests {
         #expect(cluster.wait(cluster.read("GET k", at: 3)).roundTrips < 0.1)
     }
 
+    @Test func noReadOfItsPipelinePassesOneThatWaitsForTheLogsTime() {
+        let cluster = Datacenters(.lease)
+        cluster.wait(cluster.write("SET brief 1 PX 200", at: 1))
+        cluster.pass(300)
+        cluster.write("SET k new", at: 1)
+        let reads = [cluster.read("MGET k brief", at: 1), cluster.read("GET k", at: 1), cluster.read("GET k", at: 1, of: 2)]
+        cluster.pass(10)
+        #expect((reads + [cluster.read("GET k", at: 1)]).map { cluster.wait($0).text } == [nil, "new", "old", "new"])
+        #expect(reads[0].reply == .outcome(.values([Array("new".utf8), nil])))
+    }
+
     @Test func aScriptThatWritesTakesTheLaterOnesToTheLeader() {
         let cluster = Datacenters(.everywhere)
         let calls = [

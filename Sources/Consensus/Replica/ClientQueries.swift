@@ -55,8 +55,8 @@ final class ClientQueries {
             // A node repeats overdue reads. The first copy's answer serves both.
             guard !replica.reads.contains(id) else { return }
             if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.expect(keys, for: id) }
-            let line: WaitingReads.Line? =
-                connection == ConnectionID.node.rawValue ? nil : WaitingReads.Line(node: origin, connection: connection)
+            let line: ReadLines.Line? =
+                connection == ConnectionID.node.rawValue ? nil : ReadLines.Line(node: origin, connection: connection)
             if Command.query(query).concernsAllKeys {
                 keyLists.begin(query, for: id, in: line)
             } else {

@@ -7,9 +7,11 @@ import Synchronization
 /// The lease of a leader or a holder, as all event loops of its node see it (docs/internals/reads.md). The replica's loop publishes each change before it
 /// sends anything that follows from the change.
 package final class ReadLease: Sendable {
+    /// Plain values only: each step compares them, and each check copies them.
     struct Terms: Equatable {
         let endsAt: Instant
-        let horizon: ReadHorizon
+        let chosenUpTo: Slot
+        let horizon: Slot
         let level: FeatureLevel
         /// Nil where keys expire by the log's time alone.
         let clockLead: GroupClock.Lead?
@@ -19,6 +21,7 @@ package final class ReadLease: Sendable {
 
     private struct State {
         var terms: Terms?
+        var horizon = ReadHorizon()
         var checkedAt: Instant = .zero
     }
 
@@ -31,51 +34,48 @@ package final class ReadLease: Sendable {
     var checkedAt: Instant { state.withLock { $0.checkedAt } }
 
     /// Nil ends the lease.
-    func publish(_ terms: Terms?) { state.withLock { $0.terms = terms } }
+    func publish(_ terms: Terms?, below horizon: ReadHorizon = ReadHorizon()) {
+        state.withLock { state in
+            state.terms = terms
+            state.horizon = horizon
+        }
+    }
 
     /// Nil unless the lease holds. The result covers the requests that have arrived before this call, and no others.
     package func check(for table: any BriefTable, _ clocks: any Clocks) -> LeasedTable? {
         let pauseCount: Int = leases.pauseCount(clocks)
+        var guarded: GuardedTable?
         // The clock is read under the lock, so that the terms were in force at that moment.
         let checked: (terms: Terms, now: Instant)? = state.withLock { state in
             guard let terms = state.terms else { return nil }
+            if terms.horizon > terms.chosenUpTo { guarded = GuardedTable(table, below: state.horizon) }
             state.checkedAt = clocks.now
             return (terms, state.checkedAt)
         }
         guard let (terms, now) = checked, terms.pauseCount == pauseCount, now < terms.endsAt else { return nil }
-        let time: ReadTime =
-            terms.clockLead.map { ReadTime(time: max($0.time(at: now), terms.horizon.time), followsLog: true) } ?? ReadTime()
-        return LeasedTable(table: table, horizon: terms.horizon, time: time, level: terms.level)
+        let time: ReadTime = terms.clockLead.map { ReadTime(time: $0.time(at: now), followsLog: true) } ?? ReadTime()
+        return LeasedTable(table: guarded ?? table, point: ReadPoint(slot: terms.chosenUpTo, time: time), level: terms.level)
     }
 }
 
 /// A table that gives linearizable answers to the requests that one check of a `ReadLease` covers.
 package struct LeasedTable {
     private let table: any BriefTable
-    let horizon: ReadHorizon
-    let time: ReadTime
+    let point: ReadPoint
     private let level: FeatureLevel
 
     package init(table: any BriefTable, point: ReadPoint, level: FeatureLevel) {
-        self.init(table: table, horizon: ReadHorizon(chosenUpTo: point.slot), time: point.time, level: level)
-    }
-
-    init(table: any BriefTable, horizon: ReadHorizon, time: ReadTime, level: FeatureLevel) {
         self.table = table
-        self.horizon = horizon
-        self.time = time
+        self.point = point
         self.level = level
     }
 
     /// Nil if the read has to take the way through the replica's queue. Nothing has happened then.
-    package func answer(_ query: Query) -> Outcome? {
-        isKnownToGroup(query) ? table.answerAtOnce(query, at: ReadPoint(slot: horizon.slot(for: query), time: time)) : nil
-    }
+    package func answer(_ query: Query) -> Outcome? { isKnownToGroup(query) ? table.answerAtOnce(query, at: point) : nil }
 
     /// `BriefTable.lendString`.
     package func lendString(of key: Key, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        guard level >= .newest || isKnownToGroup(.get(key: key)) else { return false }
-        return table.lendString(of: key, at: ReadPoint(slot: horizon.slot(for: CollectionOfOne(key)), time: time), to: body)
+        (level >= .newest || isKnownToGroup(.get(key: key))) && table.lendString(of: key, at: point, to: body)
     }
 
     private func isKnownToGroup(_ query: Query) -> Bool {

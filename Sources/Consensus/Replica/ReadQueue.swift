@@ -17,6 +17,8 @@ struct ReadQueue {
         let ballot: Ballot?
         /// `ReadHorizon.time` at its arrival.
         var leastTime: UInt64 = 0
+        /// Nil if it keeps no order with other reads.
+        var line: ReadLines.Line?
         /// The node's own read waits here for deferred commands. That of a client goes through the log, and a script runs again.
         var waitsForLocks: Bool = false
     }
@@ -32,9 +34,9 @@ struct ReadQueue {
     /// This many queries are worth a call of the table while the event loop still takes requests.
     static let batchSize = 16
 
-    var waiting = WaitingReads()
+    var waiting = ReadLines()
     /// The table answers in this order.
-    private var reading: Deque<Read> = []
+    private var reading: Deque<(query: Query, read: Read)> = []
     /// The clients' reads among `reading`.
     private var readingIDs: Set<QueryID> = []
     private var gathered: [Query] = []
@@ -45,17 +47,20 @@ struct ReadQueue {
     /// Queries that the table can't answer until the log has reached the group's time.
     private var pendingQueries: Deque<Query> = []
     private var postponed: [(query: Query, read: Read)] = []
+    private var postponedLines: Set<ReadLines.Line> = []
     /// Another thread answers these, in this order.
     private var long: Deque<Read> = []
     private var locked: [(query: Query, read: Read)] = []
 
     var count: Int { waiting.count + reading.count + confirming.count + postponed.count + long.count + locked.count }
-    var localCount: Int { reading.count { $0.ballot == nil } }
+    var localCount: Int { reading.count { $0.read.ballot == nil } }
     var hasWaiting: Bool { !waiting.isEmpty }
 
     /// Of the local reads in all stages.
     var localCompletions: [(ServiceReply) -> Void] {
-        (Array(reading) + long + locked.map(\.read)).compactMap { if case .local(let completion) = $0.reader { completion } else { nil } }
+        (reading.map(\.read) + long + locked.map(\.read)).compactMap {
+            if case .local(let completion) = $0.reader { completion } else { nil }
+        }
     }
 
     /// Whether the table has this read, or is about to get it.
@@ -79,7 +84,11 @@ struct ReadQueue {
 
     /// True once there are enough queries for a call of the table.
     mutating func start(_ query: Query, _ read: Read) -> Bool {
-        reading.append(read)
+        if !postponedLines.isEmpty, let line = read.line, postponedLines.contains(line) {
+            postponed.append((query, read))
+            return false
+        }
+        reading.append((query, read))
         if case .client(let id) = read.reader { readingIDs.insert(id) }
         gathered.append(query)
         if read.ballot != nil { leastTime = max(leastTime ?? 0, read.leastTime) }
@@ -96,14 +105,14 @@ struct ReadQueue {
 
     mutating func startAlone(_ query: Query, _ read: Read, _ table: any TablePort, at time: ReadTime) {
         invariant(gathered.isEmpty, "the table gets reads in the order in which it has to answer them")
-        reading.append(read)
+        reading.append((query, read))
         table.read([query], at: time)
     }
 
     /// The read that the table's next outcome belongs to.
     mutating func takeRead() -> Read {
         invariant(reading.count > gathered.count, "the table answers only reads that it was given")
-        let read = reading.removeFirst()
+        let read = reading.removeFirst().read
         if case .client(let id) = read.reader { readingIDs.remove(id) }
         return read
     }
@@ -111,7 +120,7 @@ struct ReadQueue {
     /// Tells the table to drop its first reads, as far as they have arrived before `moment`.
     func drop(arrivedBefore moment: Instant, at table: any TablePort) {
         let handedCount = reading.count - gathered.count
-        let overdueCount = reading.prefix(handedCount).prefix { $0.arrivedAt < moment }.count
+        let overdueCount = reading.prefix(handedCount).prefix { $0.read.arrivedAt < moment }.count
         if overdueCount > 0 { table.dropReads(keeping: handedCount - overdueCount) }
     }
 
@@ -147,11 +156,20 @@ struct ReadQueue {
 
     var hasPostponed: Bool { !postponed.isEmpty }
 
-    mutating func postpone(_ query: Query, _ read: Read) { postponed.append((query, read)) }
+    /// The later reads of its line wait too, or they would show an earlier state. The table's answers to them go to nobody.
+    mutating func postpone(_ query: Query, _ read: Read) {
+        postponed.append((query, read))
+        guard let line = read.line, postponedLines.insert(line).inserted else { return }
+        for index in reading.indices where reading[index].read.line == line {
+            postponed.append(reading[index])
+            if case .client(let id) = reading[index].read.reader { readingIDs.remove(id) }
+            reading[index].read = Read(reader: .local { _ in }, arrivedAt: reading[index].read.arrivedAt, ballot: nil)
+        }
+    }
 
     mutating func takePostponed() -> [(query: Query, read: Read)] {
-        defer { postponed = [] }
-        return postponed
+        postponedLines = []
+        return exchange(&postponed, with: [])
     }
 
     // MARK: Confirming the leader

@@ -122,10 +122,11 @@ final class Replica {
         let hasTime: Bool = status.leads == nil ? expiry.clockLead != nil : expiry.hasTimeForReads(at: status.level)
         if status.readsUnder != nil, hasTime, let endsAt = readStatus.leaseEnd {
             terms = ReadLease.Terms(
-                endsAt: endsAt, horizon: horizon, level: status.level, clockLead: status.level >= .v2 ? expiry.clockLead : nil,
+                endsAt: endsAt, chosenUpTo: status.chosenUpTo, horizon: status.horizon, level: status.level,
+                clockLead: status.level >= .v2 ? expiry.clockLead : nil,
                 pauseCount: pauseCount)
         }
-        if exchange(&leaseTerms, with: terms) != terms { readLease.publish(terms) }
+        if exchange(&leaseTerms, with: terms) != terms { readLease.publish(terms, below: horizon) }
     }
 
     // MARK: Writes
@@ -218,16 +219,16 @@ final class Replica {
     var isHolder: Bool { status.readsUnder != nil && status.leads == nil }
 
     /// A linearizable read. The leader answers those of any node, and the holder of a read lease those of its own.
-    func read(_ query: Query, for id: QueryID, in line: WaitingReads.Line? = nil) {
+    func read(_ query: Query, for id: QueryID, in line: ReadLines.Line? = nil) {
         guard reads.count < limits.readsMax else { return refuseAsBusy(.client(id)) }
         let mayRead: Bool = !isHolder || id.node == group.identity.node && !query.needsLeader && holdsLeaseAndTime
         guard mayRead, let ballot = status.readsUnder else { return onAnswer(.readRefused(id, notLeader)) }
         guard expiry.hasTime(for: query, at: status.level) else { return onAnswer(.readRefused(id, .notLeader(nil))) }
-        let read = ReadQueue.Read(reader: .client(id), arrivedAt: timing.now, ballot: ballot, leastTime: horizon.time)
+        let read = ReadQueue.Read(reader: .client(id), arrivedAt: timing.now, ballot: ballot, leastTime: horizon.time, line: line)
         expiry.clientRequested(at: read.arrivedAt)
         let needs: Slot = horizon.slot(for: query)
         if needs <= feed.handedUpTo, reads.waiting.slot(of: line) == nil { return start(query, read) }
-        reads.waiting.add(query, read, for: needs, in: line)
+        reads.waiting.add(query, read, for: needs)
         timing.requestIteration()
     }
 
@@ -333,8 +334,16 @@ final class Replica {
         expiry.logTimeForRead()
     }
 
+    /// Each goes by the time of its arrival. Otherwise a pipeline would wait again for each key that has expired meanwhile.
     private func retryPostponed() {
-        for (query, read) in reads.takePostponed() { act(on: status.leads == read.ballot ? .start(query, read) : .refuse(read.reader)) }
+        for (query, read) in reads.takePostponed() {
+            guard status.leads == read.ballot else {
+                act(on: .refuse(read.reader))
+                continue
+            }
+            let time: UInt64 = max(expiry.time(at: read.arrivedAt) ?? 0, read.leastTime)
+            startAlone(query, read, at: ReadTime(time: time, followsLog: true))
+        }
     }
 
     /// A step may have freed their keys. They need not be fresher than the table, so they pass commands that have not begun.

@@ -130,7 +130,7 @@ final class SimulatedTable: TablePort {
         worker.add { [unowned life] in
             let table = life.machine.disk.table.reference
             let pending = queries.filter { query in
-                time.followsLog && query.keys.all.contains { isDue((try? table.rows.state(of: $0))?.expiresAt, at: time.time) }
+                time.followsLog && query.keys.all.contains { isDue(table.rows.state(of: $0)?.expiresAt, at: time.time) }
             }
             if !pending.isEmpty { life.perform { life.server.completed(.pendingQueries(pending)) } }
             let answers = queries.map { pending.contains($0) ? .failed(.expiryPending) : (try? table.answer($0)) ?? .value(nil) }

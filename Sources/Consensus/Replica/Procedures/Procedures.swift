@@ -81,14 +81,13 @@ final class Procedures {
     /// Runs a procedure of this node on the event loop, if it will probably be a short read. Nil if it is none; nothing has happened then.
     /// It has no session, and no retry.
     func answerAtOnce(_ procedure: Procedure) -> Outcome? {
-        guard let name = procedure.name, let slowRuns = readers[name], let quick = port.quick, let leased = replica.leasedTable,
-            leased.time.time > 0
+        guard let name = procedure.name, let slowRuns = readers[name], let quick = port.quick, let point = replica.leasedTable?.point,
+            point.time.time > 0
         else { return nil }
-        let point: ReadPoint = ReadPoint(slot: leased.horizon.chosenUpTo, time: leased.time)
         return table.readAtOnce(at: point) { applied, machine in
-            let now: UInt64 = max(machine.clockOffset.shardTime(of: point.time.time), applied.time)
+            let now: UInt64 = max(machine.clockOffset.shardTime(of: max(point.time.time, replica.horizon.time)), applied.time)
             let rows = QuickRows(over: applied, machine, at: now, stepsMax: min(stepsMax, Self.stepsAtOnceMax))
-            rows.horizon = leased.horizon
+            rows.horizon = replica.horizon
             let result: ProcedureResult? = quick.run(procedure, rows: rows)
             if rows.isOverBudget {
                 readers[name] = slowRuns > 0 ? slowRuns - 1 : nil

@@ -3,7 +3,7 @@ import Rows
 import ShardState
 
 /// What a linearizable read has to see if it arrives at one moment (docs/internals/distance.md).
-struct ReadHorizon: Equatable, Sendable {
+struct ReadHorizon: Sendable {
     private(set) var chosenUpTo: Slot
     /// `Group.horizon`.
     private(set) var upTo: Slot
@@ -45,7 +45,4 @@ struct ReadHorizon: Equatable, Sendable {
         return slot(for: keys)
     }
 
-    static func == (left: ReadHorizon, right: ReadHorizon) -> Bool {
-        left.chosenUpTo == right.chosenUpTo && left.upTo == right.upTo && left.open === right.open
-    }
 }

@@ -3,7 +3,7 @@ import Paxos
 import ShardState
 
 /// The reads that wait until the table has been given a slot. Those of one connection keep their order, and others pass them.
-struct WaitingReads {
+struct ReadLines {
     /// The reads that keep their order. Without a connection, they are all of that node.
     struct Line: Hashable {
         let node: NodeID
@@ -14,7 +14,6 @@ struct WaitingReads {
         let query: Query
         let read: ReadQueue.Read
         let needs: Slot
-        fileprivate let line: Line?
     }
 
     /// Ascending by slot, and then by arrival.
@@ -32,19 +31,19 @@ struct WaitingReads {
         return lines[line].map { max($0.needs, ofNode ?? .none) } ?? ofNode
     }
 
-    mutating func add(_ query: Query, _ read: ReadQueue.Read, for slot: Slot, in line: Line?) {
-        let needs: Slot = max(slot, self.slot(of: line) ?? .none)
-        if let line { lines[line] = (needs, (lines[line]?.count ?? 0) + 1) }
+    mutating func add(_ query: Query, _ read: ReadQueue.Read, for slot: Slot) {
+        let needs: Slot = max(slot, self.slot(of: read.line) ?? .none)
+        if let line = read.line { lines[line] = (needs, (lines[line]?.count ?? 0) + 1) }
         var range: Range<Int> = 0..<waiters.count
         while !range.isEmpty {
             let middle: Int = range.lowerBound + range.count / 2
             range = waiters[middle].needs <= needs ? middle + 1..<range.upperBound : range.lowerBound..<middle
         }
-        waiters.insert(Waiter(query: query, read: read, needs: needs, line: line), at: range.lowerBound)
+        waiters.insert(Waiter(query: query, read: read, needs: needs), at: range.lowerBound)
     }
 
     mutating func removeFirst() {
-        guard let line = waiters.removeFirst().line, let (needs, count) = lines[line] else { return }
+        guard let line = waiters.removeFirst().read.line, let (needs, count) = lines[line] else { return }
         lines[line] = count > 1 ? (needs, count - 1) : nil
     }
 }

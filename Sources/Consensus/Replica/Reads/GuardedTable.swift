@@ -1,0 +1,27 @@
+import Commands
+import Paxos
+import Rows
+import ShardState
+
+/// Refuses the reads at once that open writes concern, unless the table has applied those meanwhile.
+final class GuardedTable: BriefTable {
+    private let table: any BriefTable
+    private let horizon: ReadHorizon
+
+    init(_ table: any BriefTable, below horizon: ReadHorizon) {
+        self.table = table
+        self.horizon = horizon
+    }
+
+    func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? {
+        table.answerAtOnce(query, at: raise(point, to: horizon.slot(for: query)))
+    }
+
+    func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        table.lendString(of: key, at: raise(point, to: horizon.slot(for: CollectionOfOne(key))), to: body)
+    }
+
+    private func raise(_ point: ReadPoint, to slot: Slot) -> ReadPoint {
+        ReadPoint(slot: slot, time: ReadTime(time: max(point.time.time, horizon.time), followsLog: true))
+    }
+}
