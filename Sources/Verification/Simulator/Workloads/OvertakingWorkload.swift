@@ -1,4 +1,5 @@
 import RESP
+import Storage
 
 /// A read that waits for a write, or goes to the leader, is not passed by the later reads of its pipeline.
 ///
@@ -25,7 +26,10 @@ final class OvertakingWorkload: NodeWorkload {
     private func read(_ program: Program, _ connection: ClientConnection) throws {
         roundsLeft -= 1
         let isPlain: Bool = program.random.isTrue(perMille: 600)
-        let reads: [Request] = [[busy, expiring].filter { _ in program.random.isTrue(perMille: 600) }, [], []].map { others in
+        // Later reads do pass a long one that has to wait for a key's expiry. With small limits, any read may be long.
+        let mayBeLong: Bool = program.simulation.limits.storage.readWorkMax < StorageLimits().readWorkMax
+        let obstacles: [String] = mayBeLong ? [busy] : [busy, expiring]
+        let reads: [Request] = [obstacles.filter { _ in program.random.isTrue(perMille: 600) }, [], []].map { others in
             let keys: [String] = [counter] + others
             if !isPlain, program.random.isTrue(perMille: 400) { return Request(script: Request.readingScript, keys: keys) }
             return Request(isPlain ? .plain : space.run.way(program), keys: keys, [[others.isEmpty ? "GET" : "MGET"] + keys])
