@@ -194,7 +194,7 @@ import Testing
             "shards:", "keyspace-events: KEQ\nshards:",
             "cluster.yaml:6: keyspace-events: 'KEQ' may only have the letters KEAg$lshzxetdmn, as in KEA"
         ),
-        ("shards:", "reads: fast\nshards:", "cluster.yaml:6: reads: 'fast' is not known: write lease or quorum"),
+        ("shards:", "reads: fast\nshards:", "cluster.yaml:6: reads: 'fast' is not known: write lease or quorum or everywhere"),
         ("shards:", "transport: carrier pigeon\nshards:", "cluster.yaml:6: transport: 'carrier pigeon' is not known: write udp or tcp"),
         ("shards:", "request-timeout: 5\nshards:", "cluster.yaml:6: request-timeout: '5' is no time from 10ms to 600s, as in 300ms or 5s"),
         (

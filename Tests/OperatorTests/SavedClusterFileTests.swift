@@ -11,7 +11,7 @@ import Testing
           dc0: removed
           dc1: { datacenter: A, peer: 127.0.0.1:7101, client: 127.0.0.1:7001 }
         shards:
-          shard1: { keys: "a*", leader: dc1 }
+          shard1: { keys: "a*", leader: dc1, reads: everywhere }
 
         """
 

@@ -24,6 +24,14 @@ extension Cluster {
         return ["a", "b"].allSatisfy { (try? client.ask(["SET", "\($0):ready:\(node.name)", "yes"])) == .ok }
     }
 
+    /// How many followers hold a read lease, by their own status. Nil unless the leader names the same ones.
+    func holderCount(of shard: String) -> Int? {
+        let replicas = nodes.compactMap { node in status(node)?.shard(shard).map { (node: node.name, shard: $0) } }
+        guard let leader = replicas.first(where: { $0.shard.role == "leader" }) else { return nil }
+        let holders = Set(replicas.filter { $0.shard.holdsReadLease == true }.map(\.node))
+        return holders == Set(leader.shard.readLeaseHolders ?? []) ? holders.count : nil
+    }
+
     func status(_ node: Node) -> NodeStatus? {
         NodeStatus.ask(node.client)
     }

@@ -15,6 +15,9 @@ struct NodeStatus: Decodable {
         var keyMoves: [KeyMove]?
         var olderCopy: String?
         var hasRoom: Bool?
+        var holdsReadLease: Bool?
+        var readLeaseHolders: [String]?
+        var forwardedReadCount: Int?
 
         var hasReplica: Bool { role != "none" }
     }

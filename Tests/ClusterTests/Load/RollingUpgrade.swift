@@ -26,6 +26,7 @@ struct RollingUpgrade {
     /// One key of each shard that has three replicas.
     private static let fillers = ["shard1": "a:filler", "shard2": "b:filler", "mixed": "b:u", "late": "b:q", "shard3": "c:filler"]
     private static let (oldLevel, newLevel) = (3, 4)
+    private static let readLeases = "reads: everywhere\n"
     /// The nodes that get transfers: the first to be upgraded, the last one with replicas, and one without any.
     private static let coordinators = [0, 2, 4]
     /// So many values keep the split of `held` busy until its node is killed.
@@ -90,11 +91,28 @@ struct RollingUpgrade {
         try upgrade(nodes[3])
         try wait("the split that began under the old release does not end") { split("held", from: "shard1") == .ok }
         try expectProgress("after the split that was held")
+        try expectRefusalOfReadLeases(because: "dc5 runs 0.3.0")
+        cluster.expect(cluster.terminate(nodes[4]) == .exited(0), "dc5 does not stop")
+        try expectRefusalOfReadLeases(because: "dc5 does not answer")
         try upgrade(nodes[4])
         try wait("not every shard has the new level") { levels(at: nodes) == [Self.newLevel] }
         try cluster.apply(shards: Self.shards)
         try expectTransactionsAcrossShards()
+        try cluster.apply(shards: Self.shards, settings: Self.readLeases)
+        for shard in Self.fillers.keys.sorted() { try wait("\(shard) gets no read leases") { cluster.holderCount(of: shard) == 2 } }
+        try expectProgress("with read leases")
+        try expectTransactionsAcrossShards()
         try expectEqualTables(of: Self.fillers.keys.sorted())
+    }
+
+    private func expectRefusalOfReadLeases(because reason: String) throws {
+        let path = cluster.directory + "/refused.yaml"
+        for (shards, settings) in [(Self.shards, Self.readLeases), (Self.shards.replacing("[dc4]", with: "[dc4], reads: lease"), "")] {
+            try cluster.writeConfiguration(shards: shards, settings: settings, to: path)
+            let output = try cluster.decree(["apply", "--config", path], endsWith: 78)
+            cluster.expect(output.contains("needs decree 0.4.0 on every node, and \(reason)"), output)
+        }
+        cluster.expect(cluster.nodes.allSatisfy { cluster.status($0)?.map?.epoch ?? 1 == 1 }, "a refused file has changed the map")
     }
 
     private func expectTransactionsAcrossShards() throws {
