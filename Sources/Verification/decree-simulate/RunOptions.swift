@@ -15,6 +15,7 @@ struct RunOptions: ParsableArguments {
         help: ArgumentHelp(
             "Commands that no client sends: \(SimulationOmissions.commandNames.joined(separator: ", ")).", valueName: "command,command"))
     var withoutCommands: NameList?
+    @Option(help: ArgumentHelp("Clients send no commands but these.", valueName: "command,command")) var onlyCommands: NameList?
     @Option(help: "At most so many clients at each node; without it, the seed decides.") var clients: Int?
     @Option(help: "So long the cluster is under load and faults; without it, the seed decides.") var loadMilliseconds: Int?
     @Flag(help: "Whole nodes: clients speak RESP and send scripts, and an operator splits, moves and restores shards.")
@@ -45,6 +46,7 @@ struct RunOptions: ParsableArguments {
         if let clients, clients < 0 { throw ValidationError("--clients is 0 or more") }
         if let loadMilliseconds, loadMilliseconds < 0 { throw ValidationError("--load-milliseconds is 0 or more") }
         try check(withoutFaults, "--without-faults", SimulationOmissions.faultNames)
+        try check(onlyCommands, "--only-commands", SimulationOmissions.commandNames)
         try check(withoutCommands, "--without-commands", SimulationOmissions.commandNames)
     }
 
@@ -61,6 +63,7 @@ struct RunOptions: ParsableArguments {
         options.omissions.faults = withoutFaults?.names ?? []
         options.omissions.onlyStrikes = onlyStrikes?.numbers
         options.omissions.commands = withoutCommands?.names ?? []
+        if let onlyCommands { options.omissions.commands += SimulationOmissions.commandNames.filter { !onlyCommands.names.contains($0) } }
         options.omissions.clientsPerNode = clients
         options.omissions.loadMilliseconds = loadMilliseconds
         options.omissions.noise = withoutNoise
