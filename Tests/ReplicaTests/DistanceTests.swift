@@ -163,6 +163,18 @@ struct DistanceTests {
         #expect(reads[0].reply == .outcome(.values([Array("new".utf8), nil])))
     }
 
+    @Test func aLockedKeyHoldsUpOnlyItsReadersConnection() {
+        let cluster = Datacenters(.everywhere)
+        cluster.world[3].lockedKey = Array("hot".utf8)
+        var reads = [cluster.read("GET hot", at: 3), cluster.read("GET k", at: 3), cluster.read("GET k", at: 3, of: 2)]
+        cluster.pass(10)
+        reads += [cluster.read("GET k", at: 3), cluster.read("GET k", at: 3, of: 2)]
+        let watch = cluster.send(.query(.modifiedSlots(keys: [Array("k".utf8)])), at: 3, of: 0)
+        #expect(reads.map { cluster.wait($0).roundTrips < 0.1 } == [false, false, true, false, true])
+        #expect(reads[3].roundTrips > reads[1].roundTrips)
+        #expect(cluster.wait(watch).roundTrips < 1.2)
+    }
+
     @Test func aScriptThatWritesTakesTheLaterOnesToTheLeader() {
         let cluster = Datacenters(.everywhere)
         let calls = [

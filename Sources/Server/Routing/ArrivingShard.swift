@@ -48,12 +48,14 @@ final class ArrivingShard: CommandExecutor {
         // The shard shows no keys before it serves them, and the former one leaves out those that it has handed over. The replicas here may disagree
         // on that for a moment, and both leave the keys out.
         case .query(.count), .query(.scan), .query(.randomKey):
-            guard isLocal, !localRoute.hasArrived else { return own().execute(command, isLocal: isLocal, completion: completion) }
+            guard isLocal, !localRoute.hasArrived else {
+                return own().execute(command, isLocal: isLocal, connection: connection, completion: completion)
+            }
             localRoute.locate { [own] reply in
                 if case .failed = reply { completion(reply) } else { own().execute(command, isLocal: true, completion: completion) }
             }
         case .query(.databaseSizes), .query(.libraries), .query(.transfers):
-            own().execute(command, isLocal: isLocal, completion: completion)
+            own().execute(command, isLocal: isLocal, connection: connection, completion: completion)
         case .query(.read(is StopAwaiting)):
             for former in route.candidates.dropFirst() { former.execute(command, isLocal: isLocal) { _ in } }
             own().execute(command, isLocal: isLocal, completion: completion)

@@ -21,6 +21,8 @@ final class PendingWrite {
     var isWaiting: Bool = false
     /// One of its attempts has found its session expired.
     var hasLostSession: Bool = false
+    /// The connection of the locked query that it stands for.
+    var reader: ConnectionID?
     let completion: ShardClient.Completion?
 
     init(mutation: Mutation, connection: ConnectionID = .node, deadline: Instant, completion: ShardClient.Completion?) {

@@ -1,4 +1,5 @@
 import Commands
+internal import DequeModule
 internal import Paxos
 internal import Replica
 import ShardState
@@ -16,10 +17,10 @@ final class PendingQueries {
     private var queries: PendingRing<PendingQuery>
     /// The last open query of each client.
     private var lastTokens: [ConnectionID: UInt64] = [:]
-    /// The numbers of the client's writes that stand for locked queries. Later queries must not come before these have their place in the log.
-    private var loggedWrites: [UInt64] = []
-    /// The connections of the queries that `loggedWrites` stand for.
-    private var loggedConnections: Set<ConnectionID> = []
+    /// The numbers of the client's writes that stand for locked queries. A connection's later queries must not come before
+    /// these have their place in the log.
+    private var loggedWrites: Deque<(write: UInt64, connection: ConnectionID)> = []
+    private var lastLoggedWrites: [ConnectionID: UInt64] = [:]
     /// Locked queries that are sent again at `retryLockedAt`.
     private var locked: [PendingQuery] = []
     private var retryLockedAt: Instant = .distantFuture
@@ -65,7 +66,7 @@ final class PendingQueries {
         if connection.isClient { pending.previous = lastTokens.updateValue(token, forKey: connection) }
         let earlier: PendingQuery? = pending.previous.flatMap { queries[$0] }
         earlier?.next = token
-        if hasReadLease, !query.needsLeader, earlier?.way ?? .holder == .holder, !loggedConnections.contains(connection) {
+        if hasReadLease, !query.needsLeader, earlier?.way ?? .holder == .holder, lastLoggedWrites[connection] == nil {
             pending.way = .holder
             return transmit(pending, token, to: node)
         }
@@ -87,16 +88,15 @@ final class PendingQueries {
 
     /// Sends this query and the earlier ones of its connection to the leader instead.
     private func leaveHolder(from last: UInt64?, for leader: NodeID?) {
-        var tokens: [UInt64] = []
-        var next: UInt64? = last
-        while let token = next, let query = queries[token], query.way == .holder {
-            tokens.append(token)
-            next = query.previous
-        }
-        for token in tokens.reversed() {
+        for token in line(endingAt: last) where queries[token]?.way == .holder {
             markUnsent(token)
             send(token, to: leader)
         }
+    }
+
+    /// The tokens of a connection's open queries up to this one, ascending.
+    private func line(endingAt last: UInt64?) -> [UInt64] {
+        last.map { sequence(first: $0) { self.queries[$0]?.previous }.reversed() } ?? []
     }
 
     func markUnsent(_ token: UInt64) {
@@ -115,7 +115,7 @@ final class PendingQueries {
     }
 
     private func send(_ token: UInt64, to leader: NodeID?) {
-        guard let leader, loggedWrites.isEmpty, let query = queries[token], query.sentAt == nil else { return }
+        guard let leader, let query = queries[token], query.sentAt == nil, lastLoggedWrites[query.connection] == nil else { return }
         if leader == node { query.way = .leader }
         transmit(query, token, to: leader)
     }
@@ -150,12 +150,13 @@ final class PendingQueries {
 
     // MARK: Locked keys
 
-    /// Handles a query that has found its keys locked. Returns the queries that the caller has to put into the log. The later queries follow
-    /// the locked one there, since one of them may belong to the same pipeline.
+    /// Handles a query that has found its keys locked. Returns the queries that the caller has to put into the log. The later queries of
+    /// its connection follow it there.
     func foundLocked(_ token: UInt64, retryDelay: TimeSpan) -> [PendingQuery] {
         guard let first = queries[token] else { return [] }
         if first.query.inLog != nil {
-            return queries.numbers.filter { $0 >= token && queries[$0]?.query.inLog != nil }.compactMap { remove($0) }
+            let tokens: [UInt64] = Array(sequence(first: token) { self.queries[$0]?.next })
+            return tokens.filter { queries[$0]?.query.inLog != nil }.compactMap { remove($0) }
         }
         _ = remove(token)
         if timing.now < first.firstDeadline ?? first.deadline {
@@ -177,24 +178,26 @@ final class PendingQueries {
 
     var isHeldBack: Bool { !loggedWrites.isEmpty }
 
-    /// Holds all queries back until this write, which stands for a locked query, has been answered.
-    /// This node's replica goes on answering those of other connections.
-    func holdBack(behind write: UInt64, of connection: ConnectionID) {
-        loggedWrites.append(write)
-        loggedConnections.insert(connection)
+    /// Holds the connection's queries back until this write, which stands for a locked query, has been answered.
+    func holdBack(_ connection: ConnectionID, behind write: UInt64) {
+        guard connection.isClient else { return }
+        loggedWrites.append((write, connection))
+        lastLoggedWrites[connection] = write
     }
 
-    /// A new session gives the writes new numbers.
-    func loggedWritesRenumbered(to numbers: [UInt64]) {
-        loggedWrites = numbers
-        if numbers.isEmpty { loggedConnections = [] }
+    /// A new session gives the writes new numbers. The caller has to name them again.
+    func forgetLoggedWrites() {
+        loggedWrites = []
+        lastLoggedWrites = [:]
     }
 
-    /// Sends the queries that were held back, once no write that stands for a locked query is pending.
+    /// Sends the queries of each connection that has no pending write for a locked query any more.
     func release(to leader: NodeID?, isPending: (_ write: UInt64) -> Bool) {
-        while let last = loggedWrites.last, !isPending(last) { loggedWrites.removeLast() }
-        guard loggedWrites.isEmpty else { return }
-        loggedConnections = []
-        for token in queries.numbers { send(token, to: leader) }
+        while let (write, connection) = loggedWrites.first, !isPending(write) {
+            loggedWrites.removeFirst()
+            guard lastLoggedWrites[connection] == write else { continue }
+            lastLoggedWrites[connection] = nil
+            for token in line(endingAt: lastTokens[connection]) { send(token, to: leader) }
+        }
     }
 }

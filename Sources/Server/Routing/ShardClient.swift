@@ -274,7 +274,9 @@ final class ShardClient {
         for pending in queries.foundLocked(token, retryDelay: Self.retryDelay) {
             guard let transaction = pending.query.inLog else { continue }
             write(.transaction(transaction), of: .loggedQueries) { pending.completion(pending.query.reply(ofLogged: $0)) }
-            if writes[writes.next - 1]?.connection == .loggedQueries { queries.holdBack(behind: writes.next - 1, of: pending.connection) }
+            guard let logged = writes[writes.next - 1], logged.connection == .loggedQueries, logged.reader == nil else { continue }
+            logged.reader = pending.connection
+            queries.holdBack(pending.connection, behind: writes.next - 1)
         }
     }
 
@@ -368,7 +370,8 @@ final class ShardClient {
             openSessionIfNeeded()
             for write in retries { _ = writes.append(write) }
         }
-        queries.loggedWritesRenumbered(to: writes.numbers.filter { writes[$0]?.connection == .loggedQueries })
+        queries.forgetLoggedWrites()
+        for number in writes.numbers { if let reader = writes[number]?.reader { queries.holdBack(reader, behind: number) } }
         resendAll()
         for completion in failed { completion(.failed(failures.indeterminate)) }
     }

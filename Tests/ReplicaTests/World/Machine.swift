@@ -16,6 +16,8 @@ final class Machine {
     var stampSkew: Int64
     var ledgerDelay: ClosedRange<Int64> = 100...2_000
     var tableDelay: ClosedRange<Int64> = 20...600
+    /// The table answers that this key is locked, except to a read in the log.
+    var lockedKey: [UInt8]?
 
     init(node: NodeID, world: World) {
         self.node = node

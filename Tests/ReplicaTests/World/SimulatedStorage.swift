@@ -129,11 +129,14 @@ final class SimulatedTable: TablePort {
     func read(_ queries: [Query], at time: ReadTime) {
         worker.add { [unowned life] in
             let table = life.machine.disk.table.reference
-            let pending = queries.filter { query in
-                time.followsLog && query.keys.all.contains { isDue(table.rows.state(of: $0)?.expiresAt, at: time.time) }
+            let answers: [Outcome] = queries.map { query in
+                let keys = query.keys.all
+                if keys.contains(where: { $0 == life.machine.lockedKey }) { return .failed(.locked) }
+                let hasExpired = keys.contains { isDue(table.rows.state(of: $0)?.expiresAt, at: time.time) }
+                return time.followsLog && hasExpired ? .failed(.expiryPending) : (try? table.answer(query)) ?? .value(nil)
             }
+            let pending = zip(queries, answers).filter { $1 == .failed(.locked) || $1 == .failed(.expiryPending) }.map(\.0)
             if !pending.isEmpty { life.perform { life.server.completed(.pendingQueries(pending)) } }
-            let answers = queries.map { pending.contains($0) ? .failed(.expiryPending) : (try? table.answer($0)) ?? .value(nil) }
             life.perform { life.server.completed(.answers(answers)) }
         }
     }
