@@ -148,7 +148,7 @@ struct DistanceTests {
         let late = cluster.read("GET k", at: 3)
         #expect((reads + [late]).map { cluster.wait($0).roundTrips < 0.1 } == [false, false, true, false])
         #expect(reads[0].text == "nil")
-        #expect(cluster.world[3].life?.server.report.forwardedReadCount == 3)
+        #expect(cluster.world[3].life?.server.report.forwardedReadCount == 2, "the late one has only waited")
         #expect(cluster.wait(cluster.read("GET k", at: 3)).roundTrips < 0.1)
     }
 
@@ -173,6 +173,24 @@ struct DistanceTests {
         #expect(reads.map { cluster.wait($0).roundTrips < 0.1 } == [false, false, true, false, true])
         #expect(reads[3].roundTrips > reads[1].roundTrips)
         #expect(cluster.wait(watch).roundTrips < 1.2)
+    }
+
+    @Test func aScriptBehindOneThatMetAnOpenWriteReturnsToTheHolder() {
+        let cluster = Datacenters(.everywhere)
+        cluster.write("SET k new", at: 1)
+        cluster.pass(40)
+        let first = cluster.run("get", "k", at: 3)
+        cluster.pass(50)
+        #expect(first.reply == nil)
+        let second = cluster.wait(cluster.run("get", "k", at: 3, .behindProcedures))
+        #expect(first.text == "new" && second.text == "new" && second.roundTrips < 0.9)
+    }
+
+    @Test func onlyTheFirstPageOfAScanWaitsForAFollowersWrites() {
+        let cluster = Datacenters(.lease)
+        cluster.wait(cluster.write("SET k new", at: 3))
+        let pages = [0, 1].map { cluster.send(.query(.scan(after: $0, count: 1, pattern: nil)), at: 1, of: $0 + 1) }
+        #expect(pages.map { cluster.wait($0).roundTrips < 0.1 } == [false, true])
     }
 
     @Test func aScriptThatWritesTakesTheLaterOnesToTheLeader() {

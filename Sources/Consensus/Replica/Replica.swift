@@ -27,6 +27,7 @@ final class Replica {
     private let leases: SharedLeases
     let readLease: ReadLease
     private(set) var horizon = ReadHorizon()
+    private var mayHaveHadHolders: Bool
     /// As they were last published.
     private var leaseTerms: ReadLease.Terms?
     /// The number of machine pauses that the group has been told of.
@@ -58,6 +59,7 @@ final class Replica {
         self.elections = ElectionGate(elections, at: timing.now)
         status = group.status
         isWitness = group.isWitness
+        mayHaveHadHolders = group.settings.reads == .everywhere
         shard = settings.shard
         stalenessMax = settings.cluster.stalenessMax
         readWaitMax = settings.cluster.requestTimeout / 10 * 9
@@ -102,6 +104,7 @@ final class Replica {
     }
 
     func use(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?, reads: ReadMode) {
+        if reads == .everywhere { mayHaveHadHolders = true }
         if reads != group.settings.reads { step(.readsChanged(reads)) }
         let isLeaderNew = preferredLeader != group.preferredLeader
         group.use(firstMembers: firstMembers, otherNodes: otherNodes, preferredLeader: preferredLeader)
@@ -226,10 +229,15 @@ final class Replica {
         guard expiry.hasTime(for: query, at: status.level) else { return onAnswer(.readRefused(id, .notLeader(nil))) }
         let read = ReadQueue.Read(reader: .client(id), arrivedAt: timing.now, ballot: ballot, leastTime: horizon.time, line: line)
         expiry.clientRequested(at: read.arrivedAt)
-        let needs: Slot = horizon.slot(for: query)
+        let needs: Slot = continuesOwnScan(query) ? horizon.slot(for: EmptyCollection()) : horizon.slot(for: query)
         if needs <= feed.handedUpTo, reads.waiting.slot(of: line) == nil { return start(query, read) }
         reads.waiting.add(query, read, for: needs)
         timing.requestIteration()
+    }
+
+    /// `SCAN` has to show only the writes from before its first page. This table has those, unless a holder may have read that page.
+    private func continuesOwnScan(_ query: Query) -> Bool {
+        if case .scan(after: 1..., _, _, _, _) = query { !isHolder && !mayHaveHadHolders } else { false }
     }
 
     /// For reads without a queue or another thread. Nil unless the published lease holds. A read through the queue renews that of a quiescent group.

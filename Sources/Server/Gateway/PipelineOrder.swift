@@ -154,7 +154,11 @@ final class PipelineOrder {
             handler.fill(sequence, .reply(.integer(Int64(handler.gateway.publish(publication)))))
         }
         guard !reads.isEmpty else { return }
-        guard handler.flow.underway == reads.count else { return reads.count <= Self.readsOfEntryMax ? willWrite() : () }
+        guard handler.flow.underway == reads.count else {
+            // Behind logged reads alone they wait. On a busy connection each would otherwise take the next into the log, for ever.
+            let followsWrite: Bool = handler.flow.underway > reads.count + loggedReadCount
+            return followsWrite && reads.count <= Self.readsOfEntryMax ? willWrite() : ()
+        }
         handler.flow.kind = .query
         for (query, sequence) in exchange(&reads, with: []) {
             let shard = service.execute(.command(.query(query)), connection: connection) { [handler] in

@@ -48,6 +48,8 @@ final class PendingQuery {
         case leader
         /// This node's replica has it, under a read lease.
         case holder
+        /// It goes there once the leader has answered the connection's earlier queries. A busy connection would never return otherwise.
+        case holderLater
         /// It was taken back from this node's replica, whose answer would be out of order now.
         case leaderAfterHolder
     }
@@ -71,4 +73,6 @@ final class PendingQuery {
         self.deadline = deadline
         self.completion = completion
     }
+
+    var isForHolder: Bool { way == .holder || way == .holderLater }
 }

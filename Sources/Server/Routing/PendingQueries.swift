@@ -66,11 +66,12 @@ final class PendingQueries {
         if connection.isClient { pending.previous = lastTokens.updateValue(token, forKey: connection) }
         let earlier: PendingQuery? = pending.previous.flatMap { queries[$0] }
         earlier?.next = token
-        if hasReadLease, !query.needsLeader, earlier?.way ?? .holder == .holder, lastLoggedWrites[connection] == nil {
-            pending.way = .holder
-            return transmit(pending, token, to: node)
+        if hasReadLease, !query.needsLeader {
+            pending.way = .holderLater
+            if earlier?.way ?? .holder == .holder { sendToHolder(from: token) }
+            return
         }
-        if earlier?.way == .holder { leaveHolder(from: pending.previous, for: leader) }
+        if earlier?.isForHolder == true { leaveHolder(from: pending.previous, for: leader) }
         if connection.isClient, leader != node { forwardedCount += 1 }
         send(token, to: leader)
     }
@@ -86,9 +87,19 @@ final class PendingQueries {
         }
     }
 
+    /// Call this once no earlier query of the connection is at the leader.
+    private func sendToHolder(from first: UInt64?) {
+        var next: UInt64? = first
+        while let token = next, let query = queries[token], query.way == .holderLater, lastLoggedWrites[query.connection] == nil {
+            query.way = .holder
+            transmit(query, token, to: node)
+            next = query.next
+        }
+    }
+
     /// Sends this query and the earlier ones of its connection to the leader instead.
     private func leaveHolder(from last: UInt64?, for leader: NodeID?) {
-        for token in line(endingAt: last) where queries[token]?.way == .holder {
+        for token in line(endingAt: last) where queries[token]?.isForHolder == true {
             markUnsent(token)
             send(token, to: leader)
         }
@@ -102,7 +113,7 @@ final class PendingQueries {
     func markUnsent(_ token: UInt64) {
         guard let query = queries[token] else { return }
         query.sentAt = nil
-        guard query.way == .holder else { return }
+        guard query.isForHolder else { return }
         query.way = .leaderAfterHolder
         if query.connection.isClient { forwardedCount += 1 }
     }
@@ -130,6 +141,7 @@ final class PendingQueries {
         guard let query = queries.remove(token) else { return nil }
         if let previous = query.previous { queries[previous]?.next = query.next }
         if let next = query.next { queries[next]?.previous = query.previous } else { lastTokens[query.connection] = query.previous }
+        if query.previous == nil { sendToHolder(from: query.next) }
         return query
     }
 
@@ -197,7 +209,9 @@ final class PendingQueries {
             loggedWrites.removeFirst()
             guard lastLoggedWrites[connection] == write else { continue }
             lastLoggedWrites[connection] = nil
-            for token in line(endingAt: lastTokens[connection]) { send(token, to: leader) }
+            let tokens: [UInt64] = line(endingAt: lastTokens[connection])
+            for token in tokens where queries[token]?.isForHolder == false { send(token, to: leader) }
+            sendToHolder(from: tokens.first)
         }
     }
 }

@@ -32,7 +32,7 @@ final class LocalProcedures {
     private let table: any TablePort
     private let clients: any ClientPort
     private var lines: [ConnectionID: Deque<Request>] = [:]
-    /// The first request of each line. The job has the first ones of these.
+    /// The first request of each line that has none at the leader. The job has the first ones of these.
     private var heads: Deque<(connection: ConnectionID, procedure: Procedure, since: Instant)> = []
     /// A job is void once its procedures have gone to the leader.
     private var job: (job: ReadingJob, isVoid: Bool)?
@@ -92,7 +92,7 @@ final class LocalProcedures {
             case .reply(let reply):
                 backOffs[head.procedure.name] = nil
                 answer(head.connection, with: reply)
-            case .conflict: forward(head.connection)
+            case .conflict: forwardAndResume(head.connection)
             case .noRead:
                 backOff(head.procedure.name)
                 forward(head.connection)
@@ -108,12 +108,32 @@ final class LocalProcedures {
 
     private func answer(_ connection: ConnectionID, with reply: Bytes?) {
         let answered: Request? = lines[connection]?.popFirst()
+        resume(connection)
+        answered?.completion(.outcome(.value(reply)))
+    }
+
+    private func resume(_ connection: ConnectionID) {
         if case .mutation(.procedure(let next))? = lines[connection]?.first?.command, isWorthTrying(next) {
             heads.append((connection, next, replica.timing.now))
         } else {
             forward(connection)
         }
-        answered?.completion(.outcome(.value(reply)))
+    }
+
+    /// Later requests wait for these answers. A busy connection would otherwise always have a script at the leader, and never return.
+    private func forwardAndResume(_ connection: ConnectionID) {
+        let requests: Deque<Request> = lines.updateValue([], forKey: connection) ?? []
+        var openCount: Int = requests.count
+        for request in requests {
+            clients.execute(request.command, of: connection) { [weak self] reply in
+                openCount -= 1
+                if openCount == 0 {
+                    self?.resume(connection)
+                    self?.replica.timing.requestIteration()
+                }
+                request.completion(reply)
+            }
+        }
     }
 
     /// The line stays until it is empty, since a refusal's completion may bring the connection's next command.
