@@ -12,7 +12,7 @@ struct DistanceTests {
 
     @Test(arguments: [ReadMode.lease, .everywhere], [false, true])
     func followersLearnEarlyAndReadOnlyWithTheSetting(reads: ReadMode, isWholeNode: Bool) {
-        var options = SimulationOptions(seed: 1, profile: .wan, nodeCount: 3, shardCount: 1)
+        var options = SimulationOptions(seed: 2, profile: .wan, nodeCount: 3, shardCount: 1)
         options.reads = reads
         options.isWholeNode = isWholeNode
         options.omissions.noise = true
