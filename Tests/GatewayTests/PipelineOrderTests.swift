@@ -96,6 +96,16 @@ import Testing
         #expect(sent == ["write"] + Array(repeating: "read", count: 9), "a later write waits for them")
     }
 
+    @Test func aLoggedReadTakesNoFurtherReadIntoTheLog() throws {
+        try client.send(lines("SET a 1;GET a"))
+        client.service.answer()
+        try client.send(lines("GET a"))
+        #expect(sent == ["write", "1 logged"])
+        client.service.answer()
+        _ = try client.received()
+        #expect(sent == ["write", "1 logged", "read"])
+    }
+
     @Test func aWriteWaitsForScriptsThatHaveGoneTheirOwnWay() throws {
         try client.send(lines("EVAL x 1 a"))
         try client.send(lines("EVAL x 1 a;SET a 1"))

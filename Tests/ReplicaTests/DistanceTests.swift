@@ -193,6 +193,12 @@ struct DistanceTests {
         #expect(pages.map { cluster.wait($0).roundTrips < 0.1 } == [false, true])
     }
 
+    @Test func aHoldersLateAnswerCountsIfItComesFirst() {
+        let cluster = Datacenters(.everywhere)
+        for machine in cluster.world.machines { machine.tableDelay = 1_500_000...1_500_000 }
+        #expect(cluster.wait(cluster.read("GET k", at: 3)).roundTrips < 1600 / 60)
+    }
+
     @Test func aScriptThatWritesTakesTheLaterOnesToTheLeader() {
         let cluster = Datacenters(.everywhere)
         let calls = [

@@ -114,7 +114,8 @@ final class PendingQueries {
         guard let query = queries[token] else { return }
         query.sentAt = nil
         guard query.isForHolder else { return }
-        query.way = .leaderAfterHolder
+        // The holder may just need long for a large read. Its answer to a connection's first query passes no other.
+        query.way = query.previous == nil ? .leader : .leaderAfterHolder
         if query.connection.isClient { forwardedCount += 1 }
     }
 
