@@ -171,7 +171,7 @@ struct DistanceTests {
         reads += [cluster.read("GET k", at: 3), cluster.read("GET k", at: 3, of: 2)]
         let watch = cluster.send(.query(.modifiedSlots(keys: [Array("k".utf8)])), at: 3, of: 0)
         #expect(reads.map { cluster.wait($0).roundTrips < 0.1 } == [false, false, true, false, true])
-        #expect(reads[3].roundTrips > reads[1].roundTrips)
+        #expect(reads[3].roundTrips + 10 / 60 > reads[1].roundTrips, "it began 10 ms later")
         #expect(cluster.wait(watch).roundTrips < 1.2)
     }
 
