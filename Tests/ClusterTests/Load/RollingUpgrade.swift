@@ -102,6 +102,8 @@ struct RollingUpgrade {
         for shard in Self.fillers.keys.sorted() { try wait("\(shard) gets no read leases") { cluster.holderCount(of: shard) == 2 } }
         try expectProgress("with read leases")
         try expectTransactionsAcrossShards()
+        try cluster.apply(shards: Self.shards)
+        for shard in Self.fillers.keys.sorted() { try wait("\(shard) keeps its read leases") { cluster.holderCount(of: shard) == 0 } }
         try expectEqualTables(of: Self.fillers.keys.sorted())
     }
 
