@@ -2,7 +2,7 @@ internal import DequeModule
 import Paxos
 import ShardState
 
-/// The reads that wait until the table has been given a slot. Those of one connection keep their order, and others pass them.
+/// The reads that wait until the table has been given a slot. One connection's reads keep their order, and other reads pass them.
 struct ReadLines {
     /// The reads that keep their order. Without a connection, they are all of that node.
     struct Line: Hashable {
