@@ -143,6 +143,23 @@ import Testing
         router.use(merged, shards: (isRemoved ? [] : [low]) + [middle, high])
     }
 
+    @Test func aCountFindsTheKeysThatMoveWhileItRuns() throws {
+        append("1", to: "x")
+        try run()
+        try takeUpMap()
+        world.replies = []
+        send(.count(isLocal: false))
+        for shard in [middle, high] { try shard.answer() }
+        try handOver(from: "m", low, middle)()
+        for shard in [low, low, high] { try shard.answer() }
+        try handOver(from: "t", middle, high)()
+        try run()
+        #expect(world.replies == [.outcome(.integer(1))])
+        send(.count(isLocal: false))
+        try run(rounds: 2)
+        #expect(world.replies.count == 2, "once the keys have arrived, all shards are asked at once")
+    }
+
     @Test func aNewMapDuringAHandOverLeavesNoCommandUnanswered() throws {
         router.use(try Self.cluster([("low", "..m", nil), ("middle", "m..", "low")]), shards: [low, middle])
         let open = try handOver(from: "m", low, middle)

@@ -96,6 +96,24 @@ final class KeyRoutes {
         return haveJoined ? ordinal : route.lane
     }
 
+    /// Groups the shards' ordinals so that keys can still move only to a later group. Also finds out which have arrived, for the next call.
+    func stages(of cluster: ClusterDescription, isLocal: Bool) -> [[Int]] {
+        var sources: [ShardID: [ShardID]] = [:]
+        for route in routes {
+            guard let arriving = route.arriving, !arriving.isDirect(isLocal: isLocal) else { continue }
+            for (source, receiver) in zip(route.holders, route.holders.dropFirst()) { sources[receiver, default: []].append(source) }
+            if arriving.isIdle, !isLocal { arriving.locate { _ in } }
+        }
+        var stages: [[Int]] = []
+        var indices: [ShardID: Int] = [:]
+        for (ordinal, shard) in cluster.shards.enumerated() {
+            let index: Int = (sources[shard.id]?.compactMap { indices[$0] }.max() ?? -1) + 1
+            indices[shard.id] = index
+            if index < stages.count { stages[index].append(ordinal) } else { stages.append([ordinal]) }
+        }
+        return stages
+    }
+
     /// Calls `completion` with nil once this node's own replicas serve all keys that are merged into the shard, or with why they don't.
     func locateMergedKeys(of ordinal: Int, completion: @escaping (ServiceReply?) -> Void) {
         let moving: [ArrivingShard] = mergedRoutes[ordinal].dropLast().compactMap(\.arriving).filter { !$0.isDirect(isLocal: true) }

@@ -377,9 +377,9 @@ extension Router {
 
     /// Every key is equally likely, so the probability of a shard is proportional to its number of keys.
     private func randomKey(isLocal: Bool, in database: Database, completion: @escaping Completion) {
-        counts(isLocal: isLocal, in: database, .node, failure: completion) { [self, shards = lanes] numbers in
+        counts(isLocal: isLocal, in: database, .node, failure: completion) { [self] numbers in
             guard let ordinal = Self.drawn(from: numbers, by: random()) else { return completion(.outcome(.value(nil))) }
-            shards[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal, completion: completion)
+            lanes[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal, completion: completion)
         }
     }
 
@@ -388,22 +388,31 @@ extension Router {
         success: @escaping ([Int64]) -> Void
     ) {
         // Every release knows `count`.
-        let question = database == .first ? Query.count : .databaseSizes
-        gather(shardCount) {
-            execute(.query(question), at: $0, isLocal: isLocal, connection: connection, completion: $1)
-        } then: { replies in
-            var numbers: [Int64] = []
-            for reply in replies {
-                switch reply {
-                case .outcome(.integer(let number)) where number >= 0: numbers.append(number)
-                case .outcome(.integers(let sizes)) where sizes.count == Database.count:
-                    numbers.append(max(0, sizes[Int(database.number)] ?? 0))
-                case .failed, .outcome(.failed): return failure(reply)
-                case .outcome: return failure(.failed(.unavailable("a shard's answer is no count")))
-                }
+        let question: Query = database == .first ? .count : .databaseSizes
+        let shards: [ShardDescription] = cluster.shards
+        var numbers: [Int64] = Array(repeating: 0, count: shardCount)
+        // A receiver that is asked before its source could miss keys which have left that by then.
+        func ask(_ stages: ArraySlice<[Int]>) {
+            guard cluster.shards == shards else {
+                return counts(isLocal: isLocal, in: database, connection, failure: failure, success: success)
             }
-            success(numbers)
+            guard let ordinals = stages.first else { return success(numbers) }
+            gather(ordinals.count) {
+                execute(.query(question), at: ordinals[$0], isLocal: isLocal, connection: connection, completion: $1)
+            } then: { replies in
+                for (ordinal, reply) in zip(ordinals, replies) {
+                    switch reply {
+                    case .outcome(.integer(let number)) where number >= 0: numbers[ordinal] = number
+                    case .outcome(.integers(let sizes)) where sizes.count == Database.count:
+                        numbers[ordinal] = max(0, sizes[Int(database.number)] ?? 0)
+                    case .failed, .outcome(.failed): return failure(reply)
+                    case .outcome: return failure(.failed(.unavailable("a shard's answer is no count")))
+                    }
+                }
+                ask(stages.dropFirst())
+            }
         }
+        ask(routes.stages(of: cluster, isLocal: isLocal)[...])
     }
 
     private static func drawn(from counts: [Int64], by random: UInt64) -> Int? {
