@@ -1,6 +1,7 @@
 import Glibc
 import Hashing
 import Paxos
+import Synchronization
 
 /// A key with its hash. The hash is computed once for all maps in which the key is looked up.
 package struct HashedKey {
@@ -8,7 +9,11 @@ package struct HashedKey {
     let hash: UInt32
 
     /// The seed is random, so that a client can't choose keys that all fall into one bucket.
-    private static let seed = UInt64.random(in: 0 ... .max)
+    private static let seed: UInt64 = hasFixedSeed.load(ordering: .relaxed) ? 1 : .random(in: 0 ... .max)
+    private static let hasFixedSeed = Atomic<Bool>(false)
+
+    /// The hash decides which rows a cache evicts, and a simulation has to repeat. Has no effect once the process has hashed a key.
+    package static func fixSeed() { hasFixedSeed.store(true, ordering: .relaxed) }
 
     package init(_ bytes: [UInt8]) {
         self.init(bytes, hash: UInt32(truncatingIfNeeded: Checksum.of(bytes, seed: Self.seed)))

@@ -78,6 +78,7 @@ package final class Simulation {
     }
 
     package init(_ options: SimulationOptions, observe: @escaping (SimulationEvent) -> Void = { _ in }) {
+        HashedKey.fixSeed()
         self.options = options
         self.observe = observe
         random = SeededRandom(seed: options.seed, .play)
