@@ -48,7 +48,7 @@ private final class Datacenters {
     @discardableResult func write(_ line: String, at node: UInt16) -> Call { send(.mutation(.request(line)), at: node, of: 9) }
     func read(_ line: String, at node: UInt16, of connection: UInt64 = 1) -> Call { send(.query(.request(line)), at: node, of: connection) }
 
-    func run(_ name: String, _ key: String, at node: UInt16, _ position: Procedure.Position = .first) -> Call {
+    @discardableResult func run(_ name: String, _ key: String, at node: UInt16, _ position: Procedure.Position = .first) -> Call {
         send(.mutation(.procedure(script(name, key, position))), at: node, of: 8)
     }
 
@@ -161,6 +161,61 @@ struct DistanceTests {
         cluster.pass(10)
         #expect((reads + [cluster.read("GET k", at: 1)]).map { cluster.wait($0).text } == [nil, "new", "old", "new"])
         #expect(reads[0].reply == .outcome(.values([Array("new".utf8), nil])))
+    }
+
+    @Test func noReadOfItsPipelinePassesALongOneThatWaitsForTheLogsTime() {
+        let cluster = Datacenters(.lease)
+        cluster.wait(cluster.write("SET brief 1 PX 200", at: 1))
+        cluster.pass(300)
+        cluster.world[1].longKey = Array("brief".utf8)
+        cluster.write("SET k new", at: 1)
+        let reads = [cluster.read("MGET k brief", at: 1), cluster.read("GET k", at: 1), cluster.read("GET k", at: 1, of: 2)]
+        #expect(reads.map { cluster.wait($0).text } == [nil, "new", "old"])
+    }
+
+    @Test func shortReadsAmongLongOnesAreReadOnce() {
+        let cluster = Datacenters(.lease)
+        cluster.world[1].longKey = Array("long".utf8)
+        let reads = (0..<20).map { cluster.read($0 % 2 == 0 ? "GET long" : "GET k", at: 3) }
+        #expect(cluster.wait(cluster.read("GET k", at: 3, of: 2)).roundTrips < 1.2)
+        #expect(reads.allSatisfy { cluster.wait($0).roundTrips < 3 })
+    }
+
+    @Test func aBusyConnectionsScriptsReturnToAHolderThatHasItsLeaseAgain() {
+        let cluster = Datacenters(.everywhere)
+        cluster.world.network.isolate(NodeID(rawValue: 3))
+        cluster.wait(cluster.write("SET k new", at: 1))
+        cluster.world.network.heal()
+        var last = cluster.run("get", "k", at: 3)
+        for _ in 0..<150 {
+            cluster.pass(20)
+            last = cluster.run("get", "k", at: 3, last.reply == nil ? .behindProcedures : .first)
+        }
+        #expect(cluster.wait(last).roundTrips < 0.1)
+    }
+
+    @Test func aCommandWaitsBehindItsConnectionsScriptAtAHolder() {
+        let cluster = Datacenters(.everywhere)
+        cluster.world[3].tableDelay = 20_000...20_000
+        cluster.run("increment", "n", at: 3)
+        #expect(cluster.wait(cluster.send(.mutation(.request("INCR n")), at: 3, of: 8)).reply == .outcome(.integer(2)))
+    }
+
+    @Test func aScriptWithoutKeysWaitsForAnOpenEntryThatConcernsAll() {
+        let cluster = Datacenters(.lease)
+        #expect(cluster.wait(cluster.run("constant", "k", at: 1)).roundTrips < 0.1)
+        cluster.wait(cluster.write("FLUSHALL", at: 3))
+        #expect(cluster.wait(cluster.run("constant", "k", at: 1)).roundTrips > 0.3)
+    }
+
+    @Test func aReadAtOnceNeedsTheChosenEntriesWhileOthersAreOpen() {
+        let cluster = Datacenters(.lease)
+        let read = { cluster.world[1].life?.server.leasedTable()?.answer(.request("GET k")) }
+        #expect(read() == .value(Array("old".utf8)))
+        cluster.world[1].tableDelay = 200_000...200_000
+        cluster.wait(cluster.write("SET k new", at: 3))
+        cluster.wait(cluster.write("SET other 1", at: 3))
+        #expect(read() == nil)
     }
 
     @Test func aLockedKeyHoldsUpOnlyItsReadersConnection() {

@@ -14,6 +14,9 @@ struct Scripts: QuickProcedurePort {
     func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {
         let (name, key) = (String(decoding: procedure.requests[0][0], as: UTF8.self), procedure.keys[0])
         defer { if key == bytes("late") { rows.chargeFinished(1 << 40) } }
+        if name == "constant" {
+            return ProcedureResult(transaction: Transaction(conditions: [], commands: [], reply: key), written: [], deletesAll: false)
+        }
         guard name != "slow", let found = try? [rows.row(of: key)] else { return nil }
         let row = isDue(found[0]?.expiresAt, at: rows.time) ? nil : found[0]
         let reply = (try? row?.value()) ?? (try? row?.collection()).map { bytes("\($0.count)") } ?? bytes("-")

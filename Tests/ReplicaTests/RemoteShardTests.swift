@@ -58,6 +58,25 @@ private final class RemoteNode: NetworkPort, TimingPort {
         }
     }
 
+    /// The replies to the reads of one connection, in the order of the reads.
+    private(set) var numbers: [Int64?] = []
+
+    func read(count: Int) -> [UInt64] {
+        numbers = Array(repeating: nil, count: count)
+        for index in 0..<count {
+            shard.execute(.query(.request("LLEN k")), isLocal: false, connection: ConnectionID(rawValue: 1)) { [unowned self] in
+                if case .outcome(.integer(let number)) = $0 { numbers[index] = number }
+            }
+        }
+        return takeTokens()
+    }
+
+    func answer(_ token: UInt64, _ number: Int, from node: NodeID) {
+        shard.received(.answer(token: token, .integer(Int64(number))), from: node)
+    }
+
+    func takeTokens() -> [UInt64] { takeSent().compactMap { if case .query(let token, _, _) = $0.message { token } else { nil } } }
+
     func takeSent() -> [(message: ServiceMessage, to: NodeID)] {
         defer { sent = [] }
         return sent
@@ -76,6 +95,35 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(node.takeSent().map(\.to) == [n3])
         node.shard.received(.answer(token: token, .value([7])), from: n3)
         #expect(replies == [.outcome(.value([7]))] && node.shard.leader == n3)
+    }
+
+    @Test(arguments: [true, false]) func aReadThatHasPassedAnEarlierOneOfItsConnectionIsAskedAgain(isRefused: Bool) throws {
+        let node = try RemoteNode()
+        let first = node.read(count: 2)
+        if isRefused { node.shard.received(.queryRefused(token: first[0], .notLeader(nil)), from: n2) }
+        node.answer(first[1], 1, from: n2)
+        node.run(for: .milliseconds(isRefused ? 20 : 1100))
+        for (message, leader) in node.takeSent() { if case .query(let token, _, _) = message { node.answer(token, 2, from: leader) } }
+        #expect(node.numbers == [2, 2])
+    }
+
+    @Test func readsThatHavePassedASlowOneAreAskedAgainOnce() throws {
+        let node = try RemoteNode()
+        let first = node.read(count: 4)
+        for (index, number) in [(1, 1), (2, 1), (0, 2), (3, 2)] { node.answer(first[index], number, from: n2) }
+        for token in node.takeTokens() { node.answer(token, 3, from: n2) }
+        #expect(node.numbers == [2, 3, 3, 3] && node.sent.isEmpty)
+    }
+
+    @Test func aFormerLeadersLateAnswerOutdatesThoseOfTheNext() throws {
+        let node = try RemoteNode()
+        let first = node.read(count: 2)
+        node.shard.received(.queryRefused(token: first[1], .notLeader(n3.rawValue)), from: n2)
+        let second = node.takeTokens()
+        node.answer(first[0], 2, from: n2)
+        for token in second { node.answer(token, 1, from: n3) }
+        for token in node.takeTokens() { node.answer(token, 3, from: n3) }
+        #expect(node.numbers == [2, 3])
     }
 
     @Test func aBusyLeaderIsAskedAgainUntilItOnlyRefuses() throws {

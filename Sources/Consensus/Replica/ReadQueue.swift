@@ -48,8 +48,7 @@ struct ReadQueue {
     private var pendingQueries: Deque<Query> = []
     private var postponed: [(query: Query, read: Read)] = []
     private var postponedLines: Set<ReadLines.Line> = []
-    /// Another thread answers these, in this order.
-    private var long: Deque<Read> = []
+    private var long = LongReads()
     private var locked: [(query: Query, read: Read)] = []
 
     var count: Int { waiting.count + reading.count + confirming.count + postponed.count + long.count + locked.count }
@@ -58,7 +57,7 @@ struct ReadQueue {
 
     /// Of the local reads in all stages.
     var localCompletions: [(ServiceReply) -> Void] {
-        (reading.map(\.read) + long + locked.map(\.read)).compactMap {
+        (reading.map(\.read) + long.reads + locked.map(\.read)).compactMap {
             if case .local(let completion) = $0.reader { completion } else { nil }
         }
     }
@@ -127,18 +126,25 @@ struct ReadQueue {
     // MARK: Long reads
 
     mutating func beginLong(_ read: Read) {
-        long.append(read)
+        long.add(read)
         if case .client(let id) = read.reader { readingIDs.insert(id) }
     }
 
-    /// The read that the next `longAnswer` belongs to.
-    mutating func takeLong() -> Read {
-        let read = long.removeFirst()
-        if case .client(let id) = read.reader { readingIDs.remove(id) }
-        return read
+    /// False if the answer may go out now.
+    mutating func keepsBehindLong(_ read: Read, _ outcome: Outcome) -> Bool {
+        guard long.keepsBack(outcome, of: read) else { return false }
+        if case .client(let id) = read.reader { readingIDs.insert(id) }
+        return true
     }
 
-    func longCount(arrivedBefore moment: Instant) -> Int { long.prefix { $0.arrivedAt < moment }.count }
+    /// The read that the next `longAnswer` belongs to.
+    mutating func takeLong() -> LongReads.Entry {
+        let entry: LongReads.Entry = long.removeFirst()
+        for case .client(let id) in [entry.read.reader] + entry.followers.map(\.read.reader) { readingIDs.remove(id) }
+        return entry
+    }
+
+    func longCount(arrivedBefore moment: Instant) -> Int { long.count(arrivedBefore: moment) }
 
     // MARK: Waiting for deferred commands
 
@@ -156,7 +162,7 @@ struct ReadQueue {
 
     var hasPostponed: Bool { !postponed.isEmpty }
 
-    /// The later reads of its line wait too, or they would show an earlier state. The table's answers to them go to nobody.
+    /// The later reads of its line wait too, or their node would have to ask again. The table's answers to them go to nobody.
     mutating func postpone(_ query: Query, _ read: Read) {
         postponed.append((query, read))
         guard let line = read.line, postponedLines.insert(line).inserted else { return }

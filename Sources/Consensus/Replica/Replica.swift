@@ -361,13 +361,14 @@ final class Replica {
 
     private func answered(_ read: ReadQueue.Read, _ outcome: Outcome) {
         switch outcome {
-        case .failed(.expiryPending): postpone(reads.takePendingQuery(), read)
-        case .failed(.takesLong): reads.beginLong(read)
+        case .failed(.expiryPending): return postpone(reads.takePendingQuery(), read)
+        case .failed(.takesLong): return reads.beginLong(read)
         case .failed(.locked):
             let query = reads.takePendingQuery()
-            if read.waitsForLocks, isFresh { reads.lock(query, read) } else { finish(read, outcome) }
-        default: finish(read, outcome)
+            if read.waitsForLocks, isFresh { return reads.lock(query, read) }
+        default: break
         }
+        if !reads.keepsBehindLong(read, outcome) { finish(read, outcome) }
     }
 
     private var isFresh: Bool { readStatus.staleness(at: timing.now).map { $0 <= stalenessMax } ?? false }
@@ -382,12 +383,13 @@ final class Replica {
     }
 
     private func answeredLong(_ number: UInt64, _ query: Query, _ outcome: Outcome?) {
-        let read = reads.takeLong()
+        let long: LongReads.Entry = reads.takeLong()
         switch outcome {
-        case nil: refuseAsBusy(read.reader)
-        case .failed(.expiryPending)?: postpone(query, read)
-        case let outcome?: finish(read, outcome)
+        case nil: refuseAsBusy(long.read.reader)
+        case .failed(.expiryPending)?: postpone(query, long.read)
+        case let outcome?: finish(long.read, outcome)
         }
+        for (read, outcome) in long.followers { finish(read, outcome) }
         table.dropLongReads(through: number + UInt64(reads.longCount(arrivedBefore: timing.now - readWaitMax)))
     }
 

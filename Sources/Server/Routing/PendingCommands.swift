@@ -50,14 +50,13 @@ final class PendingQuery {
         case holder
         /// It goes there once the leader has answered the connection's earlier queries. A busy connection would never return otherwise.
         case holderLater
-        /// It was taken back from this node's replica, whose answer would be out of order now.
-        case leaderAfterHolder
     }
 
     let query: Query
     let connection: ConnectionID
     var way: Way = .leader
-    /// The tokens of the connection's open queries before and after it.
+    var attempts = QueryAttempts()
+    /// The numbers of the connection's open queries before and after it.
     var previous: UInt64?
     var next: UInt64?
     let deadline: Instant

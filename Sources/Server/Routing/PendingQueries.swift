@@ -7,16 +7,18 @@ import ShardState
 /// The queries of one `ShardClient`, from their start to their answer. The client decides where they go, and when they are sent again.
 ///
 /// While this node's replica holds a read lease, a query goes there first. The open queries of a connection are all there or all at the
-/// leader, so they are read in their order.
+/// leader, and only the first one's answer counts. So they keep their order.
 ///
 /// A query that finds its keys locked goes into the log as a write of the client. If it has no form for the log, it is sent again later.
 final class PendingQueries {
     var hasReadLease: Bool = false
+    /// Leaders of earlier releases answer short reads before a long one. To ask again after each long one would take too long.
+    var takesAnyOrder: Bool = false
     private(set) var forwardedCount: Int = 0
     private let node: NodeID
     private var queries: PendingRing<PendingQuery>
     /// The last open query of each client.
-    private var lastTokens: [ConnectionID: UInt64] = [:]
+    private var lastNumbers: [ConnectionID: UInt64] = [:]
     /// The numbers of the client's writes that stand for locked queries. A connection's later queries must not come before
     /// these have their place in the log.
     private var loggedWrites: Deque<(write: UInt64, connection: ConnectionID)> = []
@@ -38,8 +40,8 @@ final class PendingQueries {
         self.failures = failures
         self.timing = timing
         sendMessage = send
-        // An answer to an earlier process of this node may still arrive, so tokens start at a random number.
-        queries = PendingRing(base: timing.random() >> 16 + 1)
+        // An answer to an earlier process of this node may still arrive, so the first number is random.
+        queries = PendingRing(base: timing.random() >> (65 - QueryAttempts.numberBits) + 1)
     }
 
     var count: Int { queries.openCount + locked.count }
@@ -49,8 +51,6 @@ final class PendingQueries {
 
     /// When the oldest query was sent. Nil if it has yet to be sent.
     var oldestSentAt: Instant? { queries[queries.base]?.sentAt }
-
-    func contains(_ token: UInt64) -> Bool { queries[token] != nil }
 
     // MARK: Sending
 
@@ -62,93 +62,118 @@ final class PendingQueries {
         let pending: PendingQuery = PendingQuery(
             query: query, connection: connection, deadline: timing.now + requestTimeout, completion: completion)
         pending.firstDeadline = firstDeadline
-        let token: UInt64 = queries.append(pending)
-        if connection.isClient { pending.previous = lastTokens.updateValue(token, forKey: connection) }
+        let number: UInt64 = queries.append(pending)
+        if connection.isClient { pending.previous = lastNumbers.updateValue(number, forKey: connection) }
         let earlier: PendingQuery? = pending.previous.flatMap { queries[$0] }
-        earlier?.next = token
+        earlier?.next = number
         if hasReadLease, !query.needsLeader {
             pending.way = .holderLater
-            if earlier?.way ?? .holder == .holder { sendToHolder(from: token) }
+            if earlier?.way ?? .holder == .holder { sendToHolder(from: number) }
             return
         }
         if earlier?.isForHolder == true { leaveHolder(from: pending.previous, for: leader) }
         if connection.isClient, leader != node { forwardedCount += 1 }
-        send(token, to: leader)
+        send(number, to: leader)
     }
 
-    /// Handles a message from this node's own replica. Returns false if the client has to handle it, like one from the leader.
-    func takes(own message: ServiceMessage, sendingTo leader: NodeID?) -> Bool {
-        switch message {
-        case .queryRefused(let token, _) where queries[token]?.way == .holder:
-            leaveHolder(from: queries[token].flatMap { lastTokens[$0.connection] } ?? token, for: leader)
-            return true
-        case .queryRefused(let token, _), .answer(let token, _): return queries[token]?.way == .leaderAfterHolder
-        default: return false
-        }
+    /// Returns the query's number if the client has to handle the refusal. That of a holder sends the query to the leader.
+    func take(refusalOf token: UInt64, by replica: NodeID, sendingTo leader: NodeID?) -> UInt64? {
+        let number: UInt64 = QueryAttempts.number(in: token)
+        guard let query = queries[number], query.attempts.isLast(token, to: replica) else { return nil }
+        guard query.way == .holder else { return number }
+        leaveHolder(from: lastNumbers[query.connection] ?? number, for: leader)
+        return nil
     }
 
     /// Call this once no earlier query of the connection is at the leader.
     private func sendToHolder(from first: UInt64?) {
         var next: UInt64? = first
-        while let token = next, let query = queries[token], query.way == .holderLater, lastLoggedWrites[query.connection] == nil {
+        while let number = next, let query = queries[number], query.way == .holderLater, lastLoggedWrites[query.connection] == nil {
             query.way = .holder
-            transmit(query, token, to: node)
+            transmit(query, number, to: node)
             next = query.next
         }
     }
 
     /// Sends this query and the earlier ones of its connection to the leader instead.
     private func leaveHolder(from last: UInt64?, for leader: NodeID?) {
-        for token in line(endingAt: last) where queries[token]?.isForHolder == true {
-            markUnsent(token)
-            send(token, to: leader)
+        for number in line(endingAt: last) where queries[number]?.isForHolder == true {
+            markUnsent(number)
+            send(number, to: leader)
         }
     }
 
-    /// The tokens of a connection's open queries up to this one, ascending.
+    /// The numbers of a connection's open queries up to this one, ascending.
     private func line(endingAt last: UInt64?) -> [UInt64] {
         last.map { sequence(first: $0) { self.queries[$0]?.previous }.reversed() } ?? []
     }
 
-    func markUnsent(_ token: UInt64) {
-        guard let query = queries[token] else { return }
+    private func line(from first: UInt64) -> [UInt64] { Array(sequence(first: first) { self.queries[$0]?.next }) }
+
+    func markUnsent(_ number: UInt64) {
+        guard let query = queries[number] else { return }
         query.sentAt = nil
         guard query.isForHolder else { return }
-        // The holder may just need long for a large read. Its answer to a connection's first query passes no other.
-        query.way = query.previous == nil ? .leader : .leaderAfterHolder
+        query.way = .leader
         if query.connection.isClient { forwardedCount += 1 }
     }
 
     func resendAll(to leader: NodeID?) {
-        for token in queries.numbers {
-            markUnsent(token)
-            send(token, to: leader)
+        for number in queries.numbers {
+            markUnsent(number)
+            send(number, to: leader)
         }
     }
 
-    private func send(_ token: UInt64, to leader: NodeID?) {
-        guard let leader, let query = queries[token], query.sentAt == nil, lastLoggedWrites[query.connection] == nil else { return }
-        if leader == node { query.way = .leader }
-        transmit(query, token, to: leader)
+    private func send(_ number: UInt64, to leader: NodeID?) {
+        guard let leader, let query = queries[number], query.sentAt == nil, lastLoggedWrites[query.connection] == nil else { return }
+        transmit(query, number, to: leader)
     }
 
-    private func transmit(_ query: PendingQuery, _ token: UInt64, to replica: NodeID) {
+    private func transmit(_ query: PendingQuery, _ number: UInt64, to replica: NodeID) {
         query.sentAt = timing.now
+        let token: UInt64 = query.attempts.token(of: number, to: replica)
         sendMessage(.query(token: token, query.query, connection: query.connection.rawValue), replica)
     }
 
-    /// A long read may be answered after later ones, so a query may leave from the middle of its connection's list.
-    private func remove(_ token: UInt64) -> PendingQuery? {
-        guard let query = queries.remove(token) else { return nil }
+    /// Asks again from this query on, if its answer was dropped. The answers to the later ones would be older than its new one.
+    private func askAgainIfNeeded(from first: UInt64) {
+        guard queries[first]?.attempts.needsAnother == true else { return }
+        for number in line(from: first) {
+            guard let query = queries[number], query.sentAt != nil, let replica = query.attempts.last?.replica else { return }
+            query.attempts.beginAnother()
+            transmit(query, number, to: replica)
+        }
+    }
+
+    /// A query that fails may leave from the middle of its connection's list.
+    private func remove(_ number: UInt64) -> PendingQuery? {
+        guard let query = queries.remove(number) else { return nil }
         if let previous = query.previous { queries[previous]?.next = query.next }
-        if let next = query.next { queries[next]?.previous = query.previous } else { lastTokens[query.connection] = query.previous }
-        if query.previous == nil { sendToHolder(from: query.next) }
+        if let next = query.next { queries[next]?.previous = query.previous } else { lastNumbers[query.connection] = query.previous }
+        guard query.previous == nil, let next = query.next else { return query }
+        if let source = query.attempts.source { queries[next]?.attempts.follow(answerOf: source) }
+        askAgainIfNeeded(from: next)
+        sendToHolder(from: next)
         return query
     }
 
     // MARK: Answers
 
-    func finish(_ token: UInt64, with reply: ServiceReply) { remove(token)?.completion(reply) }
+    /// Returns the query's number if the answer counts. The caller then has to finish it.
+    func take(answerTo token: UInt64, from replica: NodeID) -> UInt64? {
+        let number: UInt64 = QueryAttempts.number(in: token)
+        guard let query = queries[number] else { return nil }
+        if query.previous == nil && query.attempts.counts(token, from: replica) || takesAnyOrder {
+            query.attempts.follow(answerOf: replica)
+            return number
+        }
+        query.attempts.dropAnswer(token, from: replica)
+        if query.previous == nil { askAgainIfNeeded(from: number) }
+        return nil
+    }
+
+    func finish(_ number: UInt64, with reply: ServiceReply) { remove(number)?.completion(reply) }
 
     func expire(at now: Instant) {
         while let query = queries[queries.base], query.deadline <= now {
@@ -165,13 +190,12 @@ final class PendingQueries {
 
     /// Handles a query that has found its keys locked. Returns the queries that the caller has to put into the log. The later queries of
     /// its connection follow it there.
-    func foundLocked(_ token: UInt64, retryDelay: TimeSpan) -> [PendingQuery] {
-        guard let first = queries[token] else { return [] }
+    func foundLocked(_ number: UInt64, retryDelay: TimeSpan) -> [PendingQuery] {
+        guard let first = queries[number] else { return [] }
         if first.query.inLog != nil {
-            let tokens: [UInt64] = Array(sequence(first: token) { self.queries[$0]?.next })
-            return tokens.filter { queries[$0]?.query.inLog != nil }.compactMap { remove($0) }
+            return line(from: number).filter { queries[$0]?.query.inLog != nil }.compactMap { remove($0) }
         }
-        _ = remove(token)
+        _ = remove(number)
         if timing.now < first.firstDeadline ?? first.deadline {
             locked.append(first)
             retryLockedAt = min(retryLockedAt, timing.now + retryDelay)
@@ -210,9 +234,9 @@ final class PendingQueries {
             loggedWrites.removeFirst()
             guard lastLoggedWrites[connection] == write else { continue }
             lastLoggedWrites[connection] = nil
-            let tokens: [UInt64] = line(endingAt: lastTokens[connection])
-            for token in tokens where queries[token]?.isForHolder == false { send(token, to: leader) }
-            sendToHolder(from: tokens.first)
+            let numbers: [UInt64] = line(endingAt: lastNumbers[connection])
+            for number in numbers where queries[number]?.isForHolder == false { send(number, to: leader) }
+            sendToHolder(from: numbers.first)
         }
     }
 }

@@ -37,7 +37,7 @@ final class ShardClient {
     private let node: NodeID
     private var search: LeaderSearch
     /// A level that the group is known to have reached.
-    var featureLevel: FeatureLevel = .v1
+    var featureLevel: FeatureLevel = .v1 { didSet { queries.takesAnyOrder = featureLevel > .v1 && featureLevel < .v4 } }
     /// Called for deferred writes that have waited for longer than a request may.
     var onOverdue: ([CommandID]) -> Void = { _ in }
     private let failures: ShardFailures
@@ -177,7 +177,6 @@ final class ShardClient {
     // MARK: Answers
 
     func received(_ message: ServiceMessage, from sender: NodeID) {
-        if sender == node, queries.takes(own: message, sendingTo: queryDestination) { return }
         search.received(message, from: sender, at: timing.now)
         switch message {
         case .outcome(let session, let sequence, let outcome):
@@ -191,16 +190,18 @@ final class ShardClient {
             write.isWaiting = true
             write.sentAt = timing.now
             sendRun()
-        case .answer(let token, .failed(.locked)): queryIsLocked(token)
         case .refused(let session, let sequence, let refusal):
             if session == self.session.id { refused(sequence, refusal, by: sender) }
             releaseQueries()
-        case .answer(let token, let outcome): queries.finish(token, with: .outcome(outcome))
+        case .answer(let token, let outcome):
+            guard let number = queries.take(answerTo: token, from: sender) else { return }
+            if case .failed(.locked) = outcome { queryIsLocked(number) } else { queries.finish(number, with: .outcome(outcome)) }
         case .queryRefused(let token, let refusal):
-            if !search.isOutdated(refusal, of: sender) { queryRefused(token, refusal) }
+            guard let number = queries.take(refusalOf: token, by: sender, sendingTo: queryDestination) else { return }
+            if !search.isOutdated(refusal, of: sender) { queryRefused(number, refusal) }
         case .answerTooLarge(let token, let byteCount):
             let text: String = "the answer of \(byteCount) bytes is more than one node sends another: ask for less at once"
-            queries.finish(token, with: .failed(.tooLarge(text)))
+            queries.finish(QueryAttempts.number(in: token), with: .failed(.tooLarge(text)))
         case .propose, .query, .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .tableHash, .rowsHashWanted, .rowsHash, .noReplica,
             .leads, .level, .changesWanted, .changes:
             break
@@ -270,8 +271,8 @@ final class ShardClient {
         }
     }
 
-    private func queryIsLocked(_ token: UInt64) {
-        for pending in queries.foundLocked(token, retryDelay: Self.retryDelay) {
+    private func queryIsLocked(_ number: UInt64) {
+        for pending in queries.foundLocked(number, retryDelay: Self.retryDelay) {
             guard let transaction = pending.query.inLog else { continue }
             write(.transaction(transaction), of: .loggedQueries) { pending.completion(pending.query.reply(ofLogged: $0)) }
             guard let logged = writes[writes.next - 1], logged.connection == .loggedQueries, logged.reader == nil else { continue }
@@ -322,15 +323,14 @@ final class ShardClient {
         }
     }
 
-    private func queryRefused(_ token: UInt64, _ refusal: Refusal) {
-        guard queries.contains(token) else { return }
+    private func queryRefused(_ number: UInt64, _ refusal: Refusal) {
         switch refusal {
-        case .busy: queries.finish(token, with: .failed(failures.leaderBusy))
-        case .diskFull: queries.finish(token, with: .failed(failures.diskFull))
+        case .busy: queries.finish(number, with: .failed(failures.leaderBusy))
+        case .diskFull: queries.finish(number, with: .failed(failures.diskFull))
         case .notLeader(let hint):
             // The node asked before refuses this query, but the client has already sent it to the leader that the hint names.
             if let named = search.redirection(to: hint), named == leader { return }
-            queries.markUnsent(token)
+            queries.markUnsent(number)
             follow(hint)
         }
     }

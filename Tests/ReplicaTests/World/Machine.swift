@@ -18,6 +18,8 @@ final class Machine {
     var tableDelay: ClosedRange<Int64> = 20...600
     /// The table answers that this key is locked, except to a read in the log.
     var lockedKey: [UInt8]?
+    /// A read of this key takes another thread 100 ms.
+    var longKey: [UInt8]?
 
     init(node: NodeID, world: World) {
         self.node = node

@@ -133,12 +133,21 @@ final class SimulatedTable: TablePort {
                 let keys = query.keys.all
                 if keys.contains(where: { $0 == life.machine.lockedKey }) { return .failed(.locked) }
                 let hasExpired = keys.contains { isDue(table.rows.state(of: $0)?.expiresAt, at: time.time) }
-                return time.followsLog && hasExpired ? .failed(.expiryPending) : (try? table.answer(query)) ?? .value(nil)
+                let outcome = time.followsLog && hasExpired ? .failed(.expiryPending) : (try? table.answer(query)) ?? .value(nil)
+                guard keys.contains(where: { $0 == life.machine.longKey }) else { return outcome }
+                life.machine.world.after(.milliseconds(100)) { [life] in
+                    life.perform { life.server.completed(.longAnswer(number: 0, query, outcome)) }
+                }
+                return .failed(.takesLong)
             }
             let pending = zip(queries, answers).filter { $1 == .failed(.locked) || $1 == .failed(.expiryPending) }.map(\.0)
             if !pending.isEmpty { life.perform { life.server.completed(.pendingQueries(pending)) } }
             life.perform { life.server.completed(.answers(answers)) }
         }
+    }
+
+    func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? {
+        life.machine.disk.table.appliedUpTo < point.slot ? nil : try? life.machine.disk.table.reference.answer(query)
     }
 
     func run(_ job: any TableJob) {

@@ -26,6 +26,7 @@ final class LocalProcedures {
     private static let jobCountMax: Int = 64
     /// The leader is quicker than a table that takes longer.
     private static let waitMax: TimeSpan = .milliseconds(250)
+    private static let returnTime: TimeSpan = .milliseconds(1000)
 
     private let port: any QuickProcedurePort
     private let replica: Replica
@@ -38,6 +39,8 @@ final class LocalProcedures {
     private var job: (job: ReadingJob, isVoid: Bool)?
     /// By a script's hash or a function's name. All transactions share one.
     private var backOffs: [Bytes?: BackOff] = [:]
+    /// When a script last went to the leader without having been tried.
+    private var missedAt: Instant?
 
     init(port: any QuickProcedurePort, _ replica: Replica, table: any TablePort, clients: any ClientPort) {
         self.port = port
@@ -50,14 +53,22 @@ final class LocalProcedures {
 
     /// Returns false if the command has to go to the leader now.
     func takes(_ command: Command, of connection: ConnectionID, completion: @escaping Completion) -> Bool {
-        if lines[connection] == nil {
-            guard case .mutation(.procedure(let procedure)) = command, procedure.position == .first, connection.isClient,
-                heads.count < replica.limits.proceduresMax, isWorthTrying(procedure)
-            else { return false }
-            heads.append((connection, procedure, replica.timing.now))
+        if lines[connection]?.append(Request(command: command, completion: completion)) != nil { return true }
+        guard case .mutation(.procedure(let procedure)) = command, connection.isClient else { return false }
+        guard replica.isHolder, heads.count < replica.limits.proceduresMax else {
+            missedAt = replica.timing.now
+            return false
         }
-        lines[connection, default: []].append(Request(command: command, completion: completion))
+        guard procedure.position == .first ? isWorthTrying(procedure) : mayReturn(behind: procedure) else { return false }
+        lines[connection] = [Request(command: command, completion: completion)]
+        if procedure.position == .first { heads.append((connection, procedure, replica.timing.now)) } else { forwardAndResume(connection) }
         return true
+    }
+
+    /// Whether the connection may be at the leader only because this replica could not read a moment ago. The return costs it a round trip.
+    private func mayReturn(behind procedure: Procedure) -> Bool {
+        guard procedure.position == .behindProcedures, let missedAt else { return false }
+        return replica.timing.now < missedAt + Self.returnTime && backOffs[procedure.name] == nil
     }
 
     private func isWorthTrying(_ procedure: Procedure) -> Bool {
@@ -85,7 +96,10 @@ final class LocalProcedures {
     /// Returns false if the table has finished another job.
     func finishJob() -> Bool {
         guard let verdicts = job?.job.verdicts else { return false }
-        guard job.take()?.isVoid == false else { return true }
+        guard job.take()?.isVoid == false else {
+            missedAt = replica.timing.now
+            return true
+        }
         for verdict in verdicts {
             guard let head = heads.popFirst() else { break }
             switch verdict {
@@ -103,6 +117,7 @@ final class LocalProcedures {
 
     func forwardAll() {
         job?.isVoid = true
+        missedAt = replica.timing.now
         while let head = heads.popFirst() { forward(head.connection) }
     }
 
@@ -128,7 +143,8 @@ final class LocalProcedures {
             clients.execute(request.command, of: connection) { [weak self] reply in
                 openCount -= 1
                 if openCount == 0 {
-                    self?.resume(connection)
+                    // A failure does not tell that the connection's earlier commands are over.
+                    if case .outcome = reply { self?.resume(connection) } else { self?.forward(connection) }
                     self?.replica.timing.requestIteration()
                 }
                 request.completion(reply)

@@ -1,9 +1,8 @@
 import RESP
-import Storage
 
 /// A read that waits for a write, or goes to the leader, is not passed by the later reads of its pipeline.
 ///
-/// Each read has a counter, which never falls. Some also name a key that is written all the time, or one that is about to expire.
+/// Each read has a counter, which never falls. Some also name a key that is written or locked all the time, or one that is about to expire.
 final class OvertakingWorkload: NodeWorkload {
     private var counter: String { space.key("counter") }
     private var busy: String { space.key("busy") }
@@ -17,6 +16,10 @@ final class OvertakingWorkload: NodeWorkload {
                 let writes: [[String]] = [["INCR", counter], ["INCR", busy], ["INCR", busy], ["SET", expiring, "1", "NX", "PX", "100"]]
                 _ = try connection.send(Request(program.random.pick(writes)))
             }
+            // A transaction across shards locks the busy key.
+            let keys: [String] = [busy, space.key("far", family: (space.family + 1) % space.run.plan.familyCount)]
+            guard roundsLeft > 0, program.random.isTrue(perMille: 200) else { return }
+            _ = try connection.send(Request(.transaction, keys: keys, keys.map { ["INCR", $0] }))
         }
         space.repeating(count: 3, needsNewestLevel: true) { [self] program, connection in
             for _ in 0..<3 where roundsLeft > 0 { try read(program, connection) }
@@ -26,10 +29,7 @@ final class OvertakingWorkload: NodeWorkload {
     private func read(_ program: Program, _ connection: ClientConnection) throws {
         roundsLeft -= 1
         let isPlain: Bool = program.random.isTrue(perMille: 600)
-        // Later reads do pass a long one that has to wait for a key's expiry. With small limits, any read may be long.
-        let mayBeLong: Bool = program.simulation.limits.storage.readWorkMax < StorageLimits().readWorkMax
-        let obstacles: [String] = mayBeLong ? [busy] : [busy, expiring]
-        let reads: [Request] = [obstacles.filter { _ in program.random.isTrue(perMille: 600) }, [], []].map { others in
+        let reads: [Request] = [[busy, expiring].filter { _ in program.random.isTrue(perMille: 600) }, [], []].map { others in
             let keys: [String] = [counter] + others
             if !isPlain, program.random.isTrue(perMille: 400) { return Request(script: Request.readingScript, keys: keys) }
             return Request(isPlain ? .plain : space.run.way(program), keys: keys, [[others.isEmpty ? "GET" : "MGET"] + keys])
