@@ -74,7 +74,7 @@ final class Reports: Sendable {
                     case .roomChanged(let hasRoom): seen.room.append(hasRoom)
                     case .applied(let slot, _): seen.appliedUpTo = slot
                     case .tableDurable(let slot): seen.durableUpTo = slot
-                    case .pendingQueries, .readsDropped, .expiry, .hashed, .rowsHashed, .snapshotOffered, .snapshotRead, .snapshotStored,
+                    case .readsDropped, .expiry, .hashed, .rowsHashed, .snapshotOffered, .snapshotRead, .snapshotStored,
                         .snapshotInstalled, .snapshotRefused, .jobDone, .longAnswer, .answeredLate, .wantsStep, .parts:
                         break
                     case .answers(let answers): seen.outcomes += answers

@@ -160,6 +160,18 @@ import Testing
         #expect(world.replies.count == 2, "once the keys have arrived, all shards are asked at once")
     }
 
+    @Test func aRandomKeyIsDrawnAgainIfItHasJustMoved() throws {
+        append("1", to: "n")
+        try run()
+        try takeUpMap()
+        world.replies = []
+        send(.randomKey(isLocal: false))
+        for shard in [low, low, middle, middle, high, high] { try shard.answer() }
+        try handOver(from: "m", low, middle)()
+        try run()
+        #expect(world.replies == [found("n")])
+    }
+
     @Test func aNewMapDuringAHandOverLeavesNoCommandUnanswered() throws {
         router.use(try Self.cluster([("low", "..m", nil), ("middle", "m..", "low")]), shards: [low, middle])
         let open = try handOver(from: "m", low, middle)

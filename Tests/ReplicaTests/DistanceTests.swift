@@ -173,6 +173,15 @@ struct DistanceTests {
         #expect(reads.map { cluster.wait($0).text } == [nil, "new", "old"])
     }
 
+    @Test func aPipelineOfLongReadsWaitsOnceForTheLogsTime() {
+        let cluster = Datacenters(.lease)
+        for number in 0..<10 { cluster.write("SET brief\(number) 1 PX \(200 + 250 * number)", at: 1) }
+        cluster.pass(300)
+        cluster.world[1].longKey = Array("long".utf8)
+        let reads = (0..<10).flatMap { [cluster.read("MGET long brief\($0)", at: 1), cluster.read("GET k", at: 1)] }
+        #expect(reads.allSatisfy { cluster.wait($0).roundTrips < 5 })
+    }
+
     @Test func shortReadsAmongLongOnesAreReadOnce() {
         let cluster = Datacenters(.lease)
         cluster.world[1].longKey = Array("long".utf8)
@@ -216,6 +225,17 @@ struct DistanceTests {
         cluster.wait(cluster.write("SET k new", at: 3))
         cluster.wait(cluster.write("SET other 1", at: 3))
         #expect(read() == nil)
+    }
+
+    @Test func noReadPassesALockedOneThatHasNoFormForTheLog() {
+        let cluster = Datacenters(.lease)
+        cluster.world[1].lockedKey = Array("hot".utf8)
+        var reads = [cluster.read("SORT_RO hot BY nosort GET k*", at: 1), cluster.read("GET k", at: 1)]
+        cluster.pass(5)
+        reads += [cluster.read("GET k", at: 1), cluster.read("GET k", at: 1, of: 2)]
+        cluster.wait(cluster.write("SET k new", at: 1))
+        cluster.world[1].lockedKey = nil
+        #expect(reads.map { cluster.wait($0).text } == [nil, "new", "new", "old"])
     }
 
     @Test func aLockedKeyHoldsUpOnlyItsReadersConnection() {

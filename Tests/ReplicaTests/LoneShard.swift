@@ -230,8 +230,6 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                 guard machine.deferred.lock(query) else { return (try? machine.answer(query, from: rows, at: time.time)) ?? .done }
                 return .failed(machine.deferred.stall(query, for: .writers) ? .undecided : .locked)
             }
-            let locked = zip(queries, outcomes).filter { $1 == .failed(.locked) }.map(\.0)
-            if !locked.isEmpty { server.completed(.pendingQueries(locked)) }
             server.completed(.answers(outcomes))
         }
     }

@@ -61,7 +61,8 @@ private final class RemoteNode: NetworkPort, TimingPort {
     /// The replies to the reads of one connection, in the order of the reads.
     private(set) var numbers: [Int64?] = []
 
-    func read(count: Int) -> [UInt64] {
+    func read(count: Int, at level: FeatureLevel = .v4) -> [UInt64] {
+        shard.received(.level(level.rawValue), from: n2)
         numbers = Array(repeating: nil, count: count)
         for index in 0..<count {
             shard.execute(.query(.request("LLEN k")), isLocal: false, connection: ConnectionID(rawValue: 1)) { [unowned self] in
@@ -113,6 +114,12 @@ private final class RemoteNode: NetworkPort, TimingPort {
         for (index, number) in [(1, 1), (2, 1), (0, 2), (3, 2)] { node.answer(first[index], number, from: n2) }
         for token in node.takeTokens() { node.answer(token, 3, from: n2) }
         #expect(node.numbers == [2, 3, 3, 3] && node.sent.isEmpty)
+    }
+
+    @Test func aLeaderThatNamesNoLevelMayAnswerInAnyOrder() throws {
+        let node = try RemoteNode()
+        for token in node.read(count: 2, at: .v1).reversed() { node.answer(token, 1, from: n2) }
+        #expect(node.numbers == [1, 1])
     }
 
     @Test func aFormerLeadersLateAnswerOutdatesThoseOfTheNext() throws {

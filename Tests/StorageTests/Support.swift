@@ -66,7 +66,6 @@ final class Recorder: Sendable {
         var installed: [InstalledSnapshot] = []
         var refusals: [String] = []
         var rowsHashes: [TableHash?] = []
-        var pendingQueries: [Query] = []
         var droppedReadCount = 0
         var expiries: [TableExpiry] = []
     }
@@ -94,7 +93,6 @@ final class Recorder: Sendable {
                     case .hashed(let hash): seen.hashes.append(hash)
                     case .rowsHashed(let hash): seen.rowsHashes.append(hash)
                     case .answers(let answers): seen.answers += answers
-                    case .pendingQueries(let queries): seen.pendingQueries += queries
                     case .readsDropped(let count): seen.droppedReadCount += count
                     case .expiry(let expiry): seen.expiries.append(expiry)
                     case .tableDurable(let upTo): seen.durableUpTo.append(upTo)

@@ -410,7 +410,6 @@ import Testing
         #expect(recorder.seen.answers == [.value(bytes("1")), .value(bytes("value"))])
         replica.table.read(queries, at: ReadTime(time: 70, followsLog: true))
         #expect(recorder.seen.answers.suffix(2) == [.failed(.expiryPending), .value(bytes("value"))])
-        #expect(recorder.seen.pendingQueries == [queries[0]])
         replica.table.read(queries, at: ReadTime(time: 70))
         #expect(recorder.seen.answers.suffix(2) == [.value(nil), .value(bytes("value"))])
         replica.table.apply([entry(7, .removeExpired(keys: []))].map { SlottedEntry(slot: Slot(4), entry: $0.entry) })

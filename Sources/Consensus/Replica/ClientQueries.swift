@@ -9,6 +9,7 @@ final class ClientQueries {
     weak var executor: (any CommandExecutor)?
     /// Nil before the first blocked client.
     private(set) var blockedClients: BlockedClients?
+    private var toldLevelAt: [NodeID: Instant] = [:]
     private let node: NodeID
     private let remoteAnswerBytesMax: Int
     private let replica: Replica
@@ -63,6 +64,14 @@ final class ClientQueries {
                 replica.read(query, for: id, in: line)
             }
         }
+    }
+
+    /// A node without a replica may only ever read. It needs the feature level to know in which order answers come.
+    func tellLevel(to origin: NodeID) {
+        let now: Instant = replica.timing.now
+        guard replica.status.level >= .v4, toldLevelAt[origin].map({ now - $0 >= .milliseconds(1000) }) ?? true else { return }
+        toldLevelAt[origin] = now
+        loopback.send(.level(replica.status.level.rawValue), to: origin)
     }
 
     /// Call it when the replica's parts of transactions across shards have changed.

@@ -270,8 +270,6 @@ package enum StorageEvent: Sendable {
     /// Nil if the slot has not been applied yet, or was applied too long ago.
     case rowsHashed(TableHash?)
     case answers([Outcome])
-    /// Comes before `answers`: the queries whose answer is `expiryPending` or `locked`, in their order.
-    case pendingQueries([Query])
     /// Takes the place of the answers to this many reads.
     case readsDropped(Int)
     /// For each answer `takesLong`, in their order. The numbers ascend by one. Without an outcome the read has been dropped.

@@ -19,6 +19,8 @@ struct ReadQueue {
         var leastTime: UInt64 = 0
         /// Nil if it keeps no order with other reads.
         var line: ReadLines.Line?
+        /// Ascends in the order in which reads first come to the table.
+        var number: UInt64 = 0
         /// The node's own read waits here for deferred commands. That of a client goes through the log, and a script runs again.
         var waitsForLocks: Bool = false
     }
@@ -44,10 +46,8 @@ struct ReadQueue {
     private(set) var leastTime: UInt64?
     private var confirming: Deque<(read: Read, outcome: Outcome)> = []
     private var isConfirmationWanted = false
-    /// Queries that the table can't answer until the log has reached the group's time.
-    private var pendingQueries: Deque<Query> = []
-    private var postponed: [(query: Query, read: Read)] = []
-    private var postponedLines: Set<ReadLines.Line> = []
+    private var lastNumber: UInt64 = 0
+    var postponed = PostponedReads()
     private var long = LongReads()
     private var locked: [(query: Query, read: Read)] = []
 
@@ -83,10 +83,10 @@ struct ReadQueue {
 
     /// True once there are enough queries for a call of the table.
     mutating func start(_ query: Query, _ read: Read) -> Bool {
-        if !postponedLines.isEmpty, let line = read.line, postponedLines.contains(line) {
-            postponed.append((query, read))
-            return false
-        }
+        var read: Read = read
+        lastNumber += 1
+        read.number = lastNumber
+        if postponed.keepsBack(query, read) { return false }
         reading.append((query, read))
         if case .client(let id) = read.reader { readingIDs.insert(id) }
         gathered.append(query)
@@ -109,11 +109,11 @@ struct ReadQueue {
     }
 
     /// The read that the table's next outcome belongs to.
-    mutating func takeRead() -> Read {
+    mutating func takeRead() -> (query: Query, read: Read) {
         invariant(reading.count > gathered.count, "the table answers only reads that it was given")
-        let read = reading.removeFirst().read
-        if case .client(let id) = read.reader { readingIDs.remove(id) }
-        return read
+        let first: (query: Query, read: Read) = reading.removeFirst()
+        if case .client(let id) = first.read.reader { readingIDs.remove(id) }
+        return first
     }
 
     /// Tells the table to drop its first reads, as far as they have arrived before `moment`.
@@ -131,8 +131,8 @@ struct ReadQueue {
     }
 
     /// False if the answer may go out now.
-    mutating func keepsBehindLong(_ read: Read, _ outcome: Outcome) -> Bool {
-        guard long.keepsBack(outcome, of: read) else { return false }
+    mutating func keepsBehindLong(_ query: Query, _ read: Read, _ outcome: Outcome) -> Bool {
+        guard long.keepsBack(query, read, outcome) else { return false }
         if case .client(let id) = read.reader { readingIDs.insert(id) }
         return true
     }
@@ -155,27 +155,10 @@ struct ReadQueue {
 
     // MARK: Waiting for the log's time
 
-    mutating func expectPostponed(_ queries: [Query]) { pendingQueries += queries }
-
-    /// The query of the read whose outcome is `expiryPending` or `locked`.
-    mutating func takePendingQuery() -> Query { pendingQueries.removeFirst() }
-
-    var hasPostponed: Bool { !postponed.isEmpty }
-
-    /// The later reads of its line wait too, or their node would have to ask again. The table's answers to them go to nobody.
-    mutating func postpone(_ query: Query, _ read: Read) {
-        postponed.append((query, read))
-        guard let line = read.line, postponedLines.insert(line).inserted else { return }
-        for index in reading.indices where reading[index].read.line == line {
-            postponed.append(reading[index])
-            if case .client(let id) = reading[index].read.reader { readingIDs.remove(id) }
-            reading[index].read = Read(reader: .local { _ in }, arrivedAt: reading[index].read.arrivedAt, ballot: nil)
-        }
-    }
-
-    mutating func takePostponed() -> [(query: Query, read: Read)] {
-        postponedLines = []
-        return exchange(&postponed, with: [])
+    mutating func takePostponed(hasLogAdvanced: Bool) -> [(query: Query, read: Read)] {
+        guard hasLogAdvanced ? postponed.count > 0 : postponed.hasDueLines else { return [] }
+        let busyLines: [ReadLines.Line] = reading.compactMap(\.read.line) + long.reads.compactMap(\.line)
+        return postponed.take(hasLogAdvanced: hasLogAdvanced, busyLines: Set(busyLines))
     }
 
     // MARK: Confirming the leader

@@ -311,7 +311,8 @@ final class Replica {
 
     /// Checks leadership after the table has been read. Either the lease still holds, or a quorum has to confirm this ballot after the
     /// read's arrival. A holder has checked its lease at the arrival.
-    private func finish(_ read: ReadQueue.Read, _ outcome: Outcome) {
+    private func finish(_ query: Query, _ read: ReadQueue.Read, _ outcome: Outcome) {
+        if reads.postponed.keepsBack(query, read) { return }
         guard let ballot = read.ballot else {
             if isFresh {
                 deliver(outcome, to: read.reader)
@@ -338,13 +339,13 @@ final class Replica {
     private func postpone(_ query: Query, _ read: ReadQueue.Read) {
         guard read.ballot != nil else { return startAlone(query, read, at: ReadTime(time: expiry.time ?? 0)) }
         guard status.leads != nil else { return act(on: .refuse(read.reader)) }
-        reads.postpone(query, read)
+        reads.postponed.add(query, read)
         expiry.logTimeForRead()
     }
 
     /// Each goes by the time of its arrival. Otherwise a pipeline would wait again for each key that has expired meanwhile.
-    private func retryPostponed() {
-        for (query, read) in reads.takePostponed() {
+    private func retryPostponed(hasLogAdvanced: Bool = true) {
+        for (query, read) in reads.takePostponed(hasLogAdvanced: hasLogAdvanced) {
             guard status.leads == read.ballot else {
                 act(on: .refuse(read.reader))
                 continue
@@ -359,16 +360,13 @@ final class Replica {
         for (query, read) in reads.takeLocked() { startAlone(query, read, at: ReadTime(time: expiry.time ?? 0, wait: .runningWriters)) }
     }
 
-    private func answered(_ read: ReadQueue.Read, _ outcome: Outcome) {
+    private func answered(_ query: Query, _ read: ReadQueue.Read, _ outcome: Outcome) {
         switch outcome {
-        case .failed(.expiryPending): return postpone(reads.takePendingQuery(), read)
-        case .failed(.takesLong): return reads.beginLong(read)
-        case .failed(.locked):
-            let query = reads.takePendingQuery()
-            if read.waitsForLocks, isFresh { return reads.lock(query, read) }
-        default: break
+        case .failed(.expiryPending): postpone(query, read)
+        case .failed(.takesLong): reads.beginLong(read)
+        case .failed(.locked) where read.waitsForLocks && isFresh: reads.lock(query, read)
+        default: if !reads.keepsBehindLong(query, read, outcome) { finish(query, read, outcome) }
         }
-        if !reads.keepsBehindLong(read, outcome) { finish(read, outcome) }
     }
 
     private var isFresh: Bool { readStatus.staleness(at: timing.now).map { $0 <= stalenessMax } ?? false }
@@ -378,6 +376,7 @@ final class Replica {
         updateLease()
         watchClocks()
         body()
+        retryPostponed(hasLogAdvanced: false)
         if reads.takeConfirmationWanted() { step(.confirmationWanted) }
         reads.drop(arrivedBefore: timing.now - readWaitMax, at: table)
     }
@@ -387,9 +386,9 @@ final class Replica {
         switch outcome {
         case nil: refuseAsBusy(long.read.reader)
         case .failed(.expiryPending)?: postpone(query, long.read)
-        case let outcome?: finish(long.read, outcome)
+        case let outcome?: finish(query, long.read, outcome)
         }
-        for (read, outcome) in long.followers { finish(read, outcome) }
+        for (query, read, outcome) in long.followers { finish(query, read, outcome) }
         table.dropLongReads(through: number + UInt64(reads.longCount(arrivedBefore: timing.now - readWaitMax)))
     }
 
@@ -415,13 +414,20 @@ final class Replica {
             feed.advance(to: snapshot.appliedUpTo)
             step(.snapshotInstalled(snapshot))
             retryLocked()
-        case .pendingQueries(let queries): reads.expectPostponed(queries)
-        case .readsDropped(let count): for _ in 0..<count { refuseAsBusy(reads.takeRead().reader) }
+        case .readsDropped(let count):
+            for _ in 0..<count { refuseAsBusy(reads.takeRead().read.reader) }
+            retryPostponed(hasLogAdvanced: false)
         case .expiry(let report):
             expiry.received(report, isLeader: status.leads != nil)
             publishLease()
             timing.requestIteration()
-        case .answers(let outcomes): finishReads { for outcome in outcomes { answered(reads.takeRead(), outcome) } }
+        case .answers(let outcomes):
+            finishReads {
+                for outcome in outcomes {
+                    let (query, read): (Query, ReadQueue.Read) = reads.takeRead()
+                    answered(query, read, outcome)
+                }
+            }
         case .longAnswer(let number, let query, let outcome): finishReads { answeredLong(number, query, outcome) }
         case .answeredLate(let command): onAnswer(.applied(command, isLeader: status.leads != nil))
         case .wantsStep(let isWanted):
@@ -467,7 +473,7 @@ final class Replica {
     }
 
     func endIteration() {
-        if reads.hasPostponed, status.leads == nil { retryPostponed() }
+        if status.leads == nil { retryPostponed() }
         if reads.hasLocked {
             updateLease()
             if !isFresh { retryLocked() }

@@ -169,7 +169,9 @@ package final class ShardServer: CommandExecutor {
             proposals.take(
                 from: node, session: session, sequence: sequence, previous: previous, command: command,
                 holdsScripts: claim?.holdsScripts == true, barredKeys: senders.barredKeys)
-        case .query(let token, let query, let connection): queries.take(query, token: token, from: node, connection: connection)
+        case .query(let token, let query, let connection):
+            if settings.otherNodes.contains(node) { queries.tellLevel(to: node) }
+            queries.take(query, token: token, from: node, connection: connection)
         case .outcome, .refused, .waiting, .level, .answer, .queryRefused, .answerTooLarge, .changes: clients.received(message, from: node)
         case .noReplica: replica.step(.hasNoReplica(node))
         case .leads: break
@@ -201,7 +203,7 @@ package final class ShardServer: CommandExecutor {
         case .rowsHashed(let hash): hashes.rowsHashed(hash)
         case .tableDurable(let slot):
             replica.log.compact(durable: slot, neededSlots: snapshots.neededSlots + backups.neededSlots, of: replica.group, at: timing.now)
-        case .ledgerCommitted, .ledgerEntries, .applied, .answers, .pendingQueries, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
+        case .ledgerCommitted, .ledgerEntries, .applied, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
             .expiry, .roomChanged, .snapshotInstalled:
             break
         }

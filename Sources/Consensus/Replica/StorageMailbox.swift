@@ -106,7 +106,7 @@ package struct AwaitedCompletions: Hashable, Sendable {
         switch event {
         case .ledgerCommitted: commits
         case .applied: applied
-        case .ledgerEntries, .hashed, .rowsHashed, .answers, .pendingQueries, .readsDropped, .longAnswer, .answeredLate, .wantsStep, .parts,
+        case .ledgerEntries, .hashed, .rowsHashed, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep, .parts,
             .expiry, .tableDurable, .roomChanged,
             .snapshotOffered,
             .snapshotRead, .snapshotStored, .snapshotInstalled, .snapshotRefused, .jobDone:

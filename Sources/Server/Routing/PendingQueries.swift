@@ -13,7 +13,7 @@ import ShardState
 final class PendingQueries {
     var hasReadLease: Bool = false
     /// Leaders of earlier releases answer short reads before a long one. To ask again after each long one would take too long.
-    var takesAnyOrder: Bool = false
+    var takesAnyOrder: Bool = true
     private(set) var forwardedCount: Int = 0
     private let node: NodeID
     private var queries: PendingRing<PendingQuery>
@@ -23,8 +23,9 @@ final class PendingQueries {
     /// these have their place in the log.
     private var loggedWrites: Deque<(write: UInt64, connection: ConnectionID)> = []
     private var lastLoggedWrites: [ConnectionID: UInt64] = [:]
-    /// Locked queries that are sent again at `retryLockedAt`.
+    /// Locked queries, and the later ones of their connections. They are sent again at `retryLockedAt`.
     private var locked: [PendingQuery] = []
+    private var lockedConnections: Set<ConnectionID> = []
     private var retryLockedAt: Instant = .distantFuture
     private let requestTimeout: TimeSpan
     private let failures: ShardFailures
@@ -62,6 +63,7 @@ final class PendingQueries {
         let pending: PendingQuery = PendingQuery(
             query: query, connection: connection, deadline: timing.now + requestTimeout, completion: completion)
         pending.firstDeadline = firstDeadline
+        if lockedConnections.contains(connection) { return locked.append(pending) }
         let number: UInt64 = queries.append(pending)
         if connection.isClient { pending.previous = lastNumbers.updateValue(number, forKey: connection) }
         let earlier: PendingQuery? = pending.previous.flatMap { queries[$0] }
@@ -189,20 +191,21 @@ final class PendingQueries {
     // MARK: Locked keys
 
     /// Handles a query that has found its keys locked. Returns the queries that the caller has to put into the log. The later queries of
-    /// its connection follow it there.
+    /// its connection follow it there, up to the first that has no form for the log.
     func foundLocked(_ number: UInt64, retryDelay: TimeSpan) -> [PendingQuery] {
         guard let first = queries[number] else { return [] }
-        if first.query.inLog != nil {
-            return line(from: number).filter { queries[$0]?.query.inLog != nil }.compactMap { remove($0) }
+        guard first.query.inLog != nil || timing.now < first.firstDeadline ?? first.deadline else {
+            finish(number, with: .failed(.busy("long commands keep keys of shard \(failures.shardName) locked; try again")))
+            return []
         }
-        _ = remove(number)
-        if timing.now < first.firstDeadline ?? first.deadline {
-            locked.append(first)
-            retryLockedAt = min(retryLockedAt, timing.now + retryDelay)
-        } else {
-            first.completion(.failed(.busy("long commands keep keys of shard \(failures.shardName) locked; try again")))
-        }
-        return []
+        // From the end, since a query that becomes the first may be sent.
+        let all: [PendingQuery] = line(from: number).reversed().compactMap { remove($0) }.reversed()
+        let logged: [PendingQuery] = Array(all.prefix { $0.query.inLog != nil })
+        guard logged.count < all.count else { return logged }
+        locked += all.dropFirst(logged.count)
+        if first.connection.isClient { lockedConnections.insert(first.connection) }
+        retryLockedAt = min(retryLockedAt, timing.now + retryDelay)
+        return logged
     }
 
     /// The caller has to add them again.
@@ -210,6 +213,7 @@ final class PendingQueries {
 
     private func removeLocked() -> [PendingQuery] {
         retryLockedAt = .distantFuture
+        lockedConnections = []
         return exchange(&locked, with: [])
     }
 

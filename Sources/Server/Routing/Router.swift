@@ -52,6 +52,7 @@ package final class Router: CommandService {
     private var coordinator: Coordinator?
     /// A flush locks whole shards, one after the other. With more of them it is atomic only within each.
     private static let flushedTogetherMax: Int = 64
+    private static let drawsMax: Int = 8
 
     package init(
         cluster: ClusterDescription, shards: [any CommandExecutor], describer: any NodeDescriber, random: @escaping () -> UInt64,
@@ -376,10 +377,16 @@ extension Router {
     }
 
     /// Every key is equally likely, so the probability of a shard is proportional to its number of keys.
-    private func randomKey(isLocal: Bool, in database: Database, completion: @escaping Completion) {
+    /// A shard that turns out `empty` may just have handed its keys over, so there is another draw without it.
+    private func randomKey(isLocal: Bool, in database: Database, empty: Set<ShardID> = [], completion: @escaping Completion) {
         counts(isLocal: isLocal, in: database, .node, failure: completion) { [self] numbers in
-            guard let ordinal = Self.drawn(from: numbers, by: random()) else { return completion(.outcome(.value(nil))) }
-            lanes[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal, completion: completion)
+            let weights: [Int64] = zip(cluster.shards, numbers).map { empty.contains($0.id) ? 0 : $1 }
+            guard let ordinal = Self.drawn(from: weights, by: random()) else { return completion(.outcome(.value(nil))) }
+            let tried: Set<ShardID> = empty.union([cluster.shards[ordinal].id])
+            lanes[ordinal].execute(.query(.randomKey(seed: random(), in: database)), isLocal: isLocal) { [self] reply in
+                guard reply == .outcome(.value(nil)), tried.count < min(shardCount, Self.drawsMax) else { return completion(reply) }
+                randomKey(isLocal: isLocal, in: database, empty: tried, completion: completion)
+            }
         }
     }
 

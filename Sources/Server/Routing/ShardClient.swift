@@ -37,7 +37,7 @@ final class ShardClient {
     private let node: NodeID
     private var search: LeaderSearch
     /// A level that the group is known to have reached.
-    var featureLevel: FeatureLevel = .v1 { didSet { queries.takesAnyOrder = featureLevel > .v1 && featureLevel < .v4 } }
+    var featureLevel: FeatureLevel = .v1 { didSet { queries.takesAnyOrder = featureLevel < .v4 } }
     /// Called for deferred writes that have waited for longer than a request may.
     var onOverdue: ([CommandID]) -> Void = { _ in }
     private let failures: ShardFailures

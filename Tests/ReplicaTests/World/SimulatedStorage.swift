@@ -140,8 +140,6 @@ final class SimulatedTable: TablePort {
                 }
                 return .failed(.takesLong)
             }
-            let pending = zip(queries, answers).filter { $1 == .failed(.locked) || $1 == .failed(.expiryPending) }.map(\.0)
-            if !pending.isEmpty { life.perform { life.server.completed(.pendingQueries(pending)) } }
             life.perform { life.server.completed(.answers(answers)) }
         }
     }

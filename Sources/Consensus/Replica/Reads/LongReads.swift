@@ -1,13 +1,14 @@
 import Commands
 internal import DequeModule
 import Paxos
+import ShardState
 
 /// The reads that another thread answers, in their order. Each keeps back the answers to the later reads of its connection, since a node takes
 /// the order of answers for the order in which the table has read.
 struct LongReads {
     final class Entry {
         let read: ReadQueue.Read
-        fileprivate(set) var followers: [(read: ReadQueue.Read, outcome: Outcome)] = []
+        fileprivate(set) var followers: [(query: Query, read: ReadQueue.Read, outcome: Outcome)] = []
 
         fileprivate init(_ read: ReadQueue.Read) { self.read = read }
     }
@@ -29,9 +30,9 @@ struct LongReads {
     }
 
     /// False if no long read of its connection is under way.
-    mutating func keepsBack(_ outcome: Outcome, of read: ReadQueue.Read) -> Bool {
+    mutating func keepsBack(_ query: Query, _ read: ReadQueue.Read, _ outcome: Outcome) -> Bool {
         guard !lastEntries.isEmpty, let line = read.line, let entry = lastEntries[line] else { return false }
-        entry.followers.append((read, outcome))
+        entry.followers.append((query, read, outcome))
         count += 1
         return true
     }

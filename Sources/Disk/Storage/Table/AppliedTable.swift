@@ -272,9 +272,8 @@ struct AppliedTable: ~Copyable {
         return waitingReads.hasTurn && !waitingReads.awaitsRoom
     }
 
-    /// The answers to the first queries, until the reads have had their turn. They are as of everything applied. `pending` gets the queries
-    /// whose answer is `expiryPending` or `locked`.
-    mutating func answers(_ queries: [Query], at time: ReadTime, pending: inout [Query]) throws(StorageError) -> [Outcome] {
+    /// The answers to the first queries, until the reads have had their turn. They are as of everything applied.
+    mutating func answers(_ queries: [Query], at time: ReadTime) throws(StorageError) -> [Outcome] {
         var answers: [Outcome] = []
         answers.reserveCapacity(queries.count)
         rows.isAnswering = true
@@ -286,7 +285,6 @@ struct AppliedTable: ~Copyable {
                     waitingReads.awaitsRoom = true
                     break
                 }
-                if case .failed(let failure) = answer, failure == .expiryPending || failure == .locked { pending.append(query) }
                 rows.effort.add(answer)
                 answers.append(answer)
             }

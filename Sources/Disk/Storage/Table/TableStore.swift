@@ -307,11 +307,9 @@ package final class TableStore: TablePort, Sendable {
     private func answer(
         _ queries: [Query], at time: ReadTime, _ table: inout AppliedTable, _ after: inout TableFollowUp
     ) throws(StorageError) -> Int {
-        var pending: [Query] = []
         // The replica has to know the transactions that are open at this read.
         if let parts = table.takePartChanges() { after.add(parts) }
-        let answers = try table.answers(queries, at: time, pending: &pending)
-        if !pending.isEmpty { after.events.append(.pendingQueries(pending)) }
+        let answers = try table.answers(queries, at: time)
         after.events.append(.answers(answers))
         return answers.count
     }
