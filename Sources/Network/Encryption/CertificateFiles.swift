@@ -3,10 +3,7 @@ import NIOSSL
 import SwiftASN1
 import X509
 
-/// What a node needs for encrypted connections, as read from its folder:
-///
-///     authority.pem       the certificates that this cluster trusts
-///     NODE.pem, NODE.key  the node's certificate, with those between it and the authority, and its private key
+/// What a node needs for encrypted connections, as read from its folder.
 struct CertificateFiles {
     let authority: Authority
     let expiry: CertificateExpiry
@@ -15,9 +12,10 @@ struct CertificateFiles {
     private let key: NIOSSLPrivateKey
 
     init(folder: String, node: String) throws(EncryptionProblem) {
-        let authorityPath = "\(folder)/authority.pem"
-        let path = "\(folder)/\(node).pem"
-        let keyPath = "\(folder)/\(node).key"
+        let paths: CertificatePaths = CertificatePaths(folder: folder, node: node)
+        let authorityPath: String = paths.authority
+        let path: String = paths.certificate
+        let keyPath: String = paths.key
         let authorityBytes = try Self.read(authorityPath)
         guard let authorities = try? NIOSSLCertificate.fromPEMBytes(authorityBytes), !authorities.isEmpty else {
             throw EncryptionProblem("\(authorityPath) has no certificate in PEM form")
@@ -35,7 +33,8 @@ struct CertificateFiles {
         guard let own = chain.first else { throw EncryptionProblem("\(path) has no certificate in PEM form") }
         guard let certificate = Certificate(own) else { throw EncryptionProblem("\(path) \(Certificate.unreadable)") }
         guard certificate.nodeNames.contains(node) else {
-            throw EncryptionProblem("\(path) is the certificate of \(certificate.nodeNames.first ?? "nobody"), and not of \(node)")
+            throw EncryptionProblem(
+                "\(path) is the certificate of \(certificate.nodeNames.first ?? "nobody"), and not of \(node): it needs that DNS name")
         }
         self.certificate = certificate
         let issuers: [Certificate] = authority.issuers(of: chain.compactMap(Certificate.init))
@@ -61,7 +60,8 @@ struct CertificateFiles {
 
     private static func read(_ path: String) throws(EncryptionProblem) -> [UInt8] {
         do { return Array(try Data(contentsOf: URL(fileURLWithPath: path))) } catch {
-            throw EncryptionProblem("\(path) can't be read; decree certificates makes it")
+            let exists: Bool = FileManager.default.fileExists(atPath: path)
+            throw EncryptionProblem("\(path) can't be read; \(exists ? "let user \(getuid()) read it" : "decree certificates makes it")")
         }
     }
 

@@ -38,7 +38,7 @@ package final class Encryption: Sendable {
         material = Mutex(try Material(CertificateFiles(folder: folder, node: node), settings))
     }
 
-    package var paths: [String] { ["authority.pem", "\(node).pem", "\(node).key"].map { "\(folder)/\($0)" } }
+    package var paths: [String] { CertificatePaths(folder: folder, node: node).all }
 
     package var expiry: CertificateExpiry { material.withLock { $0.files.expiry } }
 

@@ -1,19 +1,22 @@
 import Foundation
 package import NIOCore
 
-/// Who may use a port that encrypts.
+/// Who may use a port.
 package struct HTTPAccess: Sendable {
     package typealias Login = (name: String, password: [UInt8])
     /// Makes the TLS handler of a connection. It calls its argument, on the event loop, if the other side needs no login.
     package typealias Encrypt = @Sendable (_ trusted: @escaping @Sendable () -> Void) -> any ChannelHandler
 
-    let encrypt: Encrypt
+    /// Nil for plain HTTP.
+    let encrypt: Encrypt?
     private let allows: @Sendable (_ path: String, Login?) -> Bool
 
-    package init(encrypt: @escaping Encrypt, allows: @escaping @Sendable (_ path: String, Login?) -> Bool) {
+    package init(encrypt: Encrypt?, allows: @escaping @Sendable (_ path: String, Login?) -> Bool) {
         self.encrypt = encrypt
         self.allows = allows
     }
+
+    package var isEncrypted: Bool { encrypt != nil }
 
     /// Nil if the request may be answered. `authorization` is its header field of that name.
     func refusal(of path: String, authorization: String?) -> HTTPAnswer? {

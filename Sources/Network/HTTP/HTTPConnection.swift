@@ -24,9 +24,9 @@ final class HTTPConnection: ChannelInboundHandler {
         let bound = RequestBound(bytesMax: state.limits.requestBytesMax)
         let connection: HTTPConnection = HTTPConnection(state, bound, respond)
         connection.access = access
-        if let access {
+        if let encrypt = access?.encrypt {
             let shared: NIOLoopBound<HTTPConnection> = NIOLoopBound(connection, eventLoop: channel.eventLoop)
-            try channel.pipeline.syncOperations.addHandler(access.encrypt { shared.value.access = nil })
+            try channel.pipeline.syncOperations.addHandler(encrypt { shared.value.access = nil })
         }
         try channel.pipeline.syncOperations.addHandlers([
             HTTPResponseEncoder(), bound, ByteToMessageHandler(HTTPRequestDecoder()), connection,

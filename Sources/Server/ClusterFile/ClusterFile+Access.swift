@@ -28,7 +28,7 @@ extension ClusterFile {
         // In YAML, " #" begins a comment anywhere but in a block of text.
         guard text.contains("\n") else { throw fields.problem("users", "write 'users: |', and each user on a line below, indented") }
         let firstLine = (fields.problem("users", "").line ?? 0) + 1
-        do { _ = try Users(text: text) } catch {
+        do { _ = try Users.passwordSources(in: text) } catch {
             throw ConfigurationProblem(file: fields.file, line: firstLine + error.line - 1, text: "users: \(error.text)")
         }
         return .text(text, firstLine: firstLine)

@@ -11,13 +11,13 @@ import Yams
 ///     shards:
 ///       shard1: { keys: "a*", leader: dc1 }
 ///
-/// A node that has been taken out leaves `dc1: removed`.
+/// A node that has been taken out leaves `dc1: removed`. One with `drained: true` gets only the replicas that a shard's `nodes` give it.
 /// A shard may have `nodes: [NAME, …]` or `replicas: COUNT`, and the file `replicas: COUNT` for all shards that say neither.
 /// With `witnesses: [NAME, …]`, its replicas on these nodes have no rows. Its `reads:` overrides the cluster's.
 /// With `from: SHARD`, a shard gets its keys from another one. With `into: SHARD` it gives them all away, and with `removed: true` it has no group.
 /// `decree apply` writes `placed: { SHARD: [NAME, …] }` and `added: [SHARD, …]` (`ClusterRows.remembered`).
 /// A node may have `http: HOST:PORT` and `listen: HOST`. At the top level, optional: `reads: lease|quorum|everywhere`, `transport: udp|tcp`,
-/// `request-timeout: 5s`, `staleness: 5s`, `monitoring: open|tls|users`,
+/// `request-timeout: 5s`, `staleness: 5s`, `monitoring: open|tls|users`, `replace: manual|automatic`,
 /// `tls: { certificates, plain, clients }`, `users` or `users-file`,
 /// `limits: { key-bytes, value-bytes, log-slots, log-bytes, snapshots, disk-reserve, cache-bytes }`.
 /// An unknown field is refused, since it would be a typing error that silently does nothing.
@@ -46,7 +46,10 @@ package enum ClusterFile {
         }
         let replicas = try fields.number("replicas", within: 1...ClusterDescription.replicasMax)
         var shards: [ShardDescription] = []
-        var placement = ReplicaPlacement(nodes)
+        guard nodes.isEmpty || nodes.contains(where: { !$0.isDrained }) else {
+            throw fields.problem("nodes", "every node is drained: take drained: out of a node's line")
+        }
+        var placement = ReplicaPlacement(nodes.filter { !$0.isDrained })
         // A name may be that of a node which has been removed since.
         let placed: [String: [NodeID]] = try fields.lists("placed").mapValues { names in nodes.filter { names.contains($0.name) }.map(\.id)
         }
@@ -70,6 +73,13 @@ package enum ClusterFile {
         return cluster
     }
 
+    /// An address without a port, and without the brackets of IPv6. Nil if the text is none.
+    package static func host(_ text: String) -> String? {
+        let host: String = text.hasPrefix("[") && text.hasSuffix("]") ? String(text.dropFirst().dropLast()) : text
+        // A single colon separates a port. An IPv6 address has at least two colons.
+        return host.count(where: { $0 == ":" }) == 1 ? nil : (try? Address(text: "[\(host)]:1"))?.host
+    }
+
     private static func node(from fields: inout YAMLFields, number: Int) throws(ConfigurationProblem) -> NodeDescription {
         guard number <= ClusterDescription.nodesMax else {
             throw fields.problem("a cluster has at most \(ClusterDescription.nodesMax) nodes")
@@ -77,7 +87,7 @@ package enum ClusterFile {
         let node = NodeDescription(
             id: NodeID(rawValue: UInt16(number)), name: fields.name, datacenter: try fields.text("datacenter"),
             peer: try fields.address("peer"), client: try fields.address("client"), http: try fields.optionalAddress("http"),
-            listen: try fields.optionalHost("listen"))
+            listen: try fields.optionalHost("listen"), isDrained: try isMarked("drained", &fields))
         try fields.refuseOthers()
         return node
     }
@@ -99,15 +109,12 @@ package enum ClusterFile {
             &placement)
         let source = try fields.optionalText("from").map { ShardID(name: $0) }
         let target: ShardID? = try fields.optionalText("into").map { ShardID(name: $0) }
-        let removed: String? = try fields.optionalText("removed")
-        guard removed == nil || removed?.lowercased() == "true" else {
-            throw fields.problem("removed", "write true, or leave the field out")
-        }
+        let isRemoved: Bool = try isMarked("removed", &fields)
         let reads: ReadMode? = try fields.choice("reads", of: ReadMode.self)
         try fields.refuseOthers()
         return ShardDescription(
             id: ShardID(name: fields.name), name: fields.name, keys: keys, preferredLeader: leader, nodes: ids, source: source,
-            witnesses: witnesses, target: target, isRemoved: removed != nil, isAdded: memory.isAdded, reads: reads)
+            witnesses: witnesses, target: target, isRemoved: isRemoved, isAdded: memory.isAdded, reads: reads)
     }
 
     private static func node(
@@ -118,6 +125,12 @@ package enum ClusterFile {
             throw fields.problem(field, "there is no node '\(name)': the nodes are \(names)")
         }
         return node.id
+    }
+
+    private static func isMarked(_ field: String, _ fields: inout YAMLFields) throws(ConfigurationProblem) -> Bool {
+        guard let text = try fields.optionalText(field) else { return false }
+        guard text.lowercased() == "true" else { throw fields.problem(field, "write true, or leave the field out") }
+        return true
     }
 
     /// Ascending. Nil without the field.
@@ -148,9 +161,11 @@ package enum ClusterFile {
             placement.note(ids)
             return ids
         }
-        guard let wanted = count ?? usualReplicas else { return nil }
-        guard wanted <= nodes.count else {
-            throw fields.problem("replicas", "there are only \(nodes.count) nodes for \(wanted) replicas")
+        let usable: [NodeID] = nodes.filter { !$0.isDrained }.map(\.id)
+        guard let wanted = count ?? usualReplicas else { return usable.count == nodes.count ? nil : usable }
+        guard wanted <= usable.count else {
+            let which: String = usable.count == nodes.count ? "" : " that are not drained"
+            throw fields.problem("replicas", "there are only \(usable.count) nodes\(which) for \(wanted) replicas")
         }
         return placement.choose(wanted, leader: leader, witnesses: witnesses, keeping: placed)
     }

@@ -11,12 +11,10 @@ extension YAMLFields {
     /// An address without a port.
     mutating func optionalHost(_ field: String) throws(ConfigurationProblem) -> String? {
         guard let text = try optionalText(field) else { return nil }
-        let host = text.hasPrefix("[") && text.hasSuffix("]") ? String(text.dropFirst().dropLast()) : text
-        // A single colon separates a port. An IPv6 address has at least two colons.
-        guard host.count(where: { $0 == ":" }) != 1, let address = try? Address(text: "[\(host)]:1") else {
+        guard let host = ClusterFile.host(text) else {
             throw problem(field, "'\(text)' is no address without a port, as in 0.0.0.0: the ports are those of peer and client")
         }
-        return address.host
+        return host
     }
 
     mutating func address(_ field: String) throws(ConfigurationProblem) -> Address {
@@ -43,15 +41,9 @@ extension YAMLFields {
         return number
     }
 
-    /// A size in bytes, or with a unit: `4096`, `4KiB`, `256MiB`, `1GiB`.
     mutating func size(_ field: String, within limits: ClosedRange<Int>) throws(ConfigurationProblem) -> Int? {
         guard let text = try optionalText(field) else { return nil }
-        let units: [(suffix: String, shift: Int)] = [("KiB", 10), ("MiB", 20), ("GiB", 30)]
-        let unit = units.first { text.hasSuffix($0.suffix) }
-        let digits = text.dropLast(unit?.suffix.count ?? 0)
-        guard let count = Int(digits), 0...(1 << 32) ~= count || unit == nil, case let size = count << (unit?.shift ?? 0),
-            limits.contains(size)
-        else {
+        guard let size = SizeText.byteCount(text), limits.contains(size) else {
             throw problem(
                 field, "'\(text)' is no size from \(limits.lowerBound) to \(limits.upperBound) bytes, as in 2048 or 2KiB")
         }

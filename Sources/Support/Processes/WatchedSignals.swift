@@ -1,27 +1,52 @@
-import Dispatch
 import Foundation
+import Synchronization
 
-/// Hands signals to a closure instead of to their default, which would end the process.
+/// Hands signals to a closure instead of to their default, which would end the process. A signal has one closure at a time.
+///
+/// A dispatch source would lose a signal that comes before the source has registered itself.
 package struct WatchedSignals {
-    private let sources: [any DispatchSourceSignal]
+    package typealias Handler = @Sendable (Int32) -> Void
+
     private let numbers: [Int32]
 
-    /// `handler` is called on any thread.
-    package init(_ numbers: [Int32], handler: @escaping @Sendable (Int32) -> Void) {
+    private static let handlers: Mutex<[Int32: Handler]> = Mutex([:])
+    /// A signal handler may not lock or allocate. It writes the signal's number into this socket, which a thread reads.
+    private static let descriptor: Int32? = startReader()
+
+    /// `handler` is called on any thread. In a process without free file descriptors, the signals keep their default.
+    package init(_ numbers: [Int32], handler: @escaping Handler) {
         self.numbers = numbers
-        sources = numbers.map { number in
-            // The default would end the process before the source is told.
-            signal(number, SIG_IGN)
-            let source = DispatchSource.makeSignalSource(signal: number, queue: .global())
-            source.setEventHandler { handler(number) }
-            source.resume()
-            return source
+        guard Self.descriptor != nil else { return }
+        for number in numbers {
+            Self.handlers.withLock { $0[number] = handler }
+            signal(number) { WatchedSignals.post($0) }
         }
     }
 
     /// From now on the signals do what they do by default.
     package func release() {
-        for source in sources { source.cancel() }
-        for number in numbers { signal(number, SIG_DFL) }
+        for number in numbers { DefaultSignals.restore(number) }
+    }
+
+    private static func post(_ number: Int32) {
+        let interruptedError: Int32 = errno
+        var byte: UInt8 = UInt8(truncatingIfNeeded: number)
+        _ = send(descriptor ?? -1, &byte, 1, Int32(MSG_DONTWAIT))
+        errno = interruptedError
+    }
+
+    private static func startReader() -> Int32? {
+        var ends: [Int32] = [-1, -1]
+        guard socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else { return nil }
+        let input: Int32 = ends[0]
+        Thread.detachNewThread {
+            var byte: UInt8 = 0
+            while read(input, &byte, 1) == 1 {
+                let number: Int32 = Int32(byte)
+                let handler: Handler? = handlers.withLock { $0[number] }
+                handler?(number)
+            }
+        }
+        return ends[1]
     }
 }

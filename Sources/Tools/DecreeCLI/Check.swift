@@ -1,4 +1,5 @@
 import ArgumentParser
+import ClusterFile
 import Node
 import Operator
 
@@ -10,8 +11,8 @@ struct Check: AsyncParsableCommand {
             have. A certificate that other nodes would refuse is an error too. Run it as the user that the node runs as.
             """)
 
-    @Option(help: "The cluster file.", completion: .file())
-    var config: String
+    @Option(help: "The cluster file. Without this option, DECREE_CONFIG, DECREE_NODE and DECREE_DATA count.", completion: .file())
+    var config: String?
 
     @Option(help: "The name of a node in it: check this machine's ports and limits for the node, too.")
     var node: String?
@@ -19,11 +20,18 @@ struct Check: AsyncParsableCommand {
     @Option(help: "The node's directory: whose it is, and whether its disk has room.", completion: .directory)
     var data: String?
 
-    func validate() throws {
+    mutating func validate() throws {
+        // The variables describe one node, which another file may not have.
+        if config == nil {
+            config = Variable.config.text
+            node = node ?? Variable.node.text
+            if node != nil { data = data ?? Variable.data.text }
+        }
         guard data == nil || node != nil else { throw ValidationError("--data needs --node: whose directory is it to be?") }
     }
 
     func run() async throws {
+        guard let config else { throw ExitFailure.usage("name the cluster file with --config or DECREE_CONFIG") }
         var check: StartCheck = StartCheck(configurationPath: config, nodeName: node, directory: data)
         await check.addAccess(configurationPath: config, nodeName: node)
         for finding in check.findings { printNow("\(finding)") }

@@ -1,17 +1,24 @@
 import ArgumentParser
 import ClusterFile
-import Foundation
 import Operator
 
 /// How a command reaches a running cluster.
 struct Connection: ParsableArguments {
     @Option(
-        help: ArgumentHelp("The client address of any node. By default 127.0.0.1:7001, or else 127.0.0.1:6379.", valueName: "host:port"))
+        help: ArgumentHelp(
+            "The client address of any node. By default DECREE_ENDPOINT, 127.0.0.1:7001 or 127.0.0.1:6379.", valueName: "host:port"))
     var endpoint: String?
 
     @OptionGroup var login: Login
 
-    var access: NodeAccess { get throws(ExitFailure) { try login.access(endpoint: endpoint ?? SingleNode.usualEndpoint) } }
+    var access: NodeAccess {
+        get throws(ExitFailure) {
+            try login.access(endpoint: endpoint ?? Variable.endpoint.text ?? Self.ownEndpoint ?? SingleNode.usualEndpoint)
+        }
+    }
+
+    /// In a node's container, the variables lead to that node.
+    private static var ownEndpoint: String? { Variable.data.text == nil ? nil : try? NodeOptions.parse([]).local.endpoint() }
 }
 
 /// The credentials of a command.
@@ -22,7 +29,8 @@ struct Login: ParsableArguments {
     @OptionGroup var encryption: TLSOptions
 
     func access(endpoint: String) throws(ExitFailure) -> NodeAccess {
-        let password = ProcessInfo.processInfo.environment["DECREE_PASSWORD"]
+        let user: String? = user ?? Variable.user.text
+        let password: String? = try Secret.inEnvironment(Secret.passwordVariable)
         return try encryption.access(endpoint: endpoint, user: user, password: password ?? (user == nil ? nil : ""))
     }
 }

@@ -12,12 +12,13 @@ struct Decree: AsyncParsableCommand {
         version: "decree \(Version.text)",
         subcommands: [
             Serve.self, Demo.self, Status.self, Apply.self, Balance.self, Replace.self, Recover.self, Trust.self, Backup.self, Restore.self,
-            Import.self, Export.self, Verify.self, Inspect.self, SQL.self, Check.self, Certificates.self, BenchCommand.self,
+            Import.self, Export.self, Verify.self, Inspect.self, SQL.self, Check.self, Health.self, Certificates.self, BenchCommand.self,
         ]
     )
 
     /// A command that fails prints the reason on one line, and exits with one of the codes of sysexits.h.
     static func main() async {
+        ProcessSetup.endOnSignals()
         ProcessSetup.openStandardStreams()
         do {
             var command = try parseAsRoot()

@@ -16,6 +16,8 @@ struct Demo: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The round trip between any two nodes, such as 30ms.", valueName: "time"), transform: Self.milliseconds)
     var distance: Int = 0
 
+    @OptionGroup var log: LogOptions
+
     private static func milliseconds(_ text: String) throws -> Int {
         guard let number = Int(text.hasSuffix("ms") ? String(text.dropLast(2)) : text), DemoCluster.distanceRange.contains(number) else {
             throw ValidationError("write a round trip from 0ms to \(DemoCluster.distanceRange.upperBound)ms, such as 30ms")
@@ -30,6 +32,7 @@ struct Demo: AsyncParsableCommand {
     }
 
     func run() async throws {
+        try log.use()
         try await DemoCluster.run(directory: data, firstPort: port, distanceMilliseconds: distance) { host, ports in
             _ = try Relay.start(ports.map { Relay.Link(host: host, port: $0, target: $0, delay: UInt64(distance) * 1_000_000 / 2) })
         }

@@ -1,6 +1,5 @@
 import ArgumentParser
 import ClusterFile
-import Foundation
 import Operator
 
 struct Import: ParsableCommand {
@@ -53,6 +52,8 @@ struct Import: ParsableCommand {
     @Option(help: ArgumentHelp("A certificate for the source, with its key in name.key or in the same file.", valueName: "name.pem"))
     var sourceCertificate: String?
 
+    @OptionGroup var log: LogOptions
+
     func validate() throws {
         guard [plan, check, cutOver].count(where: \.self) <= 1 else { throw ValidationError("Give one of --plan, --check and --cut-over") }
         guard !flush || !(merge || plan || check || withoutSource) else {
@@ -66,6 +67,7 @@ struct Import: ParsableCommand {
     }
 
     func run() throws {
+        try log.use()
         var options: ClusterImport.Options = ClusterImport.Options()
         options.cutsOver = cutOver
         options.isWithoutSource = withoutSource
@@ -73,7 +75,7 @@ struct Import: ParsableCommand {
         options.merges = merge
         options.skipsUnsupported = skipUnsupported
         let server: SourceServer? = try SourceServer(
-            url: from, password: ProcessInfo.processInfo.environment["DECREE_SOURCE_PASSWORD"], authorityPath: sourceTls,
+            url: from, password: try Secret.inEnvironment("DECREE_SOURCE_PASSWORD"), authorityPath: sourceTls,
             certificate: try sourceCertificate.map { try ClientCertificate(path: $0, keyPath: nil) })
         let work: ClusterImport = try ClusterImport(
             from: server.map { .server($0) } ?? .files(from), into: connection.access, folder: data, waitSeconds: wait, options)

@@ -14,7 +14,10 @@ struct Recover: ParsableCommand {
     @Option(help: ArgumentHelp("All other nodes. They must never run with their directories again.", valueName: "name,name"))
     var lost: [String] = []
 
+    @OptionGroup var log: LogOptions
+
     func run() throws {
+        try log.use()
         try MajorityRecovery(access: connection.access).run(lost: lost.flatMap { $0.split(separator: ",") }.map(String.init))
     }
 }

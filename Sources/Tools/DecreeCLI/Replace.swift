@@ -17,7 +17,10 @@ struct Replace: ParsableCommand {
     @Option(help: ArgumentHelp("How long to wait until it votes.", valueName: "seconds"))
     var wait = 60
 
+    @OptionGroup var log: LogOptions
+
     func run() throws {
+        try log.use()
         var replacement = try Replacement(access: connection.access, node: node, waitSeconds: wait)
         try replacement.run()
     }

@@ -1,25 +1,19 @@
 import ArgumentParser
-import Foundation
+import ClusterFile
 import Node
 import Operator
 
 struct Serve: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Run one node in the foreground, until SIGTERM or SIGINT.",
-        discussion:
-            "Without options: a cluster of one node on 127.0.0.1:6379, with its data in ./decree-data. decree apply can add nodes later.")
+        discussion: """
+            Without options: a cluster of one node on 127.0.0.1:6379, with its data in ./decree-data. decree apply can add nodes later. \
+            Variables stand in for all options but --join and those of TLS: DECREE_HTTP_PORT for --http-port, and so on.
+            """)
 
-    @Option(help: "The cluster file, the same on every node. By default cluster.yaml in the directory.", completion: .file())
-    var config: String?
+    @OptionGroup var node: NodeOptions
 
-    @Option(help: "The name of this node in the cluster file.")
-    var node: String?
-
-    @Option(help: "The directory that holds this node's replicas; made where there is none.", completion: .directory)
-    var data: String?
-
-    @Option(help: "The client port of a new cluster of one node; by default 6379.")
-    var port: Int?
+    @OptionGroup var single: SingleNodeOptions
 
     @Option(help: ArgumentHelp("Take the cluster file from the node at this client address.", valueName: "host:port"))
     var join: String?
@@ -33,46 +27,38 @@ struct Serve: AsyncParsableCommand {
     @Flag(help: ArgumentHelp("Stop, as on SIGTERM, when standard input ends.", visibility: .hidden))
     var untilInputEnds = false
 
-    @Option(help: "How the log is written: text, or json with one object on each line.")
-    var logFormat = LogSettings.Form.text
+    @OptionGroup var log: LogOptions
 
-    @Option(help: "The least weight of what is written to the log.")
-    var logLevel = LogSettings.Level.notice
+    @Option(help: "The least weight of what is written to the log; by default notice.")
+    var logLevel: LogSettings.Level?
 
-    func validate() throws {
-        let portMax: Int = 65_535 - SingleNode.peerPortDistance
-        guard 1...portMax ~= port ?? 1 else {
-            throw ValidationError("--port goes from 1 to \(portMax), so that the peer port above it exists")
-        }
-        guard config != nil || join != nil else { return }
-        if port != nil { throw ValidationError("--port does not go with a cluster file, which has the ports") }
-        if node == nil { throw ValidationError("Missing expected argument '--node <node>'") }
-        if data == nil { throw ValidationError("Missing expected argument '--data <data>'") }
-    }
+    private var isSingle: Bool { node.configurationPath == nil && join == nil }
 
     func run() async throws {
-        let node: String = node ?? SingleNode.name
-        let data: String = data ?? SingleNode.directory
-        if config == nil, join == nil {
-            let isNew: Bool = !FileManager.default.fileExists(atPath: data + "/cluster.yaml")
-            let address: String = try SingleNode.prepare(data + "/cluster.yaml", node: node, port: port)
-            printNow("\(node) starts on \(address). Its data and its cluster.yaml are in \(URL(fileURLWithPath: data).path)")
-            if isNew {
-                printNow(
-                    "This is a new, empty cluster. A node that has lost its directory needs --join HOST:PORT and a new --data instead.")
-            }
+        let logSettings: LogSettings = LogSettings(form: try log.use(), level: try Variable.logLevel.value(unless: logLevel) ?? .notice)
+        let loopCount: Int? = try Variable.eventLoops.value(unless: eventLoops)
+        let local: LocalNode = node.local
+        if isSingle {
+            single.exportPassword()
+            try SingleNode(local, try single.settings()).prepare()
+        } else {
+            try checkOptionsForFile()
         }
-        let config = config ?? data + "/cluster.yaml"
         if let join {
-            try JoinedCluster(access: login.access(endpoint: join), nodeName: node).takeFile(to: config, directory: data) {
-                LineOutput.standardError.write("decree: \($0)")
-            }
+            try JoinedCluster(access: login.access(endpoint: join), nodeName: local.name)
+                .takeFile(to: local.configurationPath, directory: local.directory) {
+                    LineOutput.standardError.write(LogLine.json($0) ?? "decree: \($0)")
+                }
         }
         try await NodeProcess.run(
-            configurationPath: config, nodeName: node, directory: data, eventLoops: eventLoops, stopsWhenInputEnds: untilInputEnds,
-            logSettings: LogSettings(form: logFormat, level: logLevel), restore: NodeRestore.recover)
+            configurationPath: local.configurationPath, nodeName: local.name, directory: local.directory, eventLoops: loopCount,
+            stopsWhenInputEnds: untilInputEnds, logSettings: logSettings, restore: NodeRestore.recover)
+    }
+
+    /// The variables of a single node are no error here, since an image sets some for all its containers.
+    private func checkOptionsForFile() throws(ExitFailure) {
+        if let option = single.firstGiven { throw .usage("\(option) does not go with a cluster file, which has the ports and the users") }
+        if node.name == nil { throw .usage("a cluster file needs this node's name: give --node or DECREE_NODE") }
+        if node.directory == nil { throw .usage("a cluster file needs this node's directory: give --data or DECREE_DATA") }
     }
 }
-
-extension LogSettings.Form: ExpressibleByArgument {}
-extension LogSettings.Level: ExpressibleByArgument {}

@@ -137,12 +137,12 @@ extension UserDefinition {
     private static let wordsOfServers: Set<String> = ["sanitize-payload", "skip-sanitize-payload", "resetchannels", "alldbs", "&*"]
 
     /// `user NAME RULE …`
-    init(line: some StringProtocol) throws(RuleProblem) {
+    init(line: some StringProtocol, read: PasswordSource.Reader = PasswordSource.refuse) throws(RuleProblem) {
         let words: [String] = Self.joiningSelectors(line.split { $0 == " " || $0 == "\t" }.map { String($0) })
         guard words.first?.lowercased() == "user", words.count > 1 else { throw RuleProblem("a user's line begins with: user NAME") }
         self.init(name: words[1])
         for word in words.dropFirst(2) {
-            do throws(RuleProblem) { try apply(word) } catch {
+            do throws(RuleProblem) { try apply(word, read: read) } catch {
                 // A password does not belong into a log.
                 let shown: String = "><".contains(word.first ?? " ") ? "\(word.prefix(1))…" : word
                 throw RuleProblem("user \(name): '\(shown)': \(error.text)")
@@ -152,6 +152,13 @@ extension UserDefinition {
         if isOn, !hasNoPassword, passwords.isEmpty, Self.wordsOfServers.isDisjoint(with: words) {
             throw RuleProblem("user \(name) is on and has no password: write one as #HASH, or nopass, or off")
         }
+    }
+
+    private mutating func apply(_ rule: String, read: PasswordSource.Reader) throws(RuleProblem) {
+        guard let source = try PasswordSource(rule: rule) else { return try apply(rule) }
+        let password: String
+        do { password = try read(source) } catch { throw RuleProblem("\(error)") }
+        change(Array(password.utf8).withUnsafeBytes(User.hash), adds: true)
     }
 
     /// A selector in parentheses becomes one word.

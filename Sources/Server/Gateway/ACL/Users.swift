@@ -15,12 +15,14 @@ package struct Users: Sendable {
 
     /// Reads lines of the form `user NAME RULE …`, as in Redis's files. Empty lines, and those that begin with `#`, are skipped. Without a
     /// line for `default`, every client has to authenticate.
-    package init(text: String) throws(UsersProblem) {
+    package init(
+        text: String, read: PasswordSource.Reader = PasswordSource.refuse
+    ) throws(UsersProblem) {
         var users: [String: User] = [:]
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
             guard let first = line.first(where: { !$0.isWhitespace }), first != "#" else { continue }
             let definition: UserDefinition
-            do throws(RuleProblem) { definition = try UserDefinition(line: line) } catch {
+            do throws(RuleProblem) { definition = try UserDefinition(line: line, read: read) } catch {
                 throw UsersProblem(line: index + 1, text: error.text)
             }
             guard users.updateValue(User(definition), forKey: definition.name) == nil else {
@@ -29,6 +31,16 @@ package struct Users: Sendable {
         }
         if users["default"] == nil { users["default"] = User(UserDefinition(name: "default")) }
         self.init(users, isOpen: false)
+    }
+
+    /// Checks the text, and reads no password.
+    package static func passwordSources(in text: String) throws(UsersProblem) -> [PasswordSource] {
+        var sources: [PasswordSource] = []
+        _ = try Users(text: text) { source in
+            sources.append(source)
+            return ""
+        }
+        return sources
     }
 
     /// Nil deletes a user.
@@ -51,6 +63,8 @@ package struct Users: Sendable {
     }
 
     subscript(name: String) -> User? { byName[name] }
+
+    package var needsLogin: Bool { unnamed == nil }
 
     /// The user of a client that has not authenticated. Nil if authentication is required.
     var unnamed: User? { byName["default"].flatMap { $0.isOn && $0.hasNoPassword ? $0 : nil } }

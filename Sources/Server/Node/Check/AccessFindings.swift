@@ -15,25 +15,42 @@ struct AccessFindings {
             findings.append(.note("monitoring: users keeps nobody out while the cluster has no users"))
         }
         guard let settings = cluster.encryption else {
-            return findings
-                + (cluster.settings.monitoring == .open ? [] : [.problem(.configuration("monitoring: it needs the certificates of tls:"))])
+            return findings + (AccessFiles.monitoringProblem(of: cluster).map { [CheckFinding.problem(.configuration($0))] } ?? [])
         }
         let folder: String = AccessFiles.path(settings.folder, besides: configurationPath)
-        let present: [NodeDescription] = cluster.nodes.filter { FileManager.default.isReadableFile(atPath: "\(folder)/\($0.name).key") }
+        let present: [NodeDescription] = cluster.nodes.filter {
+            FileManager.default.isReadableFile(atPath: CertificatePaths(folder: folder, node: $0.name).key)
+        }
         for node in present { findings += await of(node) }
         let absent: [String] = cluster.nodes.filter { !present.contains($0) }.map(\.name)
         return findings
             + (absent.isEmpty ? [] : [.note("\(folder) has no key of \(NameList.text(absent)) to read: check there, with --node")])
     }
 
-    private func ofUsers() -> [CheckFinding] {
-        guard case .file(let name)? = cluster.users else { return [] }
-        let path: String = AccessFiles.path(name, besides: configurationPath)
-        guard FileManager.default.isReadableFile(atPath: path) else {
-            return [.note("\(path) can't be read here: no node starts without it")]
+    /// The findings do not show the password, since it may be meant as it stands.
+    func ofPlaceholders() -> [CheckFinding] {
+        guard let text = try? UsersText(of: cluster, at: configurationPath) else { return [] }
+        return text.placeholderLines.map {
+            .note("\(text.path):\($0): '>$…' is the password itself, with its $: for a variable, write password-env=NAME")
         }
-        do { _ = try AccessFiles.users(cluster, of: configurationPath) } catch { return [.problem(.configuration("\(error)"))] }
-        return [.sound("the users of \(path) can be read")]
+    }
+
+    private func ofUsers() -> [CheckFinding] {
+        var findings: [CheckFinding] = []
+        if case .file(let name)? = cluster.users {
+            let path: String = AccessFiles.path(name, besides: configurationPath)
+            guard FileManager.default.isReadableFile(atPath: path) else {
+                return [.note("\(path) can't be read here: no node starts without it")]
+            }
+            findings = [.sound("the users of \(path) can be read")]
+        }
+        let text: UsersText?
+        do throws(ConfigurationProblem) {
+            text = try UsersText(of: cluster, at: configurationPath)
+            _ = try text?.passwordSources()
+        } catch { return [.problem(.configuration("\(error)"))] }
+        do throws(ConfigurationProblem) { _ = try text?.users() } catch { findings.append(.note("no node would start here: \(error)")) }
+        return findings
     }
 
     func of(_ node: NodeDescription) async -> [CheckFinding] {

@@ -12,6 +12,12 @@ package enum PortCheck {
 
     package static func isFree(_ address: Address) -> Bool { problem(with: address, .tcp) == nil }
 
+    /// Whether only this machine reaches the address. False for a name that can't be looked up.
+    package static func isLoopback(_ address: Address) -> Bool {
+        guard let addresses = try? NameLookup.blocking(address) else { return false }
+        return addresses.allSatisfy { $0.ipAddress == "::1" || $0.ipAddress?.hasPrefix("127.") == true }
+    }
+
     /// The reason why a node could not listen at `address`. Nil if it could.
     static func problem(with address: Address, _ networkProtocol: NetworkProtocol) -> String? {
         let addresses: [SocketAddress]

@@ -43,6 +43,7 @@ package struct StartCheck {
     package mutating func addAccess(configurationPath: String, nodeName: String?) async {
         guard let cluster = try? ClusterFile.cluster(at: configurationPath) else { return }
         let access: AccessFindings = AccessFindings(cluster: cluster, configurationPath: configurationPath)
+        findings += access.ofPlaceholders()
         guard let nodeName else { return findings += await access.ofAllNodes() }
         guard let node = cluster.node(named: nodeName) else { return }
         findings += await access.of(node).filter { !findings.contains($0) }

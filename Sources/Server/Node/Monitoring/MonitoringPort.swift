@@ -36,11 +36,13 @@ struct MonitoringPort {
     /// Nodes show their certificates instead of a password. The checks of a supervisor need neither.
     private static func access(_ parts: NodeParts, _ peers: PeerNames) -> HTTPAccess? {
         let level: ClusterSettings.Monitoring = parts.groups.cluster.settings.monitoring
-        guard level != .open, let encryption = parts.encryption else { return nil }
-        return HTTPAccess { trusted in
-            encryption.handler(forBrowser: { if peers.contains(anyOf: $0) { trusted() } })
-        } allows: { path, login in
-            level == .tls || ["/health", "/ready"].contains(path) || parts.facts.users.allowsStatus(to: login)
+        guard level != .open else { return nil }
+        var encrypt: HTTPAccess.Encrypt?
+        if let encryption = parts.encryption {
+            encrypt = { trusted in encryption.handler(forBrowser: { if peers.contains(anyOf: $0) { trusted() } }) }
+        }
+        return HTTPAccess(encrypt: encrypt) { path, login in
+            level == .tls || ["/health", "/ready", "/in-service"].contains(path) || parts.facts.users.allowsStatus(to: login)
         }
     }
 
@@ -58,7 +60,7 @@ struct MonitoringPort {
     private func open(at address: Address, isFirst: Bool, _ log: Logger) {
         server.listen(at: address, access: access) { [monitor] in monitor.value.respond(to: $0) }.whenComplete { result in
             switch result {
-            case .success: log.notice("monitoring at \(access == nil ? "http" : "https")://\(address)/")
+            case .success: log.notice("monitoring at \(access?.isEncrypted == true ? "https" : "http")://\(address)/")
             case .failure(let error):
                 if isFirst {
                     log.error(

@@ -15,9 +15,7 @@ struct AccessFiles: Sendable {
     init(configurationPath: String, cluster: ClusterDescription, node: String) throws(ConfigurationProblem) {
         self.configurationPath = configurationPath
         guard let settings = cluster.encryption else {
-            guard cluster.settings.monitoring == .open else {
-                throw ConfigurationProblem(file: configurationPath, line: nil, text: "monitoring: it needs the certificates of tls:")
-            }
+            if let text = Self.monitoringProblem(of: cluster) { throw ConfigurationProblem(file: configurationPath, line: nil, text: text) }
             encryption = nil
             return
         }
@@ -45,22 +43,20 @@ struct AccessFiles: Sendable {
         URL(fileURLWithPath: path, relativeTo: URL(fileURLWithPath: configurationPath).deletingLastPathComponent()).path
     }
 
-    func users(_ cluster: ClusterDescription) throws(ConfigurationProblem) -> Users { try Self.users(cluster, of: configurationPath) }
-
-    static func users(_ cluster: ClusterDescription, of configurationPath: String) throws(ConfigurationProblem) -> Users {
-        switch cluster.users {
-        case nil: return .everybody
-        case .text(let text, let firstLine): return try Self.users(text, file: configurationPath, firstLine: firstLine)
-        case .file(let name):
-            let path = Self.path(name, besides: configurationPath)
-            return try Self.users(try FileText.read(path), file: path, firstLine: 1)
+    /// Nodes ask each other's HTTP ports, and show their certificates there. A single node asks nobody.
+    static func monitoringProblem(of cluster: ClusterDescription) -> String? {
+        guard cluster.encryption == nil else { return nil }
+        switch cluster.settings.monitoring {
+        case .open: return nil
+        case .tls: return "monitoring: it needs the certificates of tls:"
+        case .users:
+            return cluster.nodes.count == 1
+                ? nil : "monitoring: it needs the certificates of tls: with several nodes; add them, or write open"
         }
     }
 
-    private static func users(_ text: String, file: String, firstLine: Int) throws(ConfigurationProblem) -> Users {
-        do throws(UsersProblem) { return try Users(text: text) } catch {
-            throw ConfigurationProblem(file: file, line: firstLine + error.line - 1, text: error.text)
-        }
+    private func users(_ cluster: ClusterDescription) throws(ConfigurationProblem) -> Users {
+        try UsersText(of: cluster, at: configurationPath)?.users() ?? .everybody
     }
 
     // MARK: - Changes
@@ -74,8 +70,8 @@ struct AccessFiles: Sendable {
 
     /// Polls the files every second, until the task is cancelled. If a file can't be read, the node keeps what it had.
     func watch(_ changed: @Sendable (Change) async -> Void) async {
-        var cluster = try? ClusterFile.load(path: configurationPath)
-        var userStamps = stamps(ofUsers: cluster)
+        var userPaths: [String] = pathsOfUsers()
+        var userStamps: [FileStamp] = userPaths.map(FileStamp.init)
         var certificateStamps = (encryption?.paths ?? []).map(FileStamp.init)
         while (try? await Task.sleep(for: .seconds(1))) != nil {
             let stamps = (encryption?.paths ?? []).map(FileStamp.init)
@@ -86,21 +82,22 @@ struct AccessFiles: Sendable {
                     await changed(.certificates)
                 } catch { await changed(.problem("the certificates stay as they were: \(error)")) }
             }
-            guard self.stamps(ofUsers: cluster) != userStamps else { continue }
+            guard userPaths.map(FileStamp.init) != userStamps else { continue }
+            // The stamps come first, so the next round notices a change during the read.
+            userPaths = pathsOfUsers()
+            userStamps = userPaths.map(FileStamp.init)
             do throws(ConfigurationProblem) {
-                let new = try ClusterFile.load(path: configurationPath)
-                let users = try users(new)
-                cluster = new
+                let users: Users = try users(try ClusterFile.load(path: configurationPath))
                 await changed(.users(users))
             } catch { await changed(.problem("the users stay as they were: \(error)")) }
-            userStamps = self.stamps(ofUsers: cluster)
         }
     }
 
-    private func stamps(ofUsers cluster: ClusterDescription?) -> [FileStamp] {
-        var paths = [configurationPath]
-        if case .file(let name)? = cluster?.users { paths.append(Self.path(name, besides: configurationPath)) }
-        return paths.map(FileStamp.init)
+    private func pathsOfUsers() -> [String] {
+        var paths: [String] = [configurationPath]
+        guard let cluster = try? ClusterFile.load(path: configurationPath) else { return paths }
+        if case .file(let name)? = cluster.users { paths.append(Self.path(name, besides: configurationPath)) }
+        return paths + ((try? UsersText(of: cluster, at: configurationPath))?.passwordPaths ?? [])
     }
 }
 

@@ -34,7 +34,7 @@ package enum LogLine {
 
     private static let setting = Mutex(Setting())
 
-    static func use(_ form: LogSettings.Form, node: String) { setting.withLock { $0 = Setting(form: form, node: node) } }
+    package static func use(_ form: LogSettings.Form, node: String?) { setting.withLock { $0 = Setting(form: form, node: node) } }
 
     static func of(_ level: Logger.Level, node: String?, shard: String?, _ text: String) -> String {
         let (form, ownNode) = setting.withLock { ($0.form, $0.node) }
@@ -43,6 +43,11 @@ package enum LogLine {
         guard form == .json else { return "\(time) \(level) \(node ?? "decree"): \(shard.map { $0 + ": " } ?? "")\(text)" }
         let fields = [("time", time), ("level", "\(level)"), ("node", node ?? ownNode), ("shard", shard), ("message", text)]
         return "{" + fields.compactMap { name, value in value.map { "\"\(name)\":\(quoted($0))" } }.joined(separator: ",") + "}"
+    }
+
+    /// A line of a command's own output as an event. Nil unless the process logs JSON.
+    package static func json(_ text: String, isWarning: Bool = false) -> String? {
+        setting.withLock { $0.form } == .json ? of(isWarning ? .warning : .notice, node: nil, shard: nil, text) : nil
     }
 
     /// The reason why the program ends.

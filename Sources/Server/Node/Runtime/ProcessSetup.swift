@@ -1,5 +1,6 @@
 package import ClusterFile
 import Glibc
+import Processes
 import SQLite
 
 /// Guards a server against the state that its process inherits.
@@ -15,6 +16,8 @@ package enum ProcessSetup {
             }
         }
     }
+
+    package static func endOnSignals() { DefaultSignals.install() }
 
     package static func checkLibraries() throws(ExitFailure) {
         if let problem = SQLiteLibrary.problem { throw .configuration(problem) }

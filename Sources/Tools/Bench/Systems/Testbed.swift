@@ -25,7 +25,7 @@ package struct Testbed {
         let path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
         let interruptions = WatchedSignals([SIGINT, SIGTERM]) { number in
             Self.remove(path)
-            signal(number, SIG_DFL)
+            DefaultSignals.restore(number)
             kill(getpid(), number)
         }
         defer {

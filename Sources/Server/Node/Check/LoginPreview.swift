@@ -1,0 +1,27 @@
+package import ClusterFile
+import Gateway
+package import Sharding
+
+/// Which clients a node would let in, by its files and the changes of `ACL SETUSER`.
+package struct LoginPreview {
+    /// A client needs neither a password nor a certificate.
+    package let isOpen: Bool
+    /// The user `default` does not follow the files.
+    package let isDefaultOverridden: Bool
+    package let usesPasswordVariable: Bool
+
+    package init(_ cluster: ClusterDescription, configurationPath: String, directory: String) throws(ExitFailure) {
+        let users: Users
+        let sources: [PasswordSource]
+        do throws(ConfigurationProblem) {
+            let text: UsersText? = try UsersText(of: cluster, at: configurationPath)
+            users = try text?.users() ?? .everybody
+            sources = try text?.passwordSources() ?? []
+        } catch { throw .configuration("\(error)") }
+        let changes: UserChanges = try NodeUsers.copy(in: directory)
+        let needsCertificate: Bool = cluster.encryption.map { $0.clientsNeedCertificates && !$0.acceptsPlain } ?? false
+        isOpen = !needsCertificate && !changes.applied(to: users).needsLogin
+        isDefaultOverridden = changes.names.contains("default")
+        usesPasswordVariable = sources.contains(.variable(Secret.passwordVariable))
+    }
+}

@@ -1,0 +1,17 @@
+package import ClusterFile
+package import Sharding
+
+/// The configuration with which a node starts: its cluster file, together with its copy of the map.
+package struct NodePreview {
+    package let cluster: ClusterDescription
+    package let node: NodeDescription
+
+    package init(configurationPath: String, nodeName: String, directory: String) throws(ExitFailure) {
+        let configuration: NodeConfiguration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
+        cluster = configuration.cluster
+        node = configuration.node
+    }
+
+    /// Where the node listens for clients.
+    package var listeningAddress: Address { node.listening(for: node.client) }
+}

@@ -1,0 +1,56 @@
+import ArgumentParser
+import ClusterFile
+import Foundation
+import Operator
+
+/// The options of `decree serve` without a cluster file.
+struct SingleNodeOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("The address for clients and HTTP, such as 0.0.0.0; at first 127.0.0.1.", valueName: "host"))
+    var bind: String?
+
+    @Option(help: "The client port; at first 6379.")
+    var port: Int?
+
+    @Option(help: ArgumentHelp("The port for the status page, metrics and probes; 0 or at first none.", valueName: "port"))
+    var httpPort: Int?
+
+    @Option(help: "The clients' password. Other users of the machine can see it: prefer DECREE_PASSWORD or DECREE_PASSWORD_FILE.")
+    var password: String?
+
+    @Flag(help: "Let every client in, also from the network.")
+    var noPassword: Bool = false
+
+    /// The first of these options on the command line.
+    var firstGiven: String? {
+        let all: [(name: String, isGiven: Bool)] = [
+            ("--bind", bind != nil), ("--port", port != nil), ("--http-port", httpPort != nil), ("--password", password != nil),
+            ("--no-password", noPassword),
+        ]
+        return all.first { $0.isGiven }?.name
+    }
+
+    func validate() throws {
+        guard password != "" else { throw ValidationError("--password is empty: give one, or --no-password") }
+        guard password == nil || !noPassword else { throw ValidationError("--password does not go with --no-password") }
+    }
+
+    /// The cluster file names only the variable, so the option's password has to be there.
+    func exportPassword() {
+        if let password { setenv(Secret.passwordVariable, password, 1) }
+    }
+
+    func settings() throws(ExitFailure) -> SingleNodeSettings {
+        try SingleNodeSettings(
+            host: bind ?? Variable.bind.text, port: try Variable.port.value(unless: port),
+            httpPort: try Variable.httpPort.value(unless: httpPort), login: try login())
+    }
+
+    private func login() throws(ExitFailure) -> SingleNodeSettings.Login? {
+        if noPassword { return .open }
+        if password != nil { return .password }
+        let isOpen: Bool = try Variable.noPassword.isOn()
+        guard try Secret.inEnvironment(Secret.passwordVariable) != nil else { return isOpen ? .open : nil }
+        guard !isOpen else { throw .usage("DECREE_NO_PASSWORD does not go with a password: unset one of the two") }
+        return .password
+    }
+}

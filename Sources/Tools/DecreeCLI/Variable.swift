@@ -1,0 +1,40 @@
+import ArgumentParser
+import ClusterFile
+import Foundation
+
+/// An environment variable that stands in for an option (docs/cli.md, "Variables").
+enum Variable: String {
+    case config = "DECREE_CONFIG"
+    case node = "DECREE_NODE"
+    case data = "DECREE_DATA"
+    case bind = "DECREE_BIND"
+    case port = "DECREE_PORT"
+    case httpPort = "DECREE_HTTP_PORT"
+    case noPassword = "DECREE_NO_PASSWORD"
+    case eventLoops = "DECREE_EVENT_LOOPS"
+    case logFormat = "DECREE_LOG_FORMAT"
+    case logLevel = "DECREE_LOG_LEVEL"
+    case endpoint = "DECREE_ENDPOINT"
+    case user = "DECREE_USER"
+
+    /// Nil if the variable is empty too: Compose passes an unset one on that way.
+    var text: String? {
+        guard let text = ProcessInfo.processInfo.environment[rawValue], !text.isEmpty else { return nil }
+        // Kubernetes sets DECREE_PORT=tcp://10.0.0.1:6379 in every pod that has a Service "decree" in its namespace.
+        return rawValue.hasSuffix("_PORT") && text.contains("://") ? nil : text
+    }
+
+    /// The option if it is given, or else the variable's number or choice.
+    func value<Value: ExpressibleByArgument>(unless option: Value?) throws(ExitFailure) -> Value? {
+        guard option == nil, let text else { return option }
+        if let value = Value(argument: text) { return value }
+        let choices: [String] = Value.allValueStrings
+        throw .usage("\(rawValue) is '\(text)': write \(choices.isEmpty ? "a whole number" : choices.joined(separator: " or "))")
+    }
+
+    func isOn() throws(ExitFailure) -> Bool {
+        guard let text, !["0", "false", "no"].contains(text.lowercased()) else { return false }
+        guard ["1", "true", "yes"].contains(text.lowercased()) else { throw .usage("\(rawValue) is '\(text)': write true or false") }
+        return true
+    }
+}

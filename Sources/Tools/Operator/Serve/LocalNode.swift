@@ -1,0 +1,45 @@
+package import ClusterFile
+import Node
+import Sharding
+
+/// A node on this machine, as `decree serve` finds it.
+package struct LocalNode {
+    package let configurationPath: String
+    package let name: String
+    package let directory: String
+
+    private static let pingSeconds: Int = 5
+
+    /// The defaults are those of a single node.
+    package init(configurationPath: String?, name: String?, directory: String?) {
+        self.name = name ?? "node1"
+        self.directory = directory ?? "decree-data"
+        self.configurationPath = configurationPath ?? self.directory + "/cluster.yaml"
+    }
+
+    /// The address for commands on this machine. With TLS it is the one that the node's certificate names.
+    package func endpoint() throws(ExitFailure) -> String {
+        let preview: NodePreview = try preview()
+        return Self.reaching(preview.cluster.encryption == nil ? preview.listeningAddress : preview.node.client).description
+    }
+
+    /// Returns the address at which the node has answered. A request to log in or to encrypt is an answer too.
+    package func ping() throws(ExitFailure) -> String {
+        let address: Address = Self.reaching(try preview().listeningAddress)
+        do throws(QueryError) {
+            _ = try NodeClient(address, NodeAccess(endpoint: address.description)).ask(["PING"], timeoutSeconds: Self.pingSeconds)
+        } catch {
+            guard error.isAnswer else { throw .unavailable("\(error)") }
+        }
+        return address.description
+    }
+
+    func preview() throws(ExitFailure) -> NodePreview {
+        try NodePreview(configurationPath: configurationPath, nodeName: name, directory: directory)
+    }
+
+    private static func reaching(_ address: Address) -> Address {
+        let loopback: [String: String] = ["0.0.0.0": "127.0.0.1", "::": "::1"]
+        return Address(host: loopback[address.host] ?? address.host, port: address.port)
+    }
+}
