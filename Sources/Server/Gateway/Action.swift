@@ -3,6 +3,7 @@ import RESP
 import Routing
 import Rows
 import ShardState
+import Sharding
 
 /// A request that the shard's leader runs: a script, a function, or a command that the log can't take.
 struct ProcedureRequest {
@@ -29,6 +30,8 @@ enum Action {
     /// Collects all keys, page after page.
     case keys(pattern: [UInt8], Database)
     indirect case administration(AdministrationRequest)
+    /// Joins the connection to another node's client port.
+    indirect case relay(to: Address)
     case reply(Reply)
     case gathered(GatheredReply, isLast: Bool)
     /// Comes after the replies to all earlier commands.

@@ -27,6 +27,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         case gatheredReply
         /// A transaction has requests that need the connection, and these have not run yet.
         case transaction
+        /// The rest of the input is for another node.
+        case relay
     }
 
     let gateway: Gateway
@@ -44,6 +46,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     var flow: ClientFlow
     var waiting: WaitingRequests = WaitingRequests()
     var barrier: Barrier?
+    var relay: NodeRelay?
 
     /// Nil once the connection has released its resources.
     private var context: ChannelHandlerContext?
@@ -112,6 +115,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         var bytes: ByteBuffer = unwrapInboundIn(data)
         gateway.counters.inputBytes += UInt64(bytes.readableBytes)
         guard !flow.isLastTaken else { return }
+        if let relay { return relay.send(bytes) }
         schedule.isReading = true
         stall.hasSent = true
         flow.received()
@@ -159,6 +163,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         if flow.pause == .output { isOutputBehind ? waitForMemory(context) : scheduleProcessing() }
         if flow.pause == .yielding { gateway.scheduler.yieldToOthers(self) }
         closeIfDone(context)
+        relay?.clientWasProcessed()
         if isReadHeldBack, mayRead {
             isReadHeldBack = false
             context.read()
@@ -187,7 +192,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     func closeNow() { context?.close(promise: nil) }
 
     private var mayRead: Bool {
-        flow.mayRead(waitingBytes: reader.bufferedBytes) {
+        if let relay, !flow.isLastTaken { return relay.takesInput }
+        return flow.mayRead(waitingBytes: reader.bufferedBytes) {
             memory.requests.allowsMore(than: reader.bufferedBytes, clients: gateway.connectedClients)
         }
     }
@@ -382,7 +388,7 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// Sends a message that the client has subscribed to, between its replies.
     func push(_ message: ByteBuffer) {
-        guard isOpen, !flow.isLastTaken else { return }
+        guard isOpen, !flow.isLastTaken, relay == nil else { return }
         if replies.heldBytes + message.readableBytes > SharedBound.uncountedBytes {
             updateMemoryAccount()
             let isWithinLimit: Bool = replies.heldBytes + message.readableBytes <= gateway.limits.subscriberBytesMax
@@ -403,6 +409,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     // MARK: - Closing
 
     private func closeIfDone(_ context: ChannelHandlerContext) {
+        // After a half-close, the other node still owes its replies.
+        guard relay == nil || flow.isLastTaken else { return }
         guard flow.beginsClosing(hasReplies: !replies.ring.isEmpty || !replies.output.isEmpty) else { return }
         watchForStall(context)
         // Closing drops the bytes that the socket has not taken yet.
@@ -435,6 +443,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         flow.takeNoMore()
         if isOpen { replies.releaseAdmission() }
         context = nil
+        relay.take()?.close()
         reader.discardInput()
         replies.discardOutput()
         waiting.next = nil

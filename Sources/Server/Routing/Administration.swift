@@ -76,6 +76,8 @@ package protocol NodeHost: AnyObject {
 }
 
 extension Router {
+    package func clientAddress(ofNode name: String) -> Address? { cluster.node(named: name)?.client }
+
     package func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void) {
         switch request {
         case .makeSnapshot(let shard): administer(shard, .makeSnapshot, completion)

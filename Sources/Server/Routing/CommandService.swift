@@ -2,6 +2,7 @@ package import Commands
 package import Replica
 package import Rows
 package import ShardState
+package import Sharding
 
 /// Serves a gateway: takes any command for any keys, finds the shard and its leader, retries, and answers once. Confined to one thread, the
 /// gateway's event loop.
@@ -17,6 +18,8 @@ package protocol CommandService: AnyObject {
     func answerAtOnce(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)?
     /// `completion` is called exactly once, on the same thread, perhaps before this returns.
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void)
+    /// Nil unless the cluster has a node of this name.
+    func clientAddress(ofNode name: String) -> Address?
     func placement(of keys: [Key]) -> KeyPlacement
     var transactionCounts: TransactionCounts { get }
     /// What waits in this event loop's coordinator and shards.
@@ -41,6 +44,7 @@ extension CommandService {
     package func answerAtOnce(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? { nil }
     package var transactionCounts: TransactionCounts { TransactionCounts() }
     package var waits: [Wait] { [] }
+    package func clientAddress(ofNode name: String) -> Address? { nil }
 
     /// For a request of the node itself.
     @discardableResult package func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int? {

@@ -15,7 +15,7 @@ struct WaitingRequests {
     mutating func keepArguments(_ arguments: Arguments, of action: Action, _ gateway: Gateway) {
         let mayLast: Bool =
             switch action {
-            case .blocked, .subscription: true
+            case .blocked, .subscription, .relay: true
             default: gateway.holdsBackClients
             }
         nextArguments = mayLast ? CopiedArguments(arguments) : nil
@@ -45,6 +45,9 @@ extension ClientHandler {
     /// The client's ACL rules have changed.
     func checkWaitingRequests() {
         guard let client else { return }
+        if barrier == .relay, let request = waiting.nextArguments, gateway.refusal(of: request, from: client, in: .alone) != nil {
+            return revoke()
+        }
         if let action = waiting.next {
             var refusal = waiting.nextArguments.flatMap { gateway.refusal(of: $0, from: client, in: .alone) }
             if case .execute(let transaction) = action { refusal = gateway.refusal(of: transaction, from: client) ?? refusal }

@@ -68,6 +68,15 @@ enum DecreeCommands {
         ) { arguments, _, _ in
             .administration(.setMembers(shard: arguments.text(2), nodes: (3..<arguments.count).map(arguments.text)))
         },
+        CommandSpecification(
+            "decree|relay", arity: 3, .administrative + [.noMulti], .server, since: "7.2.0",
+            "Turns this connection into a new one to the named node of the cluster."
+        ) { arguments, _, gateway in
+            guard let address = gateway.service.clientAddress(ofNode: arguments.text(2)) else {
+                throw RequestError("ERR this node knows no node of that name")
+            }
+            return .relay(to: address)
+        },
         // `DECREE REPLICA ADD|WITNESS|REMOVE shard`
         CommandSpecification(
             "decree|replica", arity: 4, .administrative, .server, since: "7.2.0",

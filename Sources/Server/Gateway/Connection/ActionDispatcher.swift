@@ -60,6 +60,9 @@ struct ActionDispatcher {
             // The request keeps its order with the writes around it, like a query.
             guard let sequence = begin(action, .query, .value) else { return }
             gateway.service.administer(request) { [handler] in handler.completed(sequence, withOwnReply: Reply($0)) }
+        case .relay(let address):
+            guard let sequence = begin(action, .alone, .value) else { return }
+            NodeRelay.open(to: address, for: handler, sequence)
         case .keys(let pattern, let database): collectKeys(matching: pattern, in: database, action)
         }
     }

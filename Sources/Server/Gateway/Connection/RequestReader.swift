@@ -33,6 +33,8 @@ final class RequestReader {
     /// Drops the buffered input, and frees its memory.
     func discardInput() { input = ByteBuffer() }
 
+    func takeInput() -> ByteBuffer { exchange(&input, with: ByteBuffer()) }
+
     enum Taken {
         /// The input holds no whole request, or the worker has begun to parse it.
         case nothing

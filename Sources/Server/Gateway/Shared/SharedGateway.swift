@@ -31,6 +31,7 @@ package final class SharedGateway: Sendable {
     let clientCount = Atomic(0)
     /// Scripts of this node's clients that are not answered yet.
     let scriptsUnderway = Atomic(0)
+    let relayCount: Atomic<Int> = Atomic(0)
     let slowLog = Mutex(SlowLog())
     let aclLog = Mutex(ACLLog())
     let latencyEvents: Mutex<LatencyEvents> = Mutex(LatencyEvents())

@@ -10,6 +10,8 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         package var status: StatusDocument?
         /// The reason why there is no status.
         package var error: String?
+        /// The endpoint through which the node has answered. Nil if it has answered at `client`.
+        package var via: String?
 
         package init(name: String, datacenter: String, client: String, _ result: Result<StatusDocument, some Error>) {
             self.name = name

@@ -30,6 +30,9 @@ final class ConnectedNodes: BackupSource {
     /// The cluster of the last status. Each new connection has to lead there.
     private var identity: ClusterIdentity?
 
+    /// The name of the node that a status has had at each address.
+    private var names: [String: String] = [:]
+
     /// How far the nodes' clocks are ahead of this machine's.
     private var clockOffset: Int64 = 0
 
@@ -69,9 +72,12 @@ final class ConnectedNodes: BackupSource {
         }
         try status.withMap.requireOneHistory()
         identity = ClusterIdentity(status)
-        for node in status.nodes where node.status != nil { confirmed[node.client] = identity }
+        for node in status.nodes { names[node.client] = node.name }
+        for node in status.nodes where node.status != nil && node.via == nil { confirmed[node.client] = identity }
         takeClocks(of: status, asked: asked)
         others = status.nodes.filter { $0.status != nil }.map(\.client) + status.nodes.filter { $0.status == nil }.map(\.client)
+        // A cluster that was restored from this one may run at the advertised addresses.
+        if access.routes.entry?.advertised == .otherNode { others = [] }
         return status
     }
 
@@ -101,11 +107,7 @@ final class ConnectedNodes: BackupSource {
         let kept: NodeClient? = idle[node]?.popLast()
         let began: Int64 = milliseconds
         do {
-            let client: NodeClient = try kept ?? NodeClient(Address(client: node), access, replyBytesMax: Self.replyBytesMax)
-            if kept == nil {
-                try identity?.check(client, seconds: min(seconds, 10))
-                connectionCount += 1
-            }
+            let client: NodeClient = try kept ?? connect(to: node, seconds: min(seconds, 10))
             try client.request(["DECREE"] + words, timeoutSeconds: min(seconds, 30))
             let result: Result<Reply, QueryError> = try answer(of: client, seconds: seconds, meanwhile: meanwhile)
             // A connection from before the cluster got its password has not logged in.
@@ -117,6 +119,15 @@ final class ConnectedNodes: BackupSource {
             // The node may have closed an idle connection, and all requests of a backup can be repeated.
             return kept == nil || error.isSilence ? .failure(error) : try ask(node, words, seconds: seconds, meanwhile: meanwhile)
         }
+    }
+
+    private func connect(to address: String, seconds: Int) throws(QueryError) -> NodeClient {
+        guard let name = names[address] else { throw QueryError("no node of the cluster has the address \(address)") }
+        let routes: NodeRoutes = NodeRoutes(access: access, replyBytesMax: Self.replyBytesMax, seconds: seconds)
+        let connection: NodeRoutes.Connection = try routes.connect(to: RouteTable.Target(name: name, address: Address(client: address)))
+        try identity?.check(connection.status, at: address)
+        connectionCount += 1
+        return connection.client
     }
 
     private func answer(of client: NodeClient, seconds: Int, meanwhile: () throws -> Void) throws -> Result<Reply, QueryError> {

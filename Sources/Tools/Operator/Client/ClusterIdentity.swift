@@ -1,10 +1,11 @@
 import Node
+import Sharding
 
 /// Tells a cluster from others. An address that a node advertises may lead elsewhere from this machine, as beside a tunnel or a container.
 struct ClusterIdentity {
     let name: String
     /// By the name of the group. Two clusters may have the same name, and never the same genesis.
-    private let geneses: [String: String]
+    private var geneses: [String: String]
 
     init(_ node: StatusDocument) { self.init(node.cluster, [node]) }
 
@@ -18,10 +19,16 @@ struct ClusterIdentity {
 
     func fits(_ other: ClusterIdentity) -> Bool { name == other.name && geneses.allSatisfy { other.geneses[$0] ?? $1 == $1 } }
 
+    /// Adds the groups that have begun since.
+    mutating func learn(from other: ClusterIdentity) { geneses.merge(other.geneses) { own, _ in own } }
+
     /// Throws unless the connection leads to a node of this cluster.
     func check(_ client: NodeClient, seconds: Int) throws(QueryError) {
-        let node: StatusDocument = try client.status(seconds: seconds)
-        guard fits(ClusterIdentity(node)) else { throw QueryError("\(client.address) leads to another cluster, named \(node.cluster)") }
+        try check(client.status(seconds: seconds), at: client.address.description)
+    }
+
+    func check(_ node: StatusDocument, at address: String) throws(QueryError) {
+        guard fits(ClusterIdentity(node)) else { throw QueryError("\(address) leads to another cluster, named \(node.cluster)") }
     }
 }
 

@@ -3,6 +3,7 @@ import Foundation
 package import Node
 import RESP
 package import Sharding
+import Synchronization
 
 /// Collects the status over the nodes' client ports.
 extension ClusterStatus {
@@ -16,23 +17,21 @@ extension ClusterStatus {
         }
         let first: StatusDocument
         do {
-            first = try status(of: address, access)
+            first = try NodeRoutes(access: access).enter(at: address)
         } catch {
             throw .unavailable("\(error)" + (error.isAnswer ? "" : "; name another node with --endpoint HOST:PORT"))
         }
-        let answers = first.nodes.map { member in
-            let result = Result { () throws(QueryError) -> StatusDocument in
-                member.name == first.node ? first : try status(of: Address(client: member.client), access)
-            }
-            return Answer(name: member.name, datacenter: member.datacenter, client: member.client, result)
+        let entry: RouteTable.Entry? = access.routes.entry
+        // The endpoint may be a load balancer. So the advertised address is better, if it leads to the same node. No two nodes get one address.
+        let showsEndpoint: Bool = entry?.advertised != .sameNode && !first.nodes.contains { $0.client == address.description }
+        let answers: [Answer] = concurrently(first.nodes) { member in
+            let client: String = showsEndpoint && member.name == entry?.status.node ? address.description : member.client
+            guard member.name == first.node else { return answer(of: member.name, in: member.datacenter, at: client, access) }
+            var own: Answer = Answer(name: member.name, datacenter: member.datacenter, client: client, Result<_, QueryError>.success(first))
+            if entry?.advertised != .sameNode, client != address.description { own.via = address.description }
+            return own
         }
-        var all: ClusterStatus = ClusterStatus(cluster: first.cluster, nodes: answers).withoutOtherNodes
-        guard let own = answers.firstIndex(where: { $0.name == first.node && $0.client != address.description }) else { return all }
-        // The endpoint may be a load balancer. So among several nodes the advertised address is better, if it leads to the same one.
-        let reachesOthers: Bool = all.nodes.count { $0.status != nil } > 1
-        let direct: StatusDocument? = reachesOthers ? try? status(of: Address(client: answers[own].client), access) : nil
-        if direct?.isOfSameProcess(as: first) != true { all.nodes[own].client = address.description }
-        return all
+        return ClusterStatus(cluster: first.cluster, nodes: answers).withoutOtherNodes
     }
 
     package static func gather(configurationPath: String, _ access: NodeAccess) throws(ExitFailure) -> ClusterStatus {
@@ -43,16 +42,17 @@ extension ClusterStatus {
 
     /// Asks every node that a cluster file names. `addresses` are those of nodes that still listen elsewhere.
     static func gather(_ cluster: ClusterDescription, _ access: NodeAccess, at addresses: [String: Address] = [:]) -> ClusterStatus {
-        gather(cluster, at: addresses) { _, address in Result { () throws(QueryError) in try status(of: address, access) } }
+        let answers: [Answer] = concurrently(cluster.nodes) { node in
+            answer(of: node.name, in: node.datacenter, at: (addresses[node.name] ?? node.client).description, access)
+        }
+        return ClusterStatus(cluster: cluster.name, nodes: answers)
     }
 
     package static func gather(
-        _ cluster: ClusterDescription, at addresses: [String: Address] = [:],
-        ask: (NodeDescription, Address) throws -> Result<StatusDocument, QueryError>
+        _ cluster: ClusterDescription, ask: (NodeDescription, Address) throws -> Result<StatusDocument, QueryError>
     ) rethrows -> ClusterStatus {
         let answers = try cluster.nodes.map { node in
-            let address = addresses[node.name] ?? node.client
-            return Answer(name: node.name, datacenter: node.datacenter, client: address.description, try ask(node, address))
+            Answer(name: node.name, datacenter: node.datacenter, client: node.client.description, try ask(node, node.client))
         }
         return ClusterStatus(cluster: cluster.name, nodes: answers)
     }
@@ -75,8 +75,37 @@ extension ClusterStatus {
     /// Sends one of Decree's own commands to a node, at the address where it was asked for its status.
     func ask(_ node: String, _ arguments: [String], _ access: NodeAccess, seconds: Int = 5) throws(QueryError) -> Reply {
         guard let answer = nodes.first(where: { $0.name == node }) else { throw QueryError("the cluster file does not have it") }
-        let client = try NodeClient(Address(client: answer.client), access)
-        return try client.ask(["DECREE"] + arguments, timeoutSeconds: seconds)
+        let target: RouteTable.Target = RouteTable.Target(name: node, address: try Address(client: answer.client))
+        return try NodeRoutes(access: access).ask(target, ["DECREE"] + arguments, seconds: seconds)
+    }
+
+    private static func answer(of name: String, in datacenter: String, at client: String, _ access: NodeAccess) -> Answer {
+        var isRelayed: Bool = false
+        let result: Result<StatusDocument, QueryError> = Result { () throws(QueryError) -> StatusDocument in
+            let target: RouteTable.Target = RouteTable.Target(name: name, address: try Address(client: client))
+            let status: StatusDocument = try NodeRoutes(access: access).status(of: target)
+            isRelayed = access.routes.way(to: target) == .throughEndpoint
+            return status
+        }
+        var answer: Answer = Answer(name: name, datacenter: datacenter, client: client, result)
+        if isRelayed, client != access.endpoint { answer.via = access.endpoint }
+        return answer
+    }
+
+    /// Each node gets a thread, so that distances and timeouts do not add up.
+    private static func concurrently<Member: Sendable>(_ nodes: [Member], _ ask: @escaping @Sendable (Member) -> Answer) -> [Answer] {
+        let answers: Mutex<[Answer?]> = Mutex(nodes.map { _ in nil })
+        let group: DispatchGroup = DispatchGroup()
+        for (index, node) in nodes.enumerated() {
+            group.enter()
+            Thread.detachNewThread {
+                let answer: Answer = ask(node)
+                answers.withLock { $0[index] = answer }
+                group.leave()
+            }
+        }
+        group.wait()
+        return answers.withLock { $0.compactMap(\.self) }
     }
 }
 

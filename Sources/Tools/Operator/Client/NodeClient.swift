@@ -13,8 +13,11 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     let isAnswer: Bool
     /// The connection is open, and nothing has come in time.
     let isSilence: Bool
+    /// The endpoint is willing to relay, and does not reach the node.
+    let isBehindRelay: Bool
 
-    package init(_ description: String, isAnswer: Bool = false, isSilence: Bool = false) {
+    package init(_ description: String, isAnswer: Bool = false, isSilence: Bool = false, isBehindRelay: Bool = false) {
+        self.isBehindRelay = isBehindRelay
         self.isSilence = isSilence
         self.description = description
         self.isAnswer = isAnswer
@@ -22,7 +25,7 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
 }
 
 /// The endpoint and credentials with which the operator's commands connect.
-package struct NodeAccess: Hashable, Sendable {
+package struct NodeAccess: Sendable {
     /// The client address of any node.
     package let endpoint: String
     /// Nil for a cluster without users.
@@ -32,6 +35,8 @@ package struct NodeAccess: Hashable, Sendable {
     package let authorityPath: String?
     /// Nil unless the cluster lets only certified clients in.
     package let certificate: ClientCertificate?
+    /// Copies share what has been found out from this endpoint.
+    let routes: RouteTable = RouteTable()
 
     package init(
         endpoint: String, user: String? = nil, password: String? = nil, authorityPath: String? = nil, certificate: ClientCertificate? = nil
@@ -44,7 +49,8 @@ package struct NodeAccess: Hashable, Sendable {
     }
 
     func at(_ other: String) -> NodeAccess {
-        NodeAccess(endpoint: other, user: user, password: password, authorityPath: authorityPath, certificate: certificate)
+        guard other != endpoint else { return self }
+        return NodeAccess(endpoint: other, user: user, password: password, authorityPath: authorityPath, certificate: certificate)
     }
 }
 
@@ -77,6 +83,20 @@ final class NodeClient: Sendable {
 
     deinit {
         stream.channel.close(promise: nil)
+    }
+
+    var isConnected: Bool { stream.channel.isActive }
+
+    /// Turns the connection into one to another node of the same cluster. TLS and the login begin again, with that node.
+    func relay(to node: String, _ access: NodeAccess, seconds: Int) throws(QueryError) {
+        _ = try ask(["DECREE", "RELAY", node], timeoutSeconds: seconds)
+        isLoginDue.withLock { $0 = true }
+        guard let tls = try Self.context(of: access, comparesHosts: false) else { return }
+        let added: EventLoopFuture<Void> = stream.channel.eventLoop.submit { [stream] in
+            let handler: any ChannelHandler = try tls.authority.handler(tls.context, relayedTo: node)
+            try stream.channel.pipeline.syncOperations.addHandler(handler, position: .before(stream.inbox))
+        }
+        do { try added.wait() } catch { throw failure(.closed) }
     }
 
     /// Returns the answer to one command. Throws if the node answers with an error; the text includes its code.
@@ -170,10 +190,11 @@ final class NodeClient: Sendable {
     }
 
     /// Nil for a cluster that does not encrypt.
-    static func context(of access: NodeAccess) throws(QueryError) -> TLS? {
+    static func context(of access: NodeAccess, comparesHosts: Bool = true) throws(QueryError) -> TLS? {
         guard let path = access.authorityPath else { return nil }
         var configuration = TLSConfiguration.makeClientConfiguration()
         configuration.minimumTLSVersion = .tlsv12
+        if !comparesHosts { configuration.certificateVerification = .noHostnameVerification }
         access.certificate?.add(to: &configuration)
         do {
             let authority: Authority = Authority(try NIOSSLCertificate.fromPEMFile(path))

@@ -1,0 +1,101 @@
+import NIOCore
+import NIOPosix
+import RESP
+import Sharding
+import Sockets
+import Synchronization
+
+/// `DECREE RELAY`: copies bytes between a client and another node's client port. It is the handler of the connection to that node.
+///
+/// The relay adds no credentials. The client does its own TLS handshake and login there, so it has only the rights that the other node gives it.
+/// Each side is read only while the other side takes its bytes.
+final class NodeRelay: ChannelDuplexHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundIn = ByteBuffer
+
+    /// Each relay needs a descriptor that the limit on clients does not count.
+    private static let countMax: Int = 256
+    private static let connectTimeout: TimeAmount = .seconds(1)
+
+    private let client: ClientHandler
+    private let node: any Channel
+    private var isReadHeldBack: Bool = false
+    private var isHalfClosed: Bool = false
+
+    private init(_ client: ClientHandler, _ node: any Channel) {
+        self.client = client
+        self.node = node
+    }
+
+    /// Answers the request `sequence`. A failure ends the connection, since requests for the other node may follow in its input.
+    static func open(to address: Address, for client: ClientHandler, _ sequence: Int) {
+        let shared: SharedGateway = client.gateway.shared
+        func fail(_ text: String) {
+            shared.relayCount.subtract(1, ordering: .relaxed)
+            client.completed(sequence, withOwnReply: .error(text))
+            client.stop()
+        }
+        client.barrier = .relay
+        guard shared.relayCount.add(1, ordering: .relaxed).newValue <= countMax else {
+            return fail("BUSY this node relays \(countMax) connections already")
+        }
+        guard let bootstrap = ClientBootstrap(validatingGroup: client.gateway.eventLoop) else {
+            return fail("ERR this node has no sockets")
+        }
+        bootstrap.connectTimeout(connectTimeout).connect(host: address.host, port: address.port).assumeIsolated().whenComplete { result in
+            do { try NodeRelay(client, result.get()).start(sequence) } catch { fail("UNAVAILABLE \(address): \(reason(error))") }
+        }
+    }
+
+    private func start(_ sequence: Int) throws {
+        try node.pipeline.syncOperations.addHandler(self)
+        node.closeFuture.assumeIsolated().whenComplete { [client] _ in
+            client.gateway.shared.relayCount.subtract(1, ordering: .relaxed)
+            client.stop()
+        }
+        client.completed(sequence, withOwnReply: .ok)
+        guard client.isOpen else { return close() }
+        client.relay = self
+        send(client.reader.takeInput())
+    }
+
+    private static func reason(_ error: any Error) -> String {
+        switch error {
+        case let error as NIOConnectionError: error.connectionErrors.first.map { reason($0.error) } ?? "there is no such host"
+        case ChannelError.connectTimeout: "no answer in time"
+        default: Listening.reason(error)
+        }
+    }
+
+    // MARK: - From the client
+
+    var takesInput: Bool { node.isWritable }
+
+    func send(_ bytes: ByteBuffer) { node.writeAndFlush(bytes, promise: nil) }
+
+    func close() { node.close(promise: nil) }
+
+    func clientWasProcessed() {
+        if client.flow.isInputClosed, !exchange(&isHalfClosed, with: true) {
+            // An empty write completes after all writes before it.
+            node.writeAndFlush(ByteBuffer()).whenComplete { [node] _ in node.close(mode: .output, promise: nil) }
+        }
+        if exchange(&isReadHeldBack, with: false) { node.read() }
+    }
+
+    // MARK: - From the other node
+
+    func read(context: ChannelHandlerContext) {
+        if client.replies.output.isWritable, client.replies.output.isEmpty { context.read() } else { isReadHeldBack = true }
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard !client.flow.isLastTaken else { return }
+        client.replies.push(unwrapInboundIn(data))
+        client.scheduleProcessing()
+    }
+
+    func channelWritabilityChanged(context: ChannelHandlerContext) { client.scheduleProcessing() }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { close() }
+}

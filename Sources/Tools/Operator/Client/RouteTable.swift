@@ -1,0 +1,46 @@
+import Node
+import Sharding
+import Synchronization
+
+/// What `NodeRoutes` remembers while a command runs. May be used on any thread.
+final class RouteTable: Sendable {
+    struct Target: Hashable {
+        let name: String
+        let address: Address
+    }
+
+    /// The node that has first answered at the endpoint. Behind a load balancer, others answer there too.
+    struct Entry {
+        /// Where the node's advertised address leads from this machine.
+        enum Advertised { case sameNode, nowhere, otherNode }
+
+        let endpoint: Address
+        let advertised: Advertised
+        var identity: ClusterIdentity
+        /// The node's latest report.
+        var status: StatusDocument
+    }
+
+    enum Way { case direct, throughEndpoint }
+
+    struct Contents {
+        /// Nil without an endpoint, and until it has answered.
+        var entry: Entry?
+        /// The way that has last led to each node.
+        var ways: [Target: Way] = [:]
+        /// A relayed connection takes up to eight round trips to open, so one is kept for each node. No answer is due on these.
+        var idle: [Target: NodeClient] = [:]
+    }
+
+    let contents: Mutex<Contents> = Mutex(Contents())
+
+    var entry: Entry? { contents.withLock { $0.entry } }
+
+    func way(to target: Target) -> Way? { contents.withLock { $0.ways[target] } }
+
+    func takeConnection(to target: Target) -> NodeClient? {
+        contents.withLock { $0.idle.removeValue(forKey: target) }.flatMap { $0.isConnected ? $0 : nil }
+    }
+
+    func keep(_ client: NodeClient, to target: Target) { contents.withLock { $0.idle[target] = client } }
+}
