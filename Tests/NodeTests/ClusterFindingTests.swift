@@ -51,6 +51,14 @@ import Testing
             .map { "\($0.key): \($0.value)" }
     }
 
+    @Test(arguments: [false, true]) func theAdviceForALostReplicaFitsTheSetting(isAutomatic: Bool) throws {
+        let members = [status("dc1", role: "leader"), status("dc2", role: "follower")].map {
+            $0.replacing(#""clients""#, with: #""replacesAutomatically": \#(isAutomatic), "clients""#)
+        }
+        let found = try findings(members + [status("dc3", role: "stranger")], withAdvice: true)
+        #expect(found.map { $0.contains("replaces it by itself") } == [isAutomatic])
+    }
+
     @Test func aHealthyClusterHasNone() throws {
         let reports = [status("dc1", role: "leader"), status("dc2", role: "follower"), status("dc3", role: "follower")]
         #expect(try findings(reports) == [])

@@ -1,4 +1,5 @@
 import ClusterFile
+import Node
 import Operator
 import Paxos
 import Sharding
@@ -61,6 +62,22 @@ import Testing
         try NodeDrain(["n0"], of: running.cluster).edit(&rows)
         rows.set("nodes/n0", to: "removed")
         #expect(try running.with(rows, name: "file").cluster.nodes.count == 5)
+    }
+
+    @Test func aDrainedNodeStaysEmptyUntilItsMarkGoes() throws {
+        let running = try file(twenty)
+        var rows = running.rows
+        try NodeDrain(["n0"], of: running.cluster).edit(&rows)
+        try NodeDrain(["n3"], of: applied(running.with(rows, name: "file"), to: running).cluster).edit(&rows)
+        rows.set("shards/new", to: "{ keys: 'z*' }")
+        func isFilled() throws -> Bool {
+            let cluster = try applied(running.with(rows, name: "file"), to: running).cluster
+            let advice = ClusterBalance(cluster, ClusterStatus(cluster: "c", nodes: [])).advice
+            return advice.contains { "\($0)".contains("n0") } || cluster.shards.flatMap(cluster.nodes).contains(NodeID(rawValue: 1))
+        }
+        #expect(try !isFilled())
+        rows.change(node: "n0", isDrained: false)
+        #expect(try isFilled())
     }
 
     @Test func anUnchangedFileGetsNoLine() throws {

@@ -37,8 +37,21 @@ import Testing
         return ClusterStatus(cluster: "c", nodes: answers)
     }
 
-    private func change(_ from: ParsedFile, _ to: ParsedFile, isOfFile: Bool = false) -> ReadsChange {
-        ReadsChange(from: from.cluster, isOfFile: isOfFile, to: to.cluster)
+    private func change(_ from: ParsedFile, _ to: ParsedFile) -> ReadsChange { ReadsChange(from: from.cluster, to: to.cluster) }
+
+    private func check(_ from: ParsedFile, _ to: ParsedFile, isOfFile: Bool = false) -> ReleaseCheck {
+        ReleaseCheck(from: from.cluster, isOfFile: isOfFile, to: to)
+    }
+
+    @Test(arguments: [("c\n", "c\nreplace: automatic\n"), ("c\n", "c\nreplace: manual\n"), ("D4", "D4, drained: true")])
+    func otherNewFieldsPassThroughTheMapOnceAllNodesKnowThem(old: String, new: String) throws {
+        let running = try file()
+        let next = try ParsedFile(text: running.text.replacing(old, with: new))
+        #expect(try next.rows.cluster(source: "the map").withSettings(of: running.cluster) == next.cluster)
+        #expect(!running.cluster.needsRestart(for: next.cluster))
+        #expect(check(running, next).obstacle(status(running)) == nil)
+        #expect(check(running, next).obstacle(status(running, level: 3, old: "dc2"))?.contains("dc2 runs 0.3.0") == true)
+        #expect(check(running, next).obstacle(status(running, level: 3, down: "dc2"))?.contains("dc2 does not answer") == true)
     }
 
     @Test func aShardOverridesTheClusterAndTheMapHasNoReadLeases() throws {
@@ -70,19 +83,19 @@ import Testing
     @Test func anEarlierReleaseGetsNoMapThatItCannotParse() throws {
         let mixed = status(try file(), old: "dc4")
         #expect(
-            try change(file(), file("everywhere")).obstacle(mixed)
+            try check(file(), file("everywhere")).obstacle(mixed)
                 == "reads: everywhere needs decree 0.4.0 on every node, and dc4 runs 0.3.0: upgrade it first")
-        #expect(try change(file(), file(ofA: "lease")).obstacle(mixed)?.hasPrefix("reads: in the line of a needs") == true)
-        #expect(try change(file(), file("quorum")).obstacle(mixed) == nil)
+        #expect(try check(file(), file(ofA: "lease")).obstacle(mixed)?.hasPrefix("reads: in the line of a needs") == true)
+        #expect(try check(file(), file("quorum")).obstacle(mixed) == nil)
     }
 
     @Test func aNodeThatIsDownCountsByTheLevelOfItsGroups() throws {
         let (off, on) = (try file(), try file("everywhere"))
-        #expect(change(off, on).obstacle(status(off, down: "dc3")) == nil)
-        #expect(change(off, on).obstacle(status(off, level: 3, down: "dc3"))?.contains("dc3 does not answer") == true)
-        #expect(change(off, on).obstacle(status(off, down: "dc4")) != nil)
-        #expect(change(on, on, isOfFile: true).obstacle(status(on, down: "dc4")) != nil)
-        #expect(change(on, on).obstacle(status(on, down: "dc4")) == nil)
+        #expect(check(off, on).obstacle(status(off, down: "dc3")) == nil)
+        #expect(check(off, on).obstacle(status(off, level: 3, down: "dc3"))?.contains("dc3 does not answer") == true)
+        #expect(check(off, on).obstacle(status(off, down: "dc4")) != nil)
+        #expect(check(on, on, isOfFile: true).obstacle(status(on, down: "dc4")) != nil)
+        #expect(check(on, on).obstacle(status(on, down: "dc4")) == nil)
     }
 
     @Test func theStatusShowsTheSettingAndTheHolders() throws {

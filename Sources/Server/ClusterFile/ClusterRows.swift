@@ -54,9 +54,7 @@ package struct ClusterRows: Hashable, Sendable {
     }
 
     /// Each as `name: value`.
-    package func fields(ofShard name: String) -> [String] {
-        Self.fields(try? Yams.compose(yaml: values["shards/\(name)"] ?? "")).map { "\($0.name): \(Self.line($0.value))" }
-    }
+    package func fields(ofShard name: String) -> [String] { fields(ofRow: "shards/\(name)") }
 
     /// A new shard comes behind the one named `after`. Nil deletes the row.
     package mutating func set(_ key: String, to value: String?, after: String? = nil) {
@@ -70,10 +68,11 @@ package struct ClusterRows: Hashable, Sendable {
 
     /// Replaces the shard's fields of the `dropped` names, and those of the same names as the `new` ones.
     package mutating func change(shard: String, dropping dropped: [String] = [], adding new: [String] = []) {
-        func name(_ field: String) -> String { String(field.prefix { $0 != ":" }) }
-        let kept: [String] = fields(ofShard: shard).filter { !(dropped + new.map(name)).contains(name($0)) }
+        change(row: "shards/\(shard)", dropping: dropped, adding: new)
+    }
 
-        set("shards/\(shard)", to: "{ \((kept + new).joined(separator: ", ")) }")
+    package mutating func change(node: String, isDrained: Bool) {
+        change(row: "nodes/\(node)", dropping: ["drained"], adding: isDrained ? ["drained: true"] : [])
     }
 
     /// The nodes whose line says `removed`, by their numbers.
@@ -112,6 +111,16 @@ package struct ClusterRows: Hashable, Sendable {
         var common = one
         for key in one.keys(changedSince: other) { common.values[key] = values[key] }
         return applyingEdits(from: self, to: common)
+    }
+
+    private func fields(ofRow key: String) -> [String] {
+        Self.fields(try? Yams.compose(yaml: values[key] ?? "")).map { "\($0.name): \(Self.line($0.value))" }
+    }
+
+    private mutating func change(row key: String, dropping dropped: [String], adding new: [String]) {
+        func name(_ field: String) -> String { String(field.prefix { $0 != ":" }) }
+        let kept: [String] = fields(ofRow: key).filter { !(dropped + new.map(name)).contains(name($0)) }
+        set(key, to: "{ \((kept + new).joined(separator: ", ")) }")
     }
 
     private func names(_ list: String) -> [String] { values[list]?.split(separator: " ").map(String.init) ?? [] }

@@ -13,7 +13,7 @@ struct Apply: ParsableCommand {
     var config: String
 
     @Option(
-        help: ArgumentHelp("The present client address of a node, if the file gives all running nodes new ones.", valueName: "host:port"))
+        help: ArgumentHelp("The client address of any node, if those in the file are new or out of reach.", valueName: "host:port"))
     var endpoint: String?
 
     @Flag(help: "Only print what would happen.")
@@ -27,9 +27,13 @@ struct Apply: ParsableCommand {
 
     @OptionGroup var login: Login
 
+    @OptionGroup var log: LogOptions
+
     func run() throws {
+        try log.use()
         var change = try ClusterChange(
-            configurationPath: config, access: login.access(endpoint: endpoint ?? ""), epoch: epoch, waitSeconds: wait)
+            configurationPath: config, access: login.access(endpoint: endpoint ?? Variable.endpoint.text ?? ""), epoch: epoch,
+            waitSeconds: wait)
         let hasWork: Bool = try change.showPlan()
         guard !plan else { return }
         if hasWork { try change.run() } else { change.deleteRemovedShards() }

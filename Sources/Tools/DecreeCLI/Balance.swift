@@ -9,16 +9,21 @@ struct Balance: ParsableCommand {
     @Option(help: "The cluster file.", completion: .file())
     var config: String
 
+    @Option(help: ArgumentHelp("The client address of any node, if those in the file are out of reach.", valueName: "host:port"))
+    var endpoint: String?
+
     @Flag(help: "Only print what to change, as without --apply.")
     var plan = false
 
     @Option(help: ArgumentHelp("Only split this shard in the middle, whatever its size.", valueName: "shard"))
     var split: [String] = []
 
-    @Option(help: ArgumentHelp("Only move all replicas off this node, which may be down.", valueName: "node"))
+    @Option(help: ArgumentHelp("Only move all replicas off this node, which may be down, and mark it as drained.", valueName: "node"))
     var drain: [String] = []
 
     @OptionGroup var login: Login
+
+    @OptionGroup var log: LogOptions
 
     @Flag(help: "Write the advice into the file, and carry it out as decree apply does.")
     var apply: Bool = false
@@ -38,7 +43,9 @@ struct Balance: ParsableCommand {
     }
 
     func run() throws {
-        var balance: BalanceRun = BalanceRun(path: config, splitting: split, draining: drain, access: try login.access(endpoint: ""))
+        try log.use()
+        let access: NodeAccess = try login.access(endpoint: endpoint ?? Variable.endpoint.text ?? "")
+        var balance: BalanceRun = BalanceRun(path: config, splitting: split, draining: drain, access: access)
         if let every { try balance.apply(everySeconds: every.count, waitSeconds: wait) }
         if apply { try balance.apply(waitSeconds: wait) } else { try balance.advise() }
     }

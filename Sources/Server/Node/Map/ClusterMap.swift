@@ -34,6 +34,8 @@ package struct MapCopy: Codable, Hashable, Sendable {
     package var map: ClusterMap
     /// The node's cluster file when it adopted the map. Any later difference is an operator's edit.
     var file: ClusterRows
+    /// True if a recovery has made this map.
+    var isRecovered: Bool?
 
     static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/copy.json" }
 

@@ -187,7 +187,8 @@ actor MapFollower {
 
     private func show() async {
         let difference = failure ?? (hasNewSettings ? "it has to start again for its new settings" : edits)
-        let map = StatusDocument.Map(epoch: epoch, change: configuration.copy?.map.change, difference: difference)
+        let map = StatusDocument.Map(
+            epoch: epoch, change: configuration.copy?.map.change, difference: difference, isRecovered: configuration.copy?.isRecovered)
         if map != shown { await runtime.show(map, removed: configuration.copy?.map.rows.removedNodes ?? [:]) }
         shown = map
     }

@@ -34,7 +34,7 @@ package struct NodeRecovery {
         try Self.make("\(work)/former")
         let epoch: Int = max(configuration.copy?.map.epoch ?? 0, ClusterMap.firstEpoch) + Self.epochsSkipped
         // The node's own file stays as it is, and names the nodes with which the cluster can grow again.
-        try MapCopy(map: ClusterMap(epoch: epoch, rows: rows), file: configuration.file.rows).write("\(work)/new")
+        try MapCopy(map: ClusterMap(epoch: epoch, rows: rows), file: configuration.file.rows, isRecovered: true).write("\(work)/new")
         try Self.sync("\(work)/new/\(map)")
         try Self.move(work, to: "\(directory)/\(Self.decided)")
         return lines
@@ -43,6 +43,7 @@ package struct NodeRecovery {
     private var rowsWithoutOthers: ClusterRows {
         var rows: ClusterRows = configuration.rows
         for node in configuration.cluster.nodes where node.id != configuration.node.id { rows.set("nodes/\(node.name)", to: "removed") }
+        rows.change(node: configuration.node.name, isDrained: false)
         for key in ["settings/replicas", "settings/placed"] { rows.set(key, to: nil) }
         for shard in configuration.cluster.shards + configuration.cluster.removedShards {
             rows.change(shard: shard.name, dropping: ["nodes", "replicas", "witnesses", "leader"])

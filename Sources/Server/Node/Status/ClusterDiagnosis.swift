@@ -201,7 +201,7 @@ package struct ClusterDiagnosis {
             case .lost(let node):
                 (
                     .warning, "\(name(node)) has lost its \(replica) of \(names), which \(verb("do")) not vote any more.",
-                    "Run decree replace --endpoint \(status.nodes[node].client) --node \(status.nodes[node].name)."
+                    status.replacementAdvice(for: status.nodes[node])
                 )
             case .stall(let node, let cause, let stopsShard):
                 (

@@ -27,6 +27,14 @@ extension ClusterStatus {
         var steps = newestShards.indices.flatMap { row($0).steps }
         if steps.count > Self.stepsShownMax { steps[Self.stepsShownMax...] = ["\(steps.count - Self.stepsShownMax) more"] }
         var findings = hasMajorities ? nodes.compactMap { finding(of: $0, newestEpoch: map.epoch) } : []
+        if map.isRecovered == true, nodes.count == 1 {
+            findings.append(
+                ClusterFinding(
+                    weight: .warning, text: "Since the recovery, \(nodes[0].name) has the only copy of each shard.",
+                    advice:
+                        "Start the other nodes with empty directories, and run decree apply. To stay with one node, apply the file of DECREE CONFIG."
+                ))
+        }
         let parts = [
             map.change.map { "A change is under way: \($0)." }, steps.isEmpty ? nil : "Still to do: \(steps.joined(separator: "; ")).",
         ].compactMap(\.self)
@@ -43,6 +51,14 @@ extension ClusterStatus {
         return findings
     }
 
+    /// For a node that has lost replicas. The leaders replace it, so its own setting does not count.
+    func replacementAdvice(for node: Answer) -> String {
+        let command: String = "decree replace --endpoint \(node.via ?? node.client) --node \(node.name)"
+        let others: [StatusDocument] = nodes.filter { $0.name != node.name }.compactMap(\.status)
+        guard !others.isEmpty, others.allSatisfy({ $0.replacesAutomatically == true }) else { return "Run \(command)." }
+        return "The cluster replaces it by itself. If this lasts, run \(command)."
+    }
+
     private static let stepsShownMax = 8
 
     private func finding(of node: Answer, newestEpoch: Int) -> ClusterFinding? {
@@ -55,7 +71,7 @@ extension ClusterStatus {
         if isNew || map.replica?.role == ShardReport.Role.notMember.rawValue, mapVoters.contains(node.name) {
             return .init(
                 weight: .warning, text: "\(node.name) has lost its replica of the map.",
-                advice: "Run decree replace --endpoint \(node.client) --node \(node.name).")
+                advice: replacementAdvice(for: node))
         }
         guard max(map.epoch, ClusterMap.firstEpoch) < newestEpoch else { return nil }
         return .init(weight: .passing, text: "\(node.name) is at epoch \(map.epoch) of the map.", advice: "It follows by itself.")

@@ -48,7 +48,8 @@ package struct StatusComposer {
             nodes: cluster.nodes.map {
                 .init(name: $0.name, datacenter: $0.datacenter, peer: $0.peer.description, client: $0.client.description)
             },
-            shards: cluster.shards.map(view), peers: peers.map(status), transport: StatusDocument.Transport(counters), map: map)
+            shards: cluster.shards.map(view), peers: peers.map(status), transport: StatusDocument.Transport(counters), map: map,
+            replacesAutomatically: cluster.settings.replacement == .automatic ? true : nil)
     }
 
     private func status(_ shard: ShardDescription, _ report: ShardReport) -> StatusDocument.Shard {

@@ -27,6 +27,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var backupAgeSeconds: Int64?
     /// Nil without TLS.
     package var certificate: Certificate?
+    /// True with `replace: automatic`. Nil otherwise.
+    package var replacesAutomatically: Bool?
 
     /// Negative once it has expired.
     package struct Certificate: Codable, Hashable, Sendable {
@@ -43,6 +45,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         /// Why the node does not run as the map says, and what to do.
         package var difference: String?
         package var replica: Shard?
+        /// True from a `decree recover` until the next `decree apply`. Nil otherwise.
+        package var isRecovered: Bool?
     }
 
     package struct Member: Codable, Hashable, Sendable {

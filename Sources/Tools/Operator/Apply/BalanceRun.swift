@@ -25,23 +25,23 @@ package struct BalanceRun {
     }
 
     package mutating func advise() throws(ExitFailure) {
-        let file: ParsedFile = try ParsedFile(path: path)
-        if try edited(file) != file.rows { printNow("write this into \(path), and run decree apply") }
+        let (file, status): (ParsedFile, ClusterStatus) = try present()
+        if try edited(file, status) != file.rows { printNow("write this into \(path), and run decree apply") }
     }
 
     /// Only a file that the cluster runs with is edited. Any other has changes of an operator, or would take such changes back.
     package mutating func apply(waitSeconds: Int) throws(ExitFailure) {
-        let file: ParsedFile = try ParsedFile(path: path)
+        let (file, status): (ParsedFile, ClusterStatus) = try present()
         var change: ClusterChange = try ClusterChange(file, path: path, access: access, epoch: nil, waitSeconds: waitSeconds)
         guard change.map.next == change.map.former else {
             throw .configuration("the cluster does not run with \(path): see the difference with decree apply --plan, and apply it first")
         }
         if change.map.former.change == nil {
-            let next: ParsedFile = try file.with(try edited(file), name: path)
+            let next: ParsedFile = try file.with(try edited(file, status), name: path)
             guard next.rows != file.rows else { return }
             change = try ClusterChange(next, path: path, access: access, epoch: change.map.former.epoch, waitSeconds: waitSeconds)
             guard try change.showPlan() else { return }
-            try next.store(at: path)
+            if isWritable { try next.store(at: path) } else { try printMissingLines(of: next) }
         }
         try change.run()
     }
@@ -55,9 +55,55 @@ package struct BalanceRun {
         }
     }
 
+    /// A new file takes the place of the old one, so the directory counts too. Root could write a file that is marked read-only.
+    private var isWritable: Bool {
+        let file: URL = URL(fileURLWithPath: path).resolvingSymlinksInPath()
+        var facts: stat = stat()
+        return stat(file.path, &facts) == 0 && facts.st_mode & 0o222 != 0
+            && [file, file.deletingLastPathComponent()].allSatisfy { FileManager.default.isWritableFile(atPath: $0.path) }
+    }
+
+    /// The file to begin with, and the status of its nodes. A read-only file lacks the edits of earlier runs, so it gets the map's rows.
+    private func present() throws(ExitFailure) -> (file: ParsedFile, status: ClusterStatus) {
+        let file: ParsedFile = try ParsedFile(path: path)
+        let addresses: [String: Address] = try MapChange.presentAddresses(access, file.cluster, path)
+        let status: ClusterStatus = ClusterStatus.gather(file.cluster, access, at: addresses).withoutOtherNodes
+        guard !isWritable, status.newestMap?.epoch ?? 0 > ClusterMap.firstEpoch else { return (file, status) }
+        let current: ParsedFile = try file.with(MapChange.currentMap(status, access).rows, name: path)
+        return (current, ClusterStatus.gather(current.cluster, access, at: addresses).withoutOtherNodes)
+    }
+
+    private func printMissingLines(of next: ParsedFile) throws(ExitFailure) {
+        let keys: [String] = next.rows.keys(changedSince: try ParsedFile(path: path).rows).filter { !ClusterRows.remembered.contains($0) }
+        guard !keys.isEmpty else { return }
+        printNow(
+            "\(path) is read-only, so only the cluster changes. Give its source these lines, or the next decree apply takes them back:")
+        printLines(keys, of: next.rows)
+    }
+
+    private func printLines(_ keys: [String], of rows: ClusterRows) {
+        for key in keys { printNow("  \(key.drop { $0 != "/" }.dropFirst()): \(rows.values[key] ?? "(delete this line)")") }
+    }
+
+    private func drained(_ file: ParsedFile, placed: ClusterDescription, running: ClusterDescription, _ status: ClusterStatus)
+        throws(ExitFailure) -> ClusterRows
+    {
+        let drain: NodeDrain = try NodeDrain(draining, of: placed)
+        var rows: ClusterRows = file.rows
+        drain.edit(&rows)
+        let isOfFile: Bool = status.newestMap?.epoch ?? 0 <= ClusterMap.firstEpoch
+        if let obstacle = ReleaseCheck(from: running, isOfFile: isOfFile, to: try file.with(rows, name: path)).obstacle(status) {
+            printNow("warning: a later decree balance may fill \(NameList.text(draining)) again, since \(obstacle)")
+            rows = file.rows
+            drain.edit(&rows, marksNodes: false)
+        }
+        printLines(rows.keys(changedSince: file.rows), of: rows)
+        if rows == file.rows { printNow("no shard has a replica on \(NameList.text(draining)): there is nothing to change") }
+        return rows
+    }
+
     /// Prints the advice, and returns the file's rows with it.
-    private mutating func edited(_ file: ParsedFile) throws(ExitFailure) -> ClusterRows {
-        let status: ClusterStatus = ClusterStatus.gather(file.cluster, access).withoutOtherNodes
+    private mutating func edited(_ file: ParsedFile, _ status: ClusterStatus) throws(ExitFailure) -> ClusterRows {
         var rows: ClusterRows = file.rows
         for shard in Set(splitting).sorted() { try split(shard, of: file.cluster, in: &rows, status) }
         guard splitting.isEmpty else { return rows }
@@ -65,15 +111,10 @@ package struct BalanceRun {
             try? MapChange.cluster(of: $0.name, status, access)
         }
         let placed: ClusterDescription = running.flatMap { try? FileMemory.add(of: $0, to: file, name: path).cluster } ?? file.cluster
-        guard draining.isEmpty else {
-            try NodeDrain(draining, of: placed).edit(&rows)
-            for name in placed.shards.map(\.name) where rows.fields(ofShard: name) != file.rows.fields(ofShard: name) {
-                printNow("  \(name): \(rows.values["shards/\(name)"] ?? "")")
-            }
-            if rows == file.rows { printNow("no shard has a replica on \(NameList.text(draining)): there is nothing to change") }
-            return rows
-        }
-        if case let silent = status.nodes.filter({ $0.status == nil }).map(\.name), !silent.isEmpty {
+        guard draining.isEmpty else { return try drained(file, placed: placed, running: running ?? placed, status) }
+        if case let silent = status.nodes.filter({ $0.status == nil && placed.node(named: $0.name)?.isDrained != true }).map(\.name),
+            !silent.isEmpty
+        {
             throw .unavailable("\(silent.joined(separator: ", ")) of \(path) do not answer, so nobody knows what every node has to do")
         }
         let advice: [ClusterBalance.Advice] = ClusterBalance(placed, status).advice

@@ -26,7 +26,7 @@ package struct ClusterBalance: Hashable, Sendable {
     // MARK: Replicas
 
     /// Moves replicas from the node with the most to the one with the fewest, as long as that makes a difference. A shard stays in as many datacenters as
-    /// before. Shards with a replica on every node, or with witnesses, are left alone.
+    /// before. Shards with a replica on every node, or with witnesses, are left alone. So are drained nodes.
     private mutating func balancedReplicas() -> [[String]] {
         var hosts = cluster.shards.map { shard in
             cluster.nodes(of: shard).filter { !shard.witnesses.contains($0) }.compactMap { cluster.node($0)?.name }
@@ -43,7 +43,7 @@ package struct ClusterBalance: Hashable, Sendable {
     }
 
     private func nextMove(_ hosts: [[String]]) -> (ordinal: Int, from: String, to: String)? {
-        let counts = cluster.nodes.map { node in (name: node.name, count: hosts.count { $0.contains(node.name) }) }
+        let counts = cluster.nodes.filter { !$0.isDrained }.map { node in (name: node.name, count: hosts.count { $0.contains(node.name) }) }
         for from in counts.sorted(by: { $0.count > $1.count }) {
             for to in counts.sorted(by: { $0.count < $1.count }) where from.count - to.count > 1 {
                 let ordinal = hosts.indices.first { ordinal in

@@ -136,6 +136,11 @@ package struct ClusterChange {
 
     private func checkRemovals(_ status: ClusterStatus) throws(ExitFailure) {
         let removed = removed
+        if let entry = access.routes.entry?.status.node, removed.contains(entry),
+            status.nodes.contains(where: { $0.name != entry && $0.via != nil })
+        {
+            throw .configuration("\(entry) relays this command, and exits once it is removed: name a node that stays with --endpoint")
+        }
         for shard in map.running.shards {
             let placed = map.running.nodes(of: shard).compactMap { map.running.node($0)?.name }
             guard let node = (status.voters(of: shard.name) ?? placed).first(where: removed.contains) else { continue }

@@ -22,7 +22,8 @@ package enum FileMemory {
         let present: [(String, [NodeID])] = running.shards.filter { counted.contains($0.name) }.map { ($0.name, running.nodes(of: $0)) }
         rows.set("settings/placed", to: text(present, fresh))
         let kept: ClusterDescription = try rows.cluster(source: name)
-        let hosts: [[NodeID]] = sharing(kept, with: kept.nodes.map(\.id).filter { running.node($0) == nil }, movable: counted)
+        let hosts: [[NodeID]] = sharing(
+            kept, with: kept.nodes.filter { !$0.isDrained }.map(\.id).filter { running.node($0) == nil }, movable: counted)
         let placed: [(String, [NodeID])] = zip(kept.shards.map(\.name), hosts).filter { counted.contains($0.0) }
         rows.set("settings/placed", to: hosts == fresh.shards.map(fresh.nodes) ? nil : text(placed, fresh))
         return try file.with(rows, name: name)

@@ -24,7 +24,8 @@ struct MapChange {
     /// A new cluster needs time to create its map, and so does an election.
     private static let readingSeconds = 10
     private static let timeoutSeconds = 30
-    private static let endpointAdvice: String = "if the file changes addresses, name a present one with decree apply --endpoint HOST:PORT"
+    private static let endpointAdvice: String =
+        "if the file changes addresses, or they are out of reach, name a present one with decree apply --endpoint HOST:PORT"
 
     /// Reads the map, and asks the nodes. Throws if a node rejects the file.
     init(_ given: ParsedFile, path: String, access: NodeAccess, waitSeconds: Int) throws(ExitFailure) {
@@ -32,7 +33,12 @@ struct MapChange {
         self.path = path
         self.access = access
         self.waitSeconds = waitSeconds
-        let present: [String: Address] = try Self.presentAddresses(access, file.cluster, path)
+        var present: [String: Address] = [:]
+        do throws(ExitFailure) { present = try Self.presentAddresses(access, file.cluster, path) } catch {
+            // An interrupted run may have moved the endpoint's node already.
+            guard error.isUnavailable else { throw error }
+            printNow("\(access.endpoint) gives no status (\(error)): going on with the addresses of \(path)")
+        }
         func gather() -> ClusterStatus { .gather(given.cluster, access, at: present) }
         try Self.checkNodes(gather(), path)
         let (node, json) = try Self.askMap([], access, seconds: min(waitSeconds, Self.readingSeconds), status: gather)
@@ -42,8 +48,9 @@ struct MapChange {
                 try Self.cluster(of: node, gather(), access)
             }
         let status = Self.status(file.cluster, running, access)
-        reads = ReadsChange(from: running, isOfFile: former.epoch <= ClusterMap.firstEpoch, to: file.cluster)
-        if let obstacle = reads.obstacle(status) { throw .configuration(obstacle) }
+        reads = ReadsChange(from: running, to: file.cluster)
+        let releases: ReleaseCheck = ReleaseCheck(from: running, isOfFile: former.epoch <= ClusterMap.firstEpoch, to: file)
+        if let obstacle = releases.obstacle(status) { throw .configuration(obstacle) }
         // An earlier release would refuse the further lines. A map that has them keeps them, or its shards would move.
         if !status.showsEarlierRelease || ClusterRows.remembered.contains(where: { former.rows.values[$0] != nil }) {
             file = try FileMemory.add(of: running, to: given, name: path)
@@ -53,7 +60,10 @@ struct MapChange {
         for node in status.nodes where node.status != nil {
             effects[node.name] = try Self.effect(of: file, path, on: node.name, status, access)
         }
-        let isInMap = former.rows == file.rows && (former.change != nil || effects.values.allSatisfy { $0 == .same })
+        // A new epoch ends the warning about a recovery.
+        let isInMap =
+            former.rows == file.rows && status.newestMap?.isRecovered != true
+            && (former.change != nil || effects.values.allSatisfy { $0 == .same })
         // After the loss of a map, a node may be ahead of the new one.
         let newestEpoch = max(former.epoch, status.newestMap?.epoch ?? 0)
         let keys = file.rows.keys(changedSince: former.rows)
@@ -96,22 +106,33 @@ struct MapChange {
         for node in file.cluster.nodes { _ = try sendTake(node.name, [json], before) }
         var current = status()
         for name in file.cluster.nodes.map(\.name) {
-            let effect = current.answers(name) ? try Self.effect(of: file, path, on: name, current, access) : nil
-            if effect == .restart { try wait { status().obstacle(toRestartOf: name) } }
-            guard effect != nil, let reply = try sendTake(name, [json, file.text], current) else {
-                printNow("\(name): does not answer, and follows the map once it runs")
-                continue
+            if try deliver(json, to: name, &current) { continue }
+            // A broken tunnel looks as if all nodes were down. They would all restart at once after the change.
+            try wait {
+                current = status()
+                return current.nodes.contains { $0.status != nil } ? nil : "no node answers any more: run this again"
             }
-            if case .simple(let text) = reply, reply != .ok { printNow("\(name): \(text)") }
-            if effect == .restart {
-                try wait {
-                    current = status()
-                    let effect = try? Self.effect(of: file, path, on: name, current, access)
-                    return effect == .same ? nil : "\(name) has not started with \(path): its log says why"
-                }
-            }
-            if effects[name] != .same { printNow("\(name): runs with the new cluster file") }
+            if try !deliver(json, to: name, &current) { printNow("\(name): does not answer, and follows the map once it runs") }
         }
+    }
+
+    /// Gives a node the file, and waits for its restart if it needs one. Returns false if the node does not answer.
+    private func deliver(_ json: String, to name: String, _ current: inout ClusterStatus) throws(ExitFailure) -> Bool {
+        guard current.answers(name), let effect = try Self.effect(of: file, path, on: name, current, access) else { return false }
+        if effect == .restart { try wait { status().obstacle(toRestartOf: name) } }
+        guard let reply = try sendTake(name, [json, file.text], current) else { return false }
+        if case .simple(let text) = reply, reply != .ok { printNow("\(name): \(text)") }
+        if effect == .restart {
+            let advice: String =
+                "its log says why" + (name == access.routes.entry?.status.node ? ", unless a tunnel at \(access.endpoint) has ended" : "")
+            try wait {
+                current = status()
+                let effect: FileEffect? = try? Self.effect(of: file, path, on: name, current, access)
+                return effect == .same ? nil : "\(name) has not started with \(path): \(advice)"
+            }
+        }
+        if effects[name] != .same { printNow("\(name): runs with the new cluster file") }
+        return true
     }
 
     func finish() throws(ExitFailure) {
@@ -153,6 +174,10 @@ struct MapChange {
         }
     }
 
+    static func currentMap(_ status: ClusterStatus, _ access: NodeAccess) throws(ExitFailure) -> ClusterMap {
+        try ClusterMap(json: askMap([], access, seconds: readingSeconds, status: { status }).reply.text ?? "")
+    }
+
     static func cluster(of node: String, _ status: ClusterStatus, _ access: NodeAccess) throws(ExitFailure) -> ClusterDescription {
         let text: String?
         do throws(QueryError) { text = try status.ask(node, ["CONFIG"], access).text } catch {
@@ -161,17 +186,12 @@ struct MapChange {
         return try ParsedFile(text: text ?? "", name: "the cluster file of \(node)").cluster
     }
 
-    /// The nodes' client addresses, as the node at the endpoint knows them. An interrupted run may have moved that node already.
-    private static func presentAddresses(_ access: NodeAccess, _ cluster: ClusterDescription, _ path: String) throws(ExitFailure)
+    /// The nodes' client addresses, as the node at the endpoint knows them.
+    static func presentAddresses(_ access: NodeAccess, _ cluster: ClusterDescription, _ path: String) throws(ExitFailure)
         -> [String: Address]
     {
         guard !access.endpoint.isEmpty else { return [:] }
-        let status: ClusterStatus
-        do throws(ExitFailure) { status = try ClusterStatus.gather(from: access) } catch {
-            guard error.isUnavailable else { throw error }
-            printNow("\(access.endpoint) gives no status: going on with the addresses of \(path)")
-            return [:]
-        }
+        let status: ClusterStatus = try ClusterStatus.gather(from: access)
         guard status.cluster == cluster.name else {
             throw .configuration("\(access.endpoint) belongs to cluster \(status.cluster), and \(path) describes \(cluster.name)")
         }

@@ -11,13 +11,19 @@ package struct NodeDrain {
         if let unknown = names.first(where: { cluster.node(named: $0) == nil }) {
             throw .configuration("there is no node '\(unknown)': the nodes are \(NameList.text(cluster.nodes.map(\.name)))")
         }
-        guard Set(names).count < cluster.nodes.count else { throw .configuration("no node would be left: add one first") }
+        guard cluster.nodes.contains(where: { !$0.isDrained && !names.contains($0.name) }) else {
+            throw .configuration("no node would be left: add one first")
+        }
         (self.cluster, leaving) = (cluster, names.compactMap { cluster.node(named: $0)?.id })
     }
 
-    package func edit(_ rows: inout ClusterRows) {
+    /// With `marksNodes`, the nodes get `drained: true`, which keeps them empty.
+    package func edit(_ rows: inout ClusterRows, marksNodes: Bool = true) {
+        for node in cluster.nodes where marksNodes && !node.isDrained && leaving.contains(node.id) {
+            rows.change(node: node.name, isDrained: true)
+        }
         func list(_ ids: [NodeID]) -> String { "[\(ids.compactMap { cluster.node($0)?.name }.joined(separator: ", "))]" }
-        var placement: ReplicaPlacement = ReplicaPlacement(cluster.nodes.filter { !leaving.contains($0.id) })
+        var placement: ReplicaPlacement = ReplicaPlacement(cluster.nodes.filter { !$0.isDrained && !leaving.contains($0.id) })
         for shard in cluster.shards { placement.note(cluster.nodes(of: shard)) }
         // The line of a removed shard stays in the file, and must not name a node that is gone.
         for shard in cluster.shards + cluster.removedShards where cluster.nodes(of: shard).contains(where: leaving.contains) {
@@ -28,9 +34,16 @@ package struct NodeDrain {
             let new: [NodeID] = next.filter { !kept.contains($0) }
             let witnesses: [NodeID] = shard.witnesses.filter(kept.contains) + new.prefix(shard.witnesses.count(where: leaving.contains))
             let losesLeader: Bool = shard.preferredLeader.map(leaving.contains) ?? false
+            // Such a shard gets its replica back when the mark goes.
+            let staysEverywhere: Bool = marksNodes && Self.isOnEveryNode(shard, rows)
             rows.change(
                 shard: shard.name, dropping: ["replicas", "witnesses"] + (losesLeader ? ["leader"] : []),
-                adding: ["nodes: \(list(next))"] + (witnesses.isEmpty ? [] : ["witnesses: \(list(witnesses))"]))
+                adding: (staysEverywhere ? [] : ["nodes: \(list(next))"]) + (witnesses.isEmpty ? [] : ["witnesses: \(list(witnesses))"]))
         }
+    }
+
+    private static func isOnEveryNode(_ shard: ShardDescription, _ rows: ClusterRows) -> Bool {
+        rows.values["settings/replicas"] == nil
+            && !rows.fields(ofShard: shard.name).contains { $0.hasPrefix("nodes:") || $0.hasPrefix("replicas:") }
     }
 }
