@@ -267,10 +267,12 @@ extension ClusterTests {
 /// In seconds since 1970.
 func followedUntil(_ directory: String) -> Double {
     struct Manifest: Decodable { let until: Double }
-    let files = ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).compactMap {
-        FileManager.default.contents(atPath: "\(directory)/\($0)/follow.json")
+    func paths(_ folder: String) -> [String] {
+        ((try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []).map { "\(folder)/\($0)" }
     }
-    return files.compactMap { try? JSONDecoder().decode(Manifest.self, from: $0).until / 1000 }.max() ?? 0
+    let files = paths(directory).filter { FileManager.default.fileExists(atPath: $0 + "/follow.json") }.flatMap(paths)
+    let rounds = files.filter { $0.hasSuffix(".jsonl") }.compactMap { FileManager.default.contents(atPath: $0)?.split(separator: 10).last }
+    return rounds.compactMap { try? JSONDecoder().decode(Manifest.self, from: $0).until / 1000 }.max() ?? 0
 }
 
 extension Cluster {

@@ -34,9 +34,12 @@ package final class BackupLog {
     }
 
     /// A durable log that may be copied while it grows. A copy of a SQLite file could have pages of different transactions.
-    package convenience init(segments prefix: String, after start: Slot, through last: Slot, medium: StorageMedium) {
+    /// When `copyCount` has changed, further entries go into a new file.
+    package convenience init(
+        segments prefix: String, after start: Slot, through last: Slot, medium: StorageMedium, copyCount: @escaping () -> Int = { 0 }
+    ) {
         self.init(path: "\(prefix).*.log", after: start, through: last, medium: medium)
-        segments = LogSegments(prefix, medium.fileSystem)
+        segments = LogSegments(prefix, medium.fileSystem, copyCount: copyCount)
     }
 
     /// Adds an answer of `DECREE LOG READ`, and returns up to which slot that node has entries. Nil if the bytes are no page that follows `last`.

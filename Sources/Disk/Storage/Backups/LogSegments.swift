@@ -23,6 +23,9 @@ final class LogSegments {
 
     private let prefix: String
     private let fileSystem: any StorageFileSystem
+    private let copyCount: () -> Int
+    /// The result of `copyCount` at the last append.
+    private var lastCopyCount: Int = 0
     private var listed: [Slot]?
     /// The segment that this value has begun. An earlier process may have left half a frame in its own.
     private var current: (path: String, byteCount: UInt64)?
@@ -31,9 +34,10 @@ final class LogSegments {
     private static let headerBytes: Int = 24
 
     /// `prefix` has a directory.
-    init(_ prefix: String, _ fileSystem: any StorageFileSystem) {
+    init(_ prefix: String, _ fileSystem: any StorageFileSystem, copyCount: @escaping () -> Int) {
         self.prefix = prefix
         self.fileSystem = fileSystem
+        self.copyCount = copyCount
     }
 
     /// The bytes are durable on return, and the names after the next sync of the directory.
@@ -44,21 +48,26 @@ final class LogSegments {
         var rest: ArraySlice<SlottedEntry> = entries[...]
         while let first = rest.first?.slot {
             let all: [Slot] = try firstSlots()
-            if current?.byteCount ?? .max >= Self.segmentBytes || all.contains(first) {
+            let next: Slot = all.first { $0 > first } ?? Slot(.max)
+            let page: [SlottedEntry] = Array(rest.prefix { $0.slot < next })
+            let last: Slot = first.advanced(by: page.count - 1)
+            let frame: [UInt8] = Self.frame(LogPage(page, availableUpTo: last).bytes, last: last)
+            // This comes just before the write, so that a copy can hardly begin in between.
+            let copies: Int = copyCount()
+            if copies != lastCopyCount || current?.byteCount ?? .max >= Self.segmentBytes || all.contains(first) {
                 try fileSystem.delete(path(first))
                 current = (path(first), 0)
                 listed = all.filter { $0 < first } + [first] + all.filter { $0 > first }
             }
-            let next: Slot = all.first { $0 > first } ?? Slot(.max)
-            let page: [SlottedEntry] = Array(rest.prefix { $0.slot < next })
-            let last: Slot = first.advanced(by: page.count - 1)
-            try write(LogPage(page, availableUpTo: last).bytes, last: last)
+            lastCopyCount = copies
+            try write(frame)
             rest = rest.dropFirst(page.count)
         }
     }
 
     func add(_ correction: EntryTimes.Correction) throws(StorageError) {
-        try write(Self.bytes([correction.slots.lowerBound.rawValue, correction.slots.upperBound.rawValue, correction.time]), last: .none)
+        let body: [UInt8] = Self.bytes([correction.slots.lowerBound.rawValue, correction.slots.upperBound.rawValue, correction.time])
+        try write(Self.frame(body, last: .none))
     }
 
     /// The entries that one segment has of this range. Empty if the files end before it, and an error if its first frame is damaged.
@@ -111,10 +120,13 @@ final class LogSegments {
         return slots
     }
 
-    private func write(_ body: [UInt8], last: Slot) throws(StorageError) {
+    private static func frame(_ body: [UInt8], last: Slot) -> [UInt8] {
+        bytes([last.rawValue, UInt64(body.count), Checksum.of(body, seed: last.rawValue)]) + body
+    }
+
+    private func write(_ frame: [UInt8]) throws(StorageError) {
         invariant(current != nil, "a correction follows its entries")
         guard let (path, offset) = current else { return }
-        let frame: [UInt8] = Self.bytes([last.rawValue, UInt64(body.count), Checksum.of(body, seed: last.rawValue)]) + body
         try fileSystem.write(frame, to: path, at: offset)
         try fileSystem.sync(path)
         current = (path, offset + UInt64(frame.count))

@@ -40,7 +40,7 @@ package final class ContinuousBackup {
         if let old = status.nodes.first(where: { $0.status.map { $0.supportedFeatureLevel ?? 0 < FeatureLevel.v3.rawValue } ?? false }) {
             throw ExitFailure.configuration("\(old.name) runs a release that does not give its log: upgrade all nodes first")
         }
-        if let other = names.first(where: { !["LOCK", "lost+found"].contains($0) && !Self.isGeneration($0) }) {
+        if let other = names.first(where: { !["LOCK", "lost+found"].contains($0) && !FollowManifest.isGeneration($0) }) {
             throw ExitFailure.configuration("\(out) has \(other): name a new directory, or one that --follow has made")
         }
         do {
@@ -60,8 +60,6 @@ package final class ContinuousBackup {
     }
 
     private var names: [String] { (try? FileManager.default.contentsOfDirectory(atPath: out)) ?? [] }
-
-    private static func isGeneration(_ name: String) -> Bool { name.wholeMatch(of: /\d{8}T\d{6}\.\d{3}Z/) != nil }
 
     private func resume(_ status: ClusterStatus) throws {
         guard let (directory, manifest) = try FollowManifest.all(in: out).last else { return }
@@ -99,7 +97,7 @@ package final class ContinuousBackup {
 
     /// A generation of release 0.3.0 can't be copied safely while it grows.
     private func needsSuccessor(_ manifest: FollowManifest) -> Bool {
-        manifest.roundBytes == nil || source.wallMilliseconds >= manifest.since + keptMilliseconds
+        manifest.round == nil || source.wallMilliseconds >= manifest.since + keptMilliseconds
     }
 
     /// The follower can't tell whether the clocks were ahead then, or are behind now. In the second case a successor would claim wrong instants.
@@ -175,7 +173,10 @@ package final class ContinuousBackup {
     private func follower(_ manifest: FollowManifest?, in directory: String, _ status: ClusterStatus) -> LogFollower {
         var known: (state: [String], cluster: ClusterDescription)?
         var text: String?
-        let follower: LogFollower = LogFollower(manifest, in: directory, source, status, medium: .operatingSystem()) {
+        let watch: ListingWatch? = ListingWatch(directory)
+        if watch == nil { printNow("inotify can't watch \(directory), so its newest files may grow while you copy them") }
+        let copyCount: () -> Int = { watch?.count() ?? 0 }
+        let follower: LogFollower = LogFollower(manifest, in: directory, source, status, medium: .operatingSystem(), copyCount: copyCount) {
             [source] status, followed in
             let state: [String] = status.newestShards.flatMap { [$0.name, $0.keys] } + [String(status.newestMap?.epoch ?? 0)]
             if let known, known.state == state { return known.cluster }
@@ -208,9 +209,9 @@ package final class ContinuousBackup {
     /// A generation has the newest state until one that continues it begins, and it stays for `--keep` from then on. Generations that were
     /// never finished go too.
     private func deleteOldGenerations() throws {
-        let all: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(in: out)
+        let all: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(in: out, running: current)
         let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
-        for path in names.filter(Self.isGeneration).sorted().map({ "\(out)/\($0)" }) where path != current?.directory {
+        for path in FollowManifest.generations(in: out) where path != current?.directory {
             if let index = all.firstIndex(where: { $0.directory == path }) {
                 let own: FollowManifest = all[index].manifest
                 let later: [FollowManifest] = all[(index + 1)...].filter {

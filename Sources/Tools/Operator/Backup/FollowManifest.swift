@@ -4,7 +4,9 @@ import Node
 import Paxos
 import Storage
 
-/// `follow.json`, the description of one generation of a followed backup: a snapshot of each shard, and the log behind it. Fields are only ever added.
+/// The description of one generation of a followed backup: a snapshot of each shard, and the log behind it. Fields are only ever added.
+///
+/// `follow.json` has it as of the first round, and `RoundFiles` as of each round.
 package struct FollowManifest: Codable, Hashable, Sendable {
     package struct Shard: Codable, Hashable, Sendable {
         package var name: String
@@ -28,8 +30,8 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     package var shards: [Shard] = []
     /// The removed shards of which nothing is missing.
     var removed: [String] = []
-    /// `rounds.jsonl` counts up to here. Nil in a generation of release 0.3.0, whose logs are SQLite files.
-    var roundBytes: UInt64?
+    /// The number of the round. Nil in a generation of release 0.3.0: its logs are SQLite files, and each round replaces `follow.json`.
+    var round: UInt64?
     /// The text of `cluster.yaml`. In a copy of the directory that file may be older, and lack a split or a merge.
     var clusterFile: String?
     /// The version of `users.json`. Nil if the users are unknown.
@@ -39,13 +41,25 @@ package struct FollowManifest: Codable, Hashable, Sendable {
 
     var ends: [String: UInt64] { Dictionary(shards.map { ($0.name, $0.end) }) { $1 } }
 
+    var isValid: Bool {
+        since <= until && until < Int64.max && round ?? 0 < Int64.max
+            && shards.allSatisfy { !$0.name.contains("/") && $0.slot <= $0.end && $0.end < Int64.max }
+    }
+
+    /// The paths of the generations in the directory of a follower, also of unfinished ones.
+    static func generations(in directory: String) -> [String] {
+        ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).filter(isGeneration).sorted().map { "\(directory)/\($0)" }
+    }
+
+    static func isGeneration(_ name: String) -> Bool { name.wholeMatch(of: /\d{8}T\d{6}\.\d{3}Z/) != nil }
+
     static func tablePath(of shard: String, in directory: String) -> String { "\(directory)/\(shard).sqlite" }
 
-    func log(of shard: Shard, in directory: String, _ medium: StorageMedium) -> BackupLog {
+    func log(of shard: Shard, in directory: String, _ medium: StorageMedium, copyCount: @escaping () -> Int = { 0 }) -> BackupLog {
         let prefix: String = "\(directory)/\(shard.name)"
         let start: Slot = Slot(shard.slot)
         let end: Slot = Slot(shard.end)
-        guard roundBytes == nil else { return BackupLog(segments: prefix, after: start, through: end, medium: medium) }
+        guard round == nil else { return BackupLog(segments: prefix, after: start, through: end, medium: medium, copyCount: copyCount) }
         return BackupLog(path: prefix + ".log.sqlite", after: start, through: end, isDurable: true, medium: medium)
     }
 
@@ -65,23 +79,44 @@ package struct FollowManifest: Codable, Hashable, Sendable {
             && kept.allSatisfy { old in shards.contains { $0.name == old.name && $0.genesis == old.genesis && $0.end >= old.end } }
     }
 
-    /// The finished generations in the directory of a follower, oldest first.
-    static func all(in directory: String) throws(ExitFailure) -> [(directory: String, manifest: FollowManifest)] {
+    /// The finished generations in the directory of a follower, oldest first. It does not list the directory of `running`,
+    /// which would take that for a copy.
+    static func all(in directory: String, running: LogFollower? = nil) throws(ExitFailure) -> [(
+        directory: String, manifest: FollowManifest
+    )] {
         var all: [(directory: String, manifest: FollowManifest)] = []
         for path in [directory] + ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).map({ "\(directory)/\($0)" }) {
             guard FileManager.default.fileExists(atPath: "\(path)/\(name)") else { continue }
-            guard let data = FileManager.default.contents(atPath: "\(path)/\(name)"),
-                let manifest = try? JSONDecoder().decode(FollowManifest.self, from: data), manifest.since <= manifest.until,
-                manifest.until < Int64.max, manifest.roundBytes ?? 0 < Int64.max,
-                manifest.shards.allSatisfy({ !$0.name.contains("/") && $0.slot <= $0.end && $0.end < Int64.max })
-            else { throw .configuration("\(path)/\(name) is no description that this decree can read: move that directory away") }
-            all.append((path, manifest))
+            if path == running?.directory, let written = running?.written {
+                all.append((path, written))
+            } else {
+                all.append((path, try last(in: path)))
+            }
         }
         // One that began while the clocks were ahead has too late a time. Slots give the order, unless the nodes have used them again.
         return all.sorted { $0.manifest.since < $1.manifest.since }.reduce(into: []) { ordered, next in
             let first: Int = ordered.lastIndex { $0.manifest.isAbandoned == true }.map { $0 + 1 } ?? 0
             ordered.insert(next, at: ordered[first...].firstIndex { next.manifest.begins(before: $0.manifest) } ?? ordered.endIndex)
         }
+    }
+
+    /// The contents of `follow.json`. Nil if it can't be read.
+    static func first(in directory: String, _ fileSystem: any StorageFileSystem) -> FollowManifest? {
+        let path: String = "\(directory)/\(name)"
+        guard let byteCount = try? fileSystem.byteCount(of: path), let bytes = try? fileSystem.read(path, at: 0, count: Int(byteCount)),
+            let manifest = try? JSONDecoder().decode(FollowManifest.self, from: Data(bytes)), manifest.isValid
+        else { return nil }
+        return manifest
+    }
+
+    private static func last(in directory: String) throws(ExitFailure) -> FollowManifest {
+        let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+        // An interrupted copy may have cut `follow.json` short.
+        let last: FollowManifest? = try failing { try RoundFiles(in: directory, fileSystem).last() }
+        guard let manifest = last ?? first(in: directory, fileSystem) else {
+            throw .configuration("\(directory)/\(name) is no description that this decree can read: move that directory away")
+        }
+        return manifest
     }
 
     /// Whether the other one continues this one, from newer snapshots.

@@ -32,22 +32,26 @@ package final class LogFollower {
     private let source: any BackupSource
     private let medium: StorageMedium
     private let describe: Describe
+    private let copyCount: () -> Int
+    private var rounds: RoundFiles
     private var logs: [String: LogDownload] = [:]
     /// The source's `connectionCount` at which the nodes last had the same log as this generation, by shard.
     private var comparedAt: [String: Int] = [:]
 
-    /// Continues `manifest`, or begins a generation in an empty directory.
+    /// Continues `manifest`, or begins a generation in an empty directory. `copyCount` grows when a copy of the directory begins.
     package init(
         _ manifest: FollowManifest?, in directory: String, _ source: any BackupSource, _ status: ClusterStatus, medium: StorageMedium,
-        describe: @escaping Describe
+        copyCount: @escaping () -> Int = { 0 }, describe: @escaping Describe
     ) {
-        self.manifest = manifest ?? FollowManifest(cluster: status.cluster, version: Version.text, roundBytes: 0)
+        self.manifest = manifest ?? FollowManifest(cluster: status.cluster, version: Version.text, round: 0)
         written = manifest
         self.directory = directory
         self.source = source
         self.status = status
         self.medium = medium
         self.describe = describe
+        self.copyCount = copyCount
+        rounds = RoundFiles(in: directory, medium.fileSystem)
         for shard in self.manifest.shards where !self.manifest.removed.contains(shard.name) { follow(shard, at: nil) }
     }
 
@@ -70,13 +74,14 @@ package final class LogFollower {
             var shard: FollowManifest.Shard = FollowManifest.Shard(name: name, genesis: status.geneses(of: name).first)
             let path: String = FollowManifest.tablePath(of: name, in: directory)
             let snapshot: SnapshotDownload = try SnapshotDownload.copy(
-                name, of: status, askingFirst: endpoint, to: path, source, medium.fileSystem,
+                name, of: status, askingFirst: endpoint, to: path + ".part", source, medium.fileSystem,
                 began: {
                     shard.slot = $0.slot.rawValue
                     shard.end = $0.slot.rawValue
                     follow(shard, at: $0.node)
                 }, meanwhile: keepUp)
-            try medium.fileSystem.sync(path)
+            try medium.fileSystem.sync(path + ".part")
+            try medium.fileSystem.rename(path + ".part", to: path)
             (shard.bytes, shard.hash) = (snapshot.byteCount, hexadecimal(snapshot.hash))
             manifest.shards.append(shard)
         }
@@ -109,7 +114,7 @@ package final class LogFollower {
     private func follow(_ shard: FollowManifest.Shard, at node: String?) {
         let hosts: [String] = status.hosts(of: shard.name)
         logs[shard.name] = LogDownload(
-            shard.name, into: manifest.log(of: shard, in: directory, medium),
+            shard.name, into: manifest.log(of: shard, in: directory, medium, copyCount: copyCount),
             from: hosts.filter { $0 == node } + hosts.filter { $0 != node }, source)
     }
 
@@ -133,8 +138,9 @@ package final class LogFollower {
         for shard in written?.shards ?? [] {
             guard let isLost = try hasLostEnd(of: shard) else { return .waiting("no node gives slot \(shard.end) of \(shard.name)") }
             guard isLost else { continue }
-            written?.isAbandoned = true
-            try written?.write(in: directory, medium.fileSystem)
+            manifest = written ?? manifest
+            manifest.isAbandoned = true
+            try save()
             return .broken("\(shard.name) runs from older files, without the entry that it had at slot \(shard.end)")
         }
         let followed: [String] = manifest.shards.map(\.name)
@@ -185,10 +191,12 @@ package final class LogFollower {
     }
 
     private func save() throws {
-        if let offset = manifest.roundBytes, manifest != written {
-            manifest.roundBytes = try FollowedRound(from: written, to: manifest).write(in: directory, at: offset, medium.fileSystem)
+        guard manifest != written else { return }
+        if let former = manifest.round {
+            manifest.round = former + 1
+            try rounds.append(manifest, number: former + 1, copyCount: copyCount)
         }
-        try manifest.write(in: directory, medium.fileSystem)
+        if written == nil || manifest.round == nil { try manifest.write(in: directory, medium.fileSystem) }
         written = manifest
     }
 

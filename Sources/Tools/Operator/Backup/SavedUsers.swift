@@ -14,7 +14,7 @@ import Storage
 struct SavedUsers {
     private var changes: UserChanges = UserChanges()
 
-    private static let name: String = "users.json"
+    static let name: String = "users.json"
 
     /// 0 if no user has ever been changed.
     var version: Int { changes.version }

@@ -2,11 +2,11 @@ import ClusterFile
 import Paxos
 package import Storage
 
-/// What the files of a generation hold. In a copy of a running follower's directory, each file is of another moment (docs/internals/backups.md, "Going back").
+/// What the files of a generation hold. In a copy of a running follower's directory, each file is of another moment (docs/internals/backups.md, "Copies of its directory").
 package struct GenerationCopy {
     /// As of the last round that the files have wholly. Nil if they have none.
     package private(set) var manifest: FollowManifest?
-    /// Why that is not the last round of `follow.json`.
+    /// Why that is not the last round that they list.
     private(set) var shortfall: String?
     /// No copying explains the shortfall.
     private(set) var isDamaged: Bool = false
@@ -22,7 +22,7 @@ package struct GenerationCopy {
             guard held.shards[index].end < shard.end else { continue }
             shortfall = damage?.description ?? shortfall ?? "the log of \(shard.name) ends before slot \(shard.end)"
             isDamaged = isDamaged || damage != nil
-            guard listed.roundBytes == nil else { continue }
+            guard listed.round == nil else { continue }
             // Release 0.3.0 has noted no rounds. The missing entries are no older than the last one.
             let time: UInt64? = try last.map { try listed.log(of: shard, in: directory, medium).times().of($0) }
             held.until = min(held.until, max(time ?? 0, 1) - 1)
@@ -31,29 +31,29 @@ package struct GenerationCopy {
         if let version = listed.usersVersion, let saved = try? SavedUsers(in: directory), saved.version < version {
             held.usersVersion = saved.version
             shortfall = shortfall ?? "the last change of the users is missing"
+        } else if listed.usersVersion != nil, try medium.fileSystem.byteCount(of: "\(directory)/\(SavedUsers.name)") == nil {
+            held.usersVersion = nil
+            shortfall = shortfall ?? "\(SavedUsers.name) is gone (see \"Users in backups\" in docs/security.md)"
         }
-        if shortfall != nil, let byteCount = listed.roundBytes {
-            manifest = try Self.lastRound(within: held, in: directory, byteCount: byteCount, medium.fileSystem)
+        if shortfall != nil, listed.round != nil {
+            manifest = try Self.lastRound(within: held, in: directory, medium.fileSystem)
         } else if held.since <= held.until {
             manifest = held
         }
     }
 
-    private static func lastRound(within held: FollowManifest, in directory: String, byteCount: UInt64, _ files: any StorageFileSystem)
+    private static func lastRound(within held: FollowManifest, in directory: String, _ files: any StorageFileSystem)
         throws(StorageError) -> FollowManifest?
     {
         let limits: [String: UInt64] = held.ends
-        var ends: [String: UInt64] = [:]
-        var until: UInt64?
-        try FollowedRound.read(in: directory, byteCount: byteCount, files) { round in
-            guard round.ends.allSatisfy({ $1 <= limits[$0] ?? 0 }), round.usersVersion ?? 0 <= held.usersVersion ?? 0 else { return false }
-            ends.merge(round.ends) { $1 }
-            until = round.until
-            return true
+        func isHeld(_ round: FollowManifest) -> Bool {
+            round.shards.allSatisfy { $0.end <= limits[$0.name] ?? 0 } && round.usersVersion ?? -1 <= held.usersVersion ?? -1
         }
-        guard let until, until >= held.since else { return nil }
+        let round: FollowManifest? = try RoundFiles(in: directory, files).last(where: isHeld) ?? FollowManifest.first(in: directory, files)
+        guard let round, isHeld(round), round.until >= held.since else { return nil }
+        let ends: [String: UInt64] = round.ends
         var manifest: FollowManifest = held
-        manifest.until = until
+        manifest.until = round.until
         for (index, shard) in held.shards.enumerated() { manifest.shards[index].end = max(shard.slot, ends[shard.name] ?? 0) }
         return manifest
     }
