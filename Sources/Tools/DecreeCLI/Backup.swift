@@ -10,7 +10,8 @@ struct Backup: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "A directory that is not there yet; for a single shard a file may be named.", valueName: "directory-or-file.sqlite"))
+            "A new or empty directory, or - for a tar archive on standard output. For a single shard a file may be named.",
+            valueName: "directory-or-file.sqlite"))
     var out: String
 
     @Flag(help: "Go on if a shard has no leader. Its last writes may be missing then, also its parts of transactions.")
@@ -22,12 +23,18 @@ struct Backup: ParsableCommand {
     @Option(help: ArgumentHelp("How far back --follow reaches at least, as in 90m, 24h or 7d. By default 24h.", valueName: "time"))
     var keep: Seconds?
 
+    @OptionGroup var log: LogOptions
+
     func validate() throws {
         guard follow || keep == nil else { throw ValidationError("--keep needs --follow") }
+        guard !follow || out != StandardStream.path else {
+            throw ValidationError("--follow needs a directory, which you may copy at any time")
+        }
         guard !follow || !withoutMajority else { throw ValidationError("--follow does not go with --without-majority") }
     }
 
     func run() throws {
+        try log.use()
         guard !follow else { return try ContinuousBackup(access: connection.access, out: out, keptSeconds: keep?.count ?? 86_400).run() }
         try ClusterBackup(access: connection.access, out: out, needsLeaders: !withoutMajority).run()
     }

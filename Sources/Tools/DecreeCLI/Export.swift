@@ -6,10 +6,10 @@ struct Export: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         abstract: "Make an RDB file of a backup, which Redis and Valkey load.")
 
-    @Option(help: "What decree backup made: a directory, or the file of a single shard.", completion: .file())
+    @Option(help: "What decree backup made: a directory, the file of a single shard, or - for standard input.", completion: .file())
     var from: String
 
-    @Option(help: ArgumentHelp("A file that is not there yet.", valueName: "dump.rdb"))
+    @Option(help: ArgumentHelp("A file that is not there yet, or - for standard output.", valueName: "dump.rdb"))
     var out: String
 
     @Option(
@@ -21,7 +21,12 @@ struct Export: ParsableCommand {
     @Flag(help: "Leave the function libraries out.")
     var withoutFunctions: Bool = false
 
-    func run() throws { try BackupExport(backup: from, out: out, dialect: dialect, includesLibraries: !withoutFunctions).run() }
+    @OptionGroup var log: LogOptions
+
+    func run() throws {
+        try log.use()
+        try BackupExport.run(from: from, to: out, dialect: dialect, includesLibraries: !withoutFunctions)
+    }
 }
 
 extension RDBDialect: ExpressibleByArgument {}

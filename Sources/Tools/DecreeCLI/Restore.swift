@@ -1,4 +1,6 @@
 import ArgumentParser
+import ClusterFile
+import Foundation
 import Operator
 import Paxos
 
@@ -10,10 +12,16 @@ struct Restore: ParsableCommand {
             decree backup --follow, or of stopped nodes, it can go back to any instant.
             """)
 
-    @Option(help: "What decree backup made, or the directory of a stopped node. Repeat it for several nodes.", completion: .file())
+    @Option(
+        help:
+            "What decree backup made, - for its stream on standard input, or the directory of a stopped node. Repeat it for several nodes.",
+        completion: .file())
     var from: [String]
 
-    @Option(help: ArgumentHelp("Go back to this instant, as in 2026-03-01T14:30:00Z. Without an offset it is in UTC.", valueName: "time"))
+    @Option(
+        help: ArgumentHelp(
+            "Go back to this instant: 2026-03-01T14:30:00Z, '10m ago', or what date prints. Without a zone it is in UTC.", valueName: "time"
+        ))
     var until: String?
 
     @Option(help: ArgumentHelp("Go back to just before this entry. A node's log names the one of a flush.", valueName: "shard:slot"))
@@ -29,11 +37,19 @@ struct Restore: ParsableCommand {
         help: "The node's directory; must not be there yet, or be empty, or hold a restore that did not finish.", completion: .directory)
     var data: String?
 
-    @Option(help: ArgumentHelp("Make a plain backup of that instant in this new directory, instead of a node.", valueName: "directory"))
+    @Option(
+        help: ArgumentHelp(
+            "Make a plain backup of that instant instead of a node: in a new or empty directory, or with - as a stream.",
+            valueName: "directory"))
     var out: String?
+
+    @OptionGroup var log: LogOptions
 
     func validate() throws {
         _ = try point
+        guard from.count == 1 || !from.contains(StandardStream.path) else {
+            throw ValidationError("--from - does not go with another --from")
+        }
         guard out == nil else {
             guard node == nil, data == nil else { throw ValidationError("--out does not go with --node and --data") }
             return
@@ -46,7 +62,9 @@ struct Restore: ParsableCommand {
         get throws {
             guard until == nil || before == nil else { throw ValidationError("--until does not go with --before") }
             if let until {
-                guard let time = TimeText.parse(until) else { throw ValidationError("--until takes a time such as 2026-03-01T14:30:00Z") }
+                let now: UInt64 = UInt64(Date().timeIntervalSince1970 * 1000)
+                if let age = TimeText.age(until) { return .until(now - min(age, now)) }
+                guard let time = TimeText.parse(until) else { throw ValidationError("--until \(TimeText.problem(until))") }
                 return .until(time)
             }
             guard let parts = before?.split(separator: ":").map(String.init) else { return .end }
@@ -58,8 +76,20 @@ struct Restore: ParsableCommand {
     }
 
     func run() throws {
-        let source: RestoreSource = try RestoreSource(from, point: try point)
-        guard let node, let data else { return try source.writeBackup(to: out ?? "", configurationPath: config) }
-        try NodeRestore(source, configurationPath: config, nodeName: node, directory: data).run()
+        try log.use()
+        let point: RestorePoint = try point
+        guard let node, let data else {
+            return try RestoreSource.writeBackup(of: from, point: point, to: out ?? "", configurationPath: config)
+        }
+        func prepare(_ paths: [String]) throws -> NodeRestore {
+            let source: RestoreSource = try RestoreSource(paths, point: point)
+            let restore: NodeRestore = try NodeRestore(source, configurationPath: config, nodeName: node, directory: data)
+            if restore.hasOtherNodes, let until, TimeText.age(until) != nil, case .until(let time) = point {
+                throw ExitFailure.usage("'\(until)' would be another instant for each node: give them all --until \(TimeText.of(time))")
+            }
+            return restore
+        }
+        guard from == [StandardStream.path] else { return try prepare(from).run() }
+        try StreamRestore.run(into: data) { try prepare([$0]) }
     }
 }

@@ -4,14 +4,18 @@ import Operator
 
 struct Verify: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Check every row and page of a node's files while the node is down.",
-        discussion: "One line for each file that was looked at; ends with 74 where something is damaged or can't be checked.")
+        abstract: "Check every row and page of a backup, or of a node's files while the node is down.",
+        discussion: "One line for each file that was looked at; ends with 74 where something is damaged, is missing or can't be checked.")
 
-    @Argument(help: "A node's directory, or a replica's in it.", completion: .directory)
-    var directory: String
+    @Argument(help: "A backup, - for its stream on standard input, a node's directory, or a replica's in it.", completion: .file())
+    var path: String
 
     func run() throws {
-        let verification = try DirectoryVerification(of: directory)
+        if BackupVerification.isBackup(path) {
+            guard try BackupVerification.run(path) else { throw ExitCode(74) }
+            return
+        }
+        let verification = try DirectoryVerification(of: path)
         for line in verification.lines { printNow(line) }
         printNow(verification.summary)
         if verification.damagedCount + verification.uncheckedCount > 0 { throw ExitCode(74) }

@@ -9,6 +9,8 @@ package struct RestoreMark {
 
     /// A directory for the files that a restore needs only while it runs. No shard has a dot in its name.
     package static let scratch: String = "restoring.files"
+    /// A directory for a backup that has come as a stream. The restore deletes it, since it may be its source.
+    package static let stream: String = "restoring.stream"
 
     private let path: String
     private let directory: String
@@ -48,7 +50,7 @@ package struct RestoreMark {
     private func clear() throws(StorageError) {
         var files: [String] = []
         var replicas: [String] = []
-        for name in try fileSystem.entries(of: directory) where FileSystem.isDirectory("\(directory)/\(name)") {
+        for name in try fileSystem.entries(of: directory) where name != Self.stream && FileSystem.isDirectory("\(directory)/\(name)") {
             replicas.append("\(directory)/\(name)")
             for file in try fileSystem.entries(of: "\(directory)/\(name)") {
                 guard name == Self.scratch || Self.prefixes.contains(where: { file.hasPrefix($0) }) else {

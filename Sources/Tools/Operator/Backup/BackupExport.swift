@@ -1,4 +1,4 @@
-package import ClusterFile
+import ClusterFile
 import Commands
 import Foundation
 import Node
@@ -15,7 +15,25 @@ package struct BackupExport {
     private let dialect: RDBDialect
     private let includesLibraries: Bool
 
-    package init(backup: String, out: String, dialect: RDBDialect, includesLibraries: Bool) throws(ExitFailure) {
+    /// Both paths may be `-`.
+    package static func run(from backup: String, to out: String, dialect: RDBDialect, includesLibraries: Bool) throws {
+        func export(to path: String) throws {
+            try ScratchDirectory.withBackup(at: backup) {
+                try BackupExport(backup: $0, out: path, dialect: dialect, includesLibraries: includesLibraries).write(
+                    named: BackupOutput.name(of: out))
+            }
+        }
+        guard out == StandardStream.path else { return try export(to: out) }
+        let stream: StandardStream = try StandardStream.takeOutput()
+        // Any key may be refused, and a stream can't be taken back.
+        try ScratchDirectory.with { directory in
+            try export(to: "\(directory)/dump.rdb")
+            try stream.write(fileAt: "\(directory)/dump.rdb")
+            try stream.finish()
+        }
+    }
+
+    private init(backup: String, out: String, dialect: RDBDialect, includesLibraries: Bool) throws(ExitFailure) {
         self.includesLibraries = includesLibraries
         self.out = out
         self.dialect = dialect
@@ -39,7 +57,7 @@ package struct BackupExport {
         paths = shards.map { "\(backup)/\($0.file)" }
     }
 
-    package func run() throws {
+    private func write(named name: String) throws {
         let file: OutputFile = try OutputFile(out)
         var writer: RDBFileWriter = RDBFileWriter(dialect)
         var keyCount: Int = 0
@@ -66,7 +84,7 @@ package struct BackupExport {
         }
         try file.write(writer.finish())
         try file.finish()
-        printNow("\(out) has \(keyCount) keys and \(libraries.count) function libraries")
+        printNow("\(name) has \(keyCount) keys and \(libraries.count) function libraries")
         guard !libraries.isEmpty else { return }
         printNow("a server does not start with a library that it can't load: try that before you need it, or use --without-functions")
     }

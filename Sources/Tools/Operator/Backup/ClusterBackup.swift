@@ -17,7 +17,7 @@ package struct ClusterBackup {
     private let source: ConnectedNodes
     private let medium: StorageMedium = .operatingSystem()
 
-    /// `out` is a directory that does not exist yet. For a cluster with a single shard it may also be a file whose name ends in `.sqlite`.
+    /// `out` is a new or empty directory, or `-`. For a cluster with a single shard it may also be a file whose name ends in `.sqlite`.
     package init(access: NodeAccess, out: String, needsLeaders: Bool) {
         (self.access, self.out, self.needsLeaders, source) = (access, out, needsLeaders, ConnectedNodes(access))
     }
@@ -26,22 +26,17 @@ package struct ClusterBackup {
         let status: ClusterStatus = try source.status()
         let shardCount: Int = status.newestShards.count
         let began: UInt64 = source.wallMilliseconds
-        guard !FileManager.default.fileExists(atPath: out) else {
-            throw ExitFailure.configuration("\(out) is there already: a backup is never written over anything; name another place")
-        }
         if out.hasSuffix(".sqlite") {
+            guard !FileManager.default.fileExists(atPath: out) else { throw BackupOutput.taken(out) }
             guard shardCount == 1 else {
                 throw ExitFailure.configuration("the cluster has \(shardCount) shards: name a directory, which gets a file for each")
             }
-            _ = try copy(status, in: out.lastIndex(of: "/").map { String(out[...$0]) } ?? ".") { [out] _ in out }
+            let directory: String = out.lastIndex(of: "/").map { String(out[...$0]) } ?? "."
+            guard Glibc.access(directory, W_OK | X_OK) == 0 else { throw OutputFile.failure("write into", directory) }
+            _ = try copy(status, in: directory) { [out] _ in out }
             return finish(status, began: began)
         }
-        guard mkdir(out, 0o755) == 0 else { throw OutputFile.failure("make", out) }
-        do { try fillDirectory(status) } catch {
-            // This removes the directory only if it is empty.
-            rmdir(out)
-            throw error
-        }
+        try BackupOutput.write(to: out) { try fill($0, status) }
         finish(status, began: began)
     }
 
@@ -51,6 +46,7 @@ package struct ClusterBackup {
     }
 
     private func finish(_ status: ClusterStatus, began: UInt64) {
+        let out: String = BackupOutput.name(of: out)
         let incomplete: [String] = incomplete(status)
         guard incomplete.isEmpty else {
             return printNow("\(out) is written, and may lack the last acknowledged writes: \(NameList.text(incomplete)) had no leader")
@@ -59,22 +55,22 @@ package struct ClusterBackup {
         printNow("\(out) is \(needsLeaders ? "whole" : "written"): \(status.shardNames.count) shards")
     }
 
-    private func fillDirectory(_ status: ClusterStatus) throws {
+    private func fill(_ directory: String, _ status: ClusterStatus) throws {
         let takenAt: String = Date().formatted(.iso8601)
         let clusterFile: Result<ParsedFile, QueryError> = try SavedClusterFile.fetch(status, source)
-        let (copies, users): Copies = try copy(status, in: out) { [out] in "\(out)/\($0).sqlite" }
+        let (copies, users): Copies = try copy(status, in: directory) { "\(directory)/\($0).sqlite" }
         let shards: [BackupManifest.Shard] = try copies.map {
-            try BackupManifest.shard($0.shard.name, keys: $0.shard.keys, slot: $0.slot, cut: $0.cut, in: out)
+            try BackupManifest.shard($0.shard.name, keys: $0.shard.keys, slot: $0.slot, cut: $0.cut, in: directory)
         }
         switch clusterFile {
-        case .success(let file): try OutputFile.write(SavedClusterFile.text(of: file), to: "\(out)/\(SavedClusterFile.name)")
+        case .success(let file): try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
         case .failure(let reason): printNow("the backup gets no cluster file (\(reason)): keep yours for decree restore --config")
         }
         let incomplete: [String] = incomplete(status)
         try BackupManifest(
             cluster: status.cluster, takenAt: takenAt, version: Version.text, shards: shards,
             incomplete: incomplete.isEmpty ? nil : incomplete
-        ).write(in: out, users: users)
+        ).write(in: directory, users: users)
     }
 
     /// The files get their names once all of them are finished.

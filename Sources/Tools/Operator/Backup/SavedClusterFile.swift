@@ -35,6 +35,7 @@ package enum SavedClusterFile {
         }
         switch file.cluster.users {
         case .file(let path)?: return text + "users-file: \(JSONText.of(path))\n"
+        case .text(SingleNodeFile.users, _)?: return text + SingleNodeFile.usersField
         case .text?: return text + "# A backup does not have the users. Put their lines into this file.\nusers-file: \(usersFile)\n"
         case nil: return text
         }

@@ -91,13 +91,13 @@ package struct FollowedGeneration {
     }
 
     /// Takes as long as reading all snapshots.
-    func checkFiles() throws(ExitFailure) {
-        for shard in manifest.shards where shard.slot > 0 {
-            let path: String = FollowManifest.tablePath(of: shard.name, in: directory)
-            let (byteCount, hash): (UInt64, UInt64) = try BackupManifest.measure(path)
-            guard byteCount != shard.bytes || hexadecimal(hash) != shard.hash else { continue }
-            throw .inputOutput("\(path) is not the file that was backed up: its size or its hash differs from \(FollowManifest.name)")
-        }
+    func checkFiles() throws(ExitFailure) { for shard in manifest.shards where shard.slot > 0 { try checkSnapshot(of: shard) } }
+
+    func checkSnapshot(of shard: FollowManifest.Shard) throws(ExitFailure) {
+        let path: String = FollowManifest.tablePath(of: shard.name, in: directory)
+        let (byteCount, hash): (UInt64, UInt64) = try BackupManifest.measure(path)
+        guard byteCount != shard.bytes || hexadecimal(hash) != shard.hash else { return }
+        throw .inputOutput("\(path) is not the file that was backed up: its size or its hash differs from \(FollowManifest.name)")
     }
 
     /// Each table is a copy at its `path`.

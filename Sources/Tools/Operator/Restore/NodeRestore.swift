@@ -40,6 +40,8 @@ package struct NodeRestore {
         return lines
     }
 
+    package var hasOtherNodes: Bool { cluster.nodes.count > 1 }
+
     package func run() throws(ExitFailure) {
         try fill(reportingSource: printNow, reportingNode: printNow)
         printNow("\(directory) is node \(node.name)'s: restore the same backup for every other node, then start them all")
@@ -66,6 +68,7 @@ package struct NodeRestore {
                 try restoreUsers(try SavedUsers(backup: plain ?? scratch), report)
             }
             if let savedText { try writeClusterFile(savedText) }
+            StreamRestore.deleteFiles(in: directory)
             try mark.remove()
         }
     }

@@ -29,6 +29,7 @@ package struct RestoreSource {
         if let absent = paths.first(where: { !FileManager.default.fileExists(atPath: $0) }) {
             throw .configuration("\(absent) is not there: name the directory or the file that decree backup has made")
         }
+        try TarReader.refuseArchive(at: paths[0])
         if paths.count > 1 || (try? ReplicaPaths.all(in: paths[0])) != nil {
             kind = .nodes(paths)
         } else if let generation = try failing({ try FollowedGeneration.find(point, in: paths[0]) }) {
@@ -69,17 +70,18 @@ package struct RestoreSource {
     }
 
     /// `decree restore --out`.
-    package func writeBackup(to out: String, configurationPath: String?) throws(ExitFailure) {
-        let file: ParsedFile = try clusterFile(configurationPath).file
-        guard mkdir(out, 0o755) == 0 else { throw OutputFile.failure("make", out) }
-        do throws(ExitFailure) {
-            try OutputFile.write(SavedClusterFile.text(of: file), to: "\(out)/\(SavedClusterFile.name)")
-            try write(to: out, for: file.cluster, report: printNow)
-        } catch {
-            try? FileManager.default.removeItem(atPath: out)
-            throw error
+    package static func writeBackup(of paths: [String], point: RestorePoint, to out: String, configurationPath: String?) throws {
+        try BackupOutput.write(to: out) { directory in
+            try ScratchDirectory.withBackup(at: paths[0], in: directory) { first in
+                let source: RestoreSource = try RestoreSource([first] + paths.dropFirst(), point: point)
+                let file: ParsedFile = try source.clusterFile(configurationPath).file
+                try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
+                try source.write(to: directory, for: file.cluster, report: printNow)
+            }
         }
-        printNow("\(out) is a plain backup: decree sql, decree export and decree restore take it")
+        printNow(
+            "\(BackupOutput.name(of: out)) is a plain backup: \(out == StandardStream.path ? "tar" : "decree sql"), decree export and decree restore take it"
+        )
     }
 
     /// `directory` exists, and has no tables.
@@ -126,6 +128,7 @@ package struct RestoreSource {
         func rewind(_ shards: [LoggedShard], of former: ClusterDescription, named name: String, nodes: StoppedNodes? = nil) throws -> Tables
         {
             let rewind: Rewind = try Rewind(shards, of: former, to: point, logsMayLag: nodes != nil)
+            if case .until(let time) = point { report("the restore goes back to \(TimeText.of(time))") }
             let used: [LoggedShard] = shards.filter { rewind.cut[$0.name] != nil }
             for shard in used { try describe(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
             let incomplete: Set<String> = try nodes.map { try Self.describeLosses(of: used, in: $0, rewind, report) } ?? []
