@@ -13,6 +13,12 @@ final class Monitor {
         let description: String
     }
 
+    /// Why `/ready` and `/in-service` fail.
+    private struct Obstacles: Sendable {
+        let toReadiness: [String]
+        let toService: [String]
+    }
+
     /// A node that takes longer than this is not healthy.
     private static let reportTimeout = TimeAmount.seconds(2)
     /// A report is cached for this long, so many readers cost the node no more than one.
@@ -29,7 +35,8 @@ final class Monitor {
     /// The last request to the node's event loop.
     private var collected: EventLoopFuture<NodeReport>
     /// The last check of readiness. Requests share it while it runs, and for the rest of `reportAge`.
-    private var checked: (future: EventLoopFuture<[String]>, sharedUntil: NIODeadline)?
+    private var checked: (future: EventLoopFuture<Obstacles>, sharedUntil: NIODeadline)?
+    private var gate: ServiceGate = ServiceGate()
     private var isStopped = false
     private var latestPicture: (future: EventLoopFuture<ClusterPicture>, askedAt: NIODeadline)?
     private var history = TrafficHistory()
@@ -62,13 +69,14 @@ final class Monitor {
         switch path {
         case "/metrics": answer { $0.metrics($1) }
         case "/health": answer { _, _ in .line("healthy") }
-        case "/ready": orTimeout(report().assumeIsolated().flatMap { [self] in readiness($0) }.nonisolated())
+        case "/ready": verdict("ready") { $0.toReadiness }
+        case "/in-service": verdict("in service") { $0.toService }
         case "/node.json": answer { monitor, report in .json(monitor.document(report)) }
         case "/cluster.json": picture().map { .json($0) }
         default:
             eventLoop.makeSucceededFuture(
                 PageFile.named(path).map(HTTPAnswer.init)
-                    ?? .line("there is nothing here: see /, /metrics, /health and /ready", status: 404))
+                    ?? .line("there is nothing here: see /, /metrics, /health, /ready and /in-service", status: 404))
         }
     }
 
@@ -117,19 +125,26 @@ final class Monitor {
         return HTTPAnswer(contentType: MetricsText.contentType, body: Array(text.utf8))
     }
 
-    private func readiness(_ report: NodeReport) -> EventLoopFuture<HTTPAnswer> {
-        missing(report).map { $0.isEmpty ? .line("ready") : .line($0.joined(separator: "; "), status: 503) }
+    private func verdict(_ success: String, unless select: @escaping @Sendable (Obstacles) -> [String]) -> EventLoopFuture<HTTPAnswer> {
+        let lines: EventLoopFuture<[String]> = report().assumeIsolated().flatMap { [self] in check($0) }.nonisolated().map(select)
+        return orTimeout(lines.map { $0.isEmpty ? .line(success) : .line($0.joined(separator: "; "), status: 503) })
     }
 
-    private func missing(_ report: NodeReport) -> EventLoopFuture<[String]> {
+    private func check(_ report: NodeReport) -> EventLoopFuture<Obstacles> {
         guard !isStopped else { return eventLoop.makeFailedFuture(ChannelError.eof) }
         if let checked, eventLoop.now < checked.sharedUntil { return checked.future }
         let doubts: [String: String] = Readiness.doubts(report.status, settings: cluster.settings)
-        let future: EventLoopFuture<[String]> = runtime.checkReadiness(doubts: doubts).hop(to: eventLoop)
+        let future: EventLoopFuture<Obstacles> = runtime.checkReadiness(doubts: doubts).hop(to: eventLoop).assumeIsolated()
+            .map { [self] in obstacles(report.status, $0) }.nonisolated()
         let end: NIODeadline = (latest?.askedAt ?? eventLoop.now) + Self.reportAge
         checked = (future, .distantFuture)
         future.assumeIsolated().whenComplete { [self] _ in checked?.sharedUntil = end }
         return future
+    }
+
+    private func obstacles(_ status: StatusDocument, _ gaps: Readiness.Gaps?) -> Obstacles {
+        guard let gaps else { return Obstacles(toReadiness: ["the node stops"], toService: ["the node stops"]) }
+        return Obstacles(toReadiness: gaps.lines, toService: gate.obstacles(status, gaps))
     }
 
     private func document(_ report: NodeReport) -> NodeDocument {

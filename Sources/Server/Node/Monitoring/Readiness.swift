@@ -4,6 +4,22 @@ package import Sharding
 /// Whether a node serves every key, for `/ready`. Its status can show that it reaches a shard, but not that it serves none of that shard's keys:
 /// another node's replica may answer, or the keys may be in another shard. So a read decides wherever the status leaves a doubt.
 package enum Readiness {
+    /// What keeps a node from serving some keys.
+    package struct Gaps: Sendable {
+        /// The shards that have not answered a read.
+        let shards: [(name: String, doubt: String)]
+        let awaitsUsers: Bool
+
+        package init(shards: [(name: String, doubt: String)], awaitsUsers: Bool) {
+            self.shards = shards
+            self.awaitsUsers = awaitsUsers
+        }
+
+        var lines: [String] {
+            shards.map { "\($0.name): \($0.doubt)" } + (awaitsUsers ? ["this new node has yet to learn the cluster's users"] : [])
+        }
+    }
+
     static let readTimeout: TimeSpan = .milliseconds(1500)
 
     /// Why the node may not reach a shard's leader, by the shard's name.
@@ -13,7 +29,7 @@ package enum Readiness {
         return status.shards.reduce(into: [:]) { $0[$1.name] = doubt($1, status, ageMax: ageMax) }
     }
 
-    private static func doubt(_ shard: StatusDocument.Shard, _ status: StatusDocument, ageMax: Int64) -> String? {
+    static func doubt(_ shard: StatusDocument.Shard, _ status: StatusDocument, ageMax: Int64) -> String? {
         if let problem = shard.olderCopy { return problem }
         if let time = shard.unsyncedMilliseconds { return "its disk has not completed a sync for \(time) ms" }
         switch shard.role {
@@ -26,12 +42,15 @@ package enum Readiness {
         }
         if shard.fetching != nil { return "catches up: it needs a snapshot from another node" }
         guard let leader = shard.leader else { return "no leader is known" }
-        // Heartbeats may pass as datagrams, while commands need streams.
-        if status.peers.contains(where: { $0.node == leader && ($0.path == "down" || $0.reachesByTCP == false || $0.hearsByTCP == false) })
-        {
+        if status.peers.contains(where: { $0.node == leader && !$0.hasStreams }) {
             return "its leader \(leader) does not answer this node"
         }
         guard let age = shard.stalenessMilliseconds else { return "catches up: nothing is known yet of how old its table is" }
         return Int64(age) <= ageMax ? nil : "catches up: its table is \(Int64(age)) ms old"
     }
+}
+
+extension StatusDocument.Peer {
+    /// Heartbeats may pass as datagrams, while commands need streams.
+    var hasStreams: Bool { path != "down" && reachesByTCP != false && hearsByTCP != false }
 }

@@ -92,12 +92,11 @@ final class NodeRuntime {
 
     var mapLevel: UInt16 { shards.router?.map?.featureLevel ?? 0 }
 
-    /// Reads from the shards of `Readiness.doubts`. `completion` gets one line for each reason why some keys are not served.
-    func checkReadiness(doubts: [String: String], completion: @escaping ([String]) -> Void) {
-        guard let router = shards.router else { return completion(["the node stops"]) }
+    /// Reads from the shards of `Readiness.doubts`. `completion` gets nil if the node stops.
+    func checkReadiness(doubts: [String: String], completion: @escaping (Readiness.Gaps?) -> Void) {
+        guard let router = shards.router else { return completion(nil) }
         router.probe(shards: Set(doubts.keys), within: Readiness.readTimeout) { [gateway] names in
-            let users: [String] = gateway.awaitsUsers ? ["this new node has yet to learn the cluster's users"] : []
-            completion(names.map { "\($0): \(doubts[$0] ?? "")" } + users)
+            completion(Readiness.Gaps(shards: names.map { ($0, doubts[$0] ?? "") }, awaitsUsers: gateway.awaitsUsers))
         }
     }
 

@@ -151,9 +151,9 @@ final class NodeRuntimeHandle: Sendable {
         return report.futureResult
     }
 
-    /// Empty if the node is ready. May be called on any thread.
-    func checkReadiness(doubts: [String: String]) -> EventLoopFuture<[String]> {
-        let missing: EventLoopPromise<[String]> = first.eventLoop.makePromise()
+    /// Nil if the node stops. May be called on any thread.
+    func checkReadiness(doubts: [String: String]) -> EventLoopFuture<Readiness.Gaps?> {
+        let missing: EventLoopPromise<Readiness.Gaps?> = first.eventLoop.makePromise()
         first.eventLoop.execute { [first] in
             first.value.loop.takePosted()
             first.value.checkReadiness(doubts: doubts) { missing.succeed($0) }
