@@ -1,4 +1,5 @@
 import RESP
+import Rows
 
 /// A number within a value, at any bit. Its highest bit comes first.
 struct BitField: Hashable, Sendable {
@@ -117,6 +118,16 @@ struct BitFieldOperation: Hashable, Sendable {
         let target = "\(field.isSigned ? "i" : "u")\(field.width) \(field.offset)"
         let mode = overflow == .wrap ? "WRAP" : overflow == .saturate ? "SAT" : "FAIL"
         return action == .get ? " GET \(target)" : " OVERFLOW \(mode) \(action == .set ? "SET" : "INCRBY") \(target) \(number)"
+    }
+
+    var isSetBit: Bool { self == BitFieldOperation(field: BitField(offset: field.offset), action: .set, number: number & 1) }
+
+    /// Each write names its overflow, since that of an earlier one would hold otherwise.
+    var words: CommandText {
+        let type: String = "\(field.isSigned ? "i" : "u")\(field.width)"
+        let target: CommandText = "\(Bytes(type.utf8)) \(field.offset)"
+        let rule: CommandText = overflow == .wrap ? "WRAP" : overflow == .saturate ? "SAT" : "FAIL"
+        return action == .get ? "GET \(target)" : "OVERFLOW \(rule) \(action == .set ? "SET" : "INCRBY") \(target) \(number)"
     }
 }
 

@@ -83,6 +83,13 @@ struct ChangeBits: WriteOperation {
         let rest = operations.count > 4 ? " … (\(operations.count) operations)" : ""
         return "BITFIELD \(quoted(key))\(operations.prefix(4).map(\.text).joined())\(rest)"
     }
+
+    var redisCommand: CommandText {
+        guard operations.count == 1, let only = operations.first, only.isSetBit else {
+            return "BITFIELD \(key: key) \(each: operations, \.words)"
+        }
+        return "SETBIT \(key: key) \(only.field.offset) \(only.number)"
+    }
 }
 
 /// Sets `destination` to the combined values of `sources`, or deletes it if these are all empty. Returns the length of the result.
@@ -138,4 +145,15 @@ struct CombineBits: WriteOperation {
 
     func events(for key: Key) -> [KeyEvent] { [.string("set")] }
     func text(_ quoted: Quoting) -> String { "BITOP \("\(operation)".uppercased()) \(quoted(destination)) \(quoted(sources))" }
+
+    var redisCommand: CommandText {
+        let name: CommandText =
+            switch operation {
+            case .and: "AND"
+            case .or: "OR"
+            case .xor: "XOR"
+            case .not: "NOT"
+            }
+        return "BITOP \(name) \(key: destination) \(keys: sources)"
+    }
 }

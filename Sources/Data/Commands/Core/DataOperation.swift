@@ -89,6 +89,9 @@ package protocol WriteOperation: DataOperation {
     /// Puts back what `outcome` has taken, for a blocked client that has disconnected meanwhile.
     func undoing(_ outcome: Outcome) -> (any WriteOperation)?
 
+    /// What a client would send to the database of its keys for the same effect. `decree sql` shows it.
+    var redisCommand: CommandText { get }
+
     /// How `decree inspect` shows it.
     func text(_ quoted: Quoting) -> String
 }

@@ -31,6 +31,16 @@ package enum TimeToLive: Hashable, Sendable {
 
     /// SQLite's integers have a sign.
     private static let timeMax = UInt64(Int64.max)
+
+    /// As an option of `SET` or `GETEX`.
+    func words(unlimited: CommandText = "") -> CommandText {
+        switch self {
+        case .unlimited: unlimited
+        case .unchanged: "KEEPTTL"
+        case .milliseconds(let span): "PX \(span)"
+        case .until(let instant): "PXAT \(instant)"
+        }
+    }
 }
 
 /// Under which condition `EXPIRE` and its relatives change a key's expiry. A key that does not expire counts as one that expires in an
@@ -58,6 +68,17 @@ package enum ExpiryCondition: UInt8, Hashable, Sendable {
         case .ifLater: return current.map { next > $0 } ?? false
         case .ifEarlier: return current.map { next < $0 } ?? true
         case .ifAnyAndEarlier: return current.map { next < $0 } ?? false
+        }
+    }
+
+    var words: CommandText {
+        switch self {
+        case .always: ""
+        case .ifNone: "NX"
+        case .ifAny: "XX"
+        case .ifLater: "GT"
+        case .ifEarlier: "LT"
+        case .ifAnyAndEarlier: "XX LT"
         }
     }
 }

@@ -171,4 +171,17 @@ package struct Restore: WriteOperation {
     }
 
     package func events(for key: Key) -> [KeyEvent] { [.generic("restore")] }
+
+    package var redisCommand: CommandText {
+        // A longer payload would be built only to be cut.
+        guard collection.strings.byteCount <= CommandText.bytesMax, collection.isValid, let value = collection.value else {
+            return .unavailable
+        }
+        let rest: CommandText = "\(DumpPayload.bytes(of: value)) \("REPLACE", if: replaces)"
+        switch timeToLive {
+        case .unlimited, .unchanged: return "RESTORE \(key: key) 0 \(rest)"
+        case .milliseconds(let span): return "RESTORE \(key: key) \(span) \(rest)"
+        case .until(let instant): return "RESTORE \(key: key) \(instant) \(rest) ABSTTL"
+        }
+    }
 }

@@ -102,6 +102,8 @@ struct RemoveMembers: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [kind == .hash ? .hash("hdel") : kind == .set ? .set("srem") : .sortedSet("zrem")] }
+
+    var redisCommand: CommandText { "\(kind == .hash ? "HDEL" : kind == .set ? "SREM" : "ZREM") \(key: key) \(members)" }
 }
 
 extension RemoveMembers: SlicedWrite {

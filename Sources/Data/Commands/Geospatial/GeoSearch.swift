@@ -95,6 +95,11 @@ struct GeoSearchStore: ComputedWrite {
 
     func events(for key: Key) -> [KeyEvent] { [.sortedSet("zadd")] }
     func events(forRemoved key: Key) -> [KeyEvent] { [.del] }
+
+    var redisCommand: CommandText {
+        // Only its effects enter the log.
+        .unavailable
+    }
 }
 
 /// `GEOSEARCH key <FROMMEMBER member | FROMLONLAT longitude latitude> <BYRADIUS radius unit | BYBOX width height unit> …`,

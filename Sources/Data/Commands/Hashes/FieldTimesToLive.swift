@@ -60,6 +60,14 @@ struct HashExpire: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [timeToLive.fieldEvent] }
+
+    var redisCommand: CommandText {
+        switch timeToLive {
+        case .milliseconds(let span): "HPEXPIRE \(key: key) \(span) \(condition.words) FIELDS \(fields.count) \(fields)"
+        case .until(let instant): "HPEXPIREAT \(key: key) \(instant) \(condition.words) FIELDS \(fields.count) \(fields)"
+        case .unlimited, .unchanged: .unavailable
+        }
+    }
 }
 
 /// Removes the TTL of fields. Returns 1 for each that had one.
@@ -96,6 +104,8 @@ struct HashPersist: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.hash("hpersist")] }
+
+    var redisCommand: CommandText { "HPERSIST \(key: key) FIELDS \(fields.count) \(fields)" }
 }
 
 /// Returns the values of fields, and sets their TTL.
@@ -139,6 +149,8 @@ struct HashGetAndExpire: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [timeToLive == .unlimited ? .hash("hpersist") : timeToLive.fieldEvent] }
+
+    var redisCommand: CommandText { "HGETEX \(key: key) \(timeToLive.words(unlimited: "PERSIST")) FIELDS \(fields.count) \(fields)" }
 }
 
 /// Sets fields with a TTL. Returns 0 if the condition does not hold, and otherwise 1.
@@ -209,6 +221,12 @@ struct HashSetWithTTL: WriteOperation {
 
     func events(for key: Key) -> [KeyEvent] {
         [.hash("hset")] + (timeToLive == .unlimited || timeToLive == .unchanged ? [] : [timeToLive.fieldEvent])
+    }
+
+    var redisCommand: CommandText {
+        let ofFields: CommandText = "\("FNX", if: condition == .ifNoneExists) \("FXX", if: condition == .ifAllExist)"
+        let count: Int = fieldsAndValues.count / 2
+        return "HSETEX \(key: key) \(keyCondition.words) \(ofFields) \(timeToLive.words()) FIELDS \(count) \(fieldsAndValues)"
     }
 }
 

@@ -52,6 +52,8 @@ package struct HashSet: WriteOperation {
     }
 
     package func events(for key: Key) -> [KeyEvent] { [.hash("hset")] }
+
+    package var redisCommand: CommandText { "\(onlyIfAbsent ? "HSETNX" : "HSET") \(key: key) \(fieldsAndValues)" }
 }
 
 /// Returns the values of fields, and removes them.
@@ -87,6 +89,8 @@ struct HashTake: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.hash("hdel")] }
+
+    var redisCommand: CommandText { "HGETDEL \(key: key) FIELDS \(fields.count) \(fields)" }
 }
 
 /// Adds to the integer of a field, and returns the sum.
@@ -119,6 +123,8 @@ package struct HashIncrement: WriteOperation {
     }
 
     package func events(for key: Key) -> [KeyEvent] { [.hash("hincrby")] }
+
+    package var redisCommand: CommandText { "HINCRBY \(key: key) \(field) \(amount)" }
 }
 
 /// Adds to the decimal number of a field, and returns the sum.
@@ -160,6 +166,8 @@ struct HashIncrementDecimal: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.hash("hincrbyfloat")] }
+
+    var redisCommand: CommandText { "HINCRBYFLOAT \(key: key) \(field) \(amount)" }
 }
 
 extension Rows {

@@ -36,6 +36,8 @@ struct HyperLogLogAdd: ComputedWrite {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.string("set")] }
+
+    var redisCommand: CommandText { "PFADD \(key: key) \(elements)" }
 }
 
 /// Returns the estimate for the union of its keys.
@@ -86,6 +88,8 @@ struct HyperLogLogMerge: ComputedWrite {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.string("set")] }
+
+    var redisCommand: CommandText { "PFMERGE \(key: destination) \(keys: sources)" }
 }
 
 extension HyperLogLog {

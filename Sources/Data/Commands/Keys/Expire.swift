@@ -93,6 +93,15 @@ package struct Expire: WriteOperation {
         case .until(let instant): "PEXPIREAT \(quoted(key)) \(instant)\(option)"
         }
     }
+
+    package var redisCommand: CommandText {
+        switch timeToLive {
+        case .milliseconds(let span): "PEXPIRE \(key: key) \(span) \(condition.words)"
+        case .until(let instant): "PEXPIREAT \(key: key) \(instant) \(condition.words)"
+        case .unlimited: "PERSIST \(key: key)"
+        case .unchanged: .unavailable
+        }
+    }
 }
 
 /// Changes the TTL of a string, and returns its value.
@@ -128,6 +137,8 @@ struct GetAndExpire: WriteOperation {
 
     func events(for key: Key) -> [KeyEvent] { Expire(key: key, timeToLive).events(for: key) }
     func text(_ quoted: Quoting) -> String { "GETEX \(quoted(key))\(timeToLive.optionText)" }
+
+    var redisCommand: CommandText { "GETEX \(key: key) \(timeToLive.words(unlimited: "PERSIST"))" }
 }
 
 /// Returns a key's TTL in milliseconds: -1 if it does not expire, and -2 if it does not exist.

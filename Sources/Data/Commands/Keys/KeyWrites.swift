@@ -30,6 +30,8 @@ package struct DeleteKeys: WriteOperation, SplitsByShard {
 
     package func events(for key: Key) -> [KeyEvent] { [.string("set")] }
     package func text(_ quoted: Quoting) -> String { "DEL " + quoted(keys) }
+
+    package var redisCommand: CommandText { "DEL \(keys: keys)" }
 }
 
 /// Deletes the shard's keys. For one database it goes through all keys in steps, unless the other databases have none.
@@ -101,6 +103,11 @@ package struct Flush: WriteOperation {
     package func events(for key: Key) -> [KeyEvent] { [] }
     package func events(forRemoved key: Key) -> [KeyEvent] { [] }
     package func text(_ quoted: Quoting) -> String { database.map { "FLUSHDB (database \($0.number))" } ?? "FLUSHALL" }
+
+    package var redisCommand: CommandText {
+        guard let database else { return "FLUSHALL" }
+        return "SELECT \(database.number); FLUSHDB"
+    }
 }
 
 /// Copies a key with its TTL.
@@ -184,6 +191,13 @@ package struct CopyKey: WriteOperation {
 
     package func events(for key: Key) -> [KeyEvent] { [.generic("copy_to")] }
     package func text(_ quoted: Quoting) -> String { "COPY \(quoted(key)) \(quoted(destination))\(replaces ? " REPLACE" : "")" }
+
+    package var redisCommand: CommandText {
+        let source: Database = Database(of: key)
+        let target: Database = Database(of: destination)
+        let command: CommandText = "COPY \(key: key) \(key: destination) \("REPLACE", if: replaces)"
+        return source == target ? command : "SELECT \(source.number); \(command) DB \(target.number)"
+    }
 }
 
 /// Renames a key, which keeps its TTL. A stored key includes its database, so this also moves keys between databases.
@@ -248,6 +262,13 @@ package struct RenameKey: WriteOperation {
     package func events(for key: Key) -> [KeyEvent] { [.generic("rename_to")] }
     package func events(forRemoved key: Key) -> [KeyEvent] { [.generic("rename_from")] }
     package func text(_ quoted: Quoting) -> String { "\(replaces ? "RENAME" : "RENAMENX") \(quoted(key)) \(quoted(destination))" }
+
+    package var redisCommand: CommandText {
+        let source: Database = Database(of: key)
+        let target: Database = Database(of: destination)
+        guard source == target else { return "SELECT \(source.number); MOVE \(key: key) \(target.number)" }
+        return "\(replaces ? "RENAME" : "RENAMENX") \(key: key) \(key: destination)"
+    }
 }
 
 extension CommandRequest {

@@ -132,4 +132,44 @@ package struct PutRow: WriteOperation {
     package func events(forRemoved key: Key) -> [KeyEvent] { events(for: key) }
 
     package func text(_ quoted: Quoting) -> String { "\(name) \(quoted(key))" + (form == .string ? " \(quoted(strings[0]))" : "") }
+
+    package var redisCommand: CommandText {
+        switch form {
+        case .removed: return "DEL \(key: key)"
+        case .string: return "SET \(key: key) \(strings) \("PXAT \(expiresAt)", if: expiresAt != 0)"
+        case .collection:
+            guard let changes = elementCommands else { return .unavailable }
+            let expiry: CommandText = expiresAt != 0 ? "PEXPIREAT \(key: key) \(expiresAt)" : isNew ? "" : "PERSIST \(key: key)"
+            return "\("DEL \(key: key)", if: isNew); \(changes); \(expiry)"
+        }
+    }
+
+    /// Nil if the elements do not say which commands would write them: positions in a list, a stream's state, or TTLs of fields.
+    private var elementCommands: CommandText? {
+        let removed: [Bytes] = Array(strings.prefix(Int(removedCount)))
+        let written: [Element] = stride(from: removed.count, to: strings.count - 1, by: 2).map {
+            Element(subkey: strings[$0], value: strings[$0 + 1])
+        }
+        let members: [Element] = written.filter { MemberSubkey.isMember($0.subkey) }
+        let gone: [Bytes] = removed.filter(MemberSubkey.isMember).map(MemberSubkey.member)
+        let addition: CommandText
+        switch kind {
+        case .stream: return nil
+        case .list:
+            guard isNew, count == UInt64(written.count) else { return nil }
+            return ListPush(key: key, end: .right, elements: written.map(\.value)).redisCommand
+        case .hash:
+            guard details.isEmpty, members.count == written.count, gone.count == removed.count else { return nil }
+            addition =
+                HashSet(key: key, fieldsAndValues: members.flatMap { [MemberSubkey.member($0.subkey), $0.value] }).redisCommand
+        case .set: addition = SetAdd(key: key, members: members.map { MemberSubkey.member($0.subkey) }).redisCommand
+        case .sortedSet:
+            let scored: [ScoredMember] = members.map {
+                ScoredMember(member: MemberSubkey.member($0.subkey), score: Score(bytes: $0.value))
+            }
+            addition = SortedSetAdd(key: key, members: scored).redisCommand
+        }
+        let removal: CommandText = RemoveMembers(key: key, kind: kind, members: gone).redisCommand
+        return "\(addition, if: !members.isEmpty); \(removal, if: !gone.isEmpty)"
+    }
 }

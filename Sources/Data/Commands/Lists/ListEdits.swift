@@ -48,6 +48,8 @@ struct ListSet: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.list("lset")] }
+
+    var redisCommand: CommandText { "LSET \(key: key) \(index) \(element)" }
 }
 
 /// Inserts an element beside the first one that equals the pivot. Returns the new length, or -1 without such a pivot.
@@ -125,6 +127,8 @@ struct ListInsert: SteppedWrite {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.list("linsert")] }
+
+    var redisCommand: CommandText { "LINSERT \(key: key) \(side == .left ? "BEFORE" : "AFTER") \(pivot) \(element)" }
 }
 
 /// Removes elements that equal a value. Returns how many.
@@ -165,6 +169,8 @@ struct ListRemove: SteppedWrite {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.list("lrem")] }
+
+    var redisCommand: CommandText { "LREM \(key: key) \(count) \(element)" }
 }
 
 /// Keeps only the elements from one index to another.
@@ -212,4 +218,6 @@ struct ListTrim: SteppedWrite {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.list("ltrim")] }
+
+    var redisCommand: CommandText { "LTRIM \(key: key) \(first) \(last)" }
 }

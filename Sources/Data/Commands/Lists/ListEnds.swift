@@ -40,6 +40,11 @@ struct ListPush: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [end.pushEvent] }
+
+    var redisCommand: CommandText {
+        let name: CommandText = onlyIfExists ? (end == .left ? "LPUSHX" : "RPUSHX") : (end == .left ? "LPUSH" : "RPUSH")
+        return "\(name) \(key: key) \(elements)"
+    }
 }
 
 /// Removes elements from the first list that has any. Returns them as `Popped`.
@@ -153,6 +158,11 @@ struct ListPop: PopOperation {
     func undoing(_ outcome: Outcome) -> (any WriteOperation)? {
         Popped(outcome, from: keys).map { ListPush(key: keys[$0.keyIndex], end: end, elements: $0.values.compactMap(\.self).reversed()) }
     }
+
+    var redisCommand: CommandText {
+        guard keys.count == 1 else { return "LMPOP \(keys.count) \(keys: keys) \(end.word) COUNT \(count)" }
+        return "\(end == .left ? "LPOP" : "RPOP") \(keys: keys) \("\(count)", if: count != 1)"
+    }
 }
 
 /// Moves an element from one list to another, or to the same one. Returns the element.
@@ -213,6 +223,8 @@ struct ListMove: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { (key == source ? [from.popEvent] : []) + (key == destination ? [to.pushEvent] : []) }
+
+    var redisCommand: CommandText { "LMOVE \(key: source) \(key: destination) \(from.word) \(to.word)" }
 }
 
 extension ListPush: SlicedWrite {

@@ -14,6 +14,8 @@ enum ListEnd: Int64, Sendable {
 
     var pushEvent: KeyEvent { .list(self == .left ? "lpush" : "rpush") }
     var popEvent: KeyEvent { .list(self == .left ? "lpop" : "rpop") }
+
+    var word: CommandText { self == .left ? "LEFT" : "RIGHT" }
 }
 
 /// The positions of a list's elements. Pushes leave a gap of `step` between two, so that `LINSERT` need not move other elements.

@@ -47,6 +47,8 @@ struct SetAdd: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.set("sadd")] }
+
+    var redisCommand: CommandText { "SADD \(key: key) \(members)" }
 }
 
 /// Removes random members, and returns them.
@@ -115,6 +117,8 @@ struct SetPop: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.set("spop")] }
+
+    var redisCommand: CommandText { "SPOP \(key: key) \("\(count)", if: !isSingle)" }
 }
 
 /// Moves a member to another set. Returns 1 if the source has it.
@@ -148,6 +152,8 @@ struct SetMove: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.set(key == source ? "srem" : "sadd")] }
+
+    var redisCommand: CommandText { "SMOVE \(key: source) \(key: destination) \(member)" }
 }
 
 /// Returns all members.

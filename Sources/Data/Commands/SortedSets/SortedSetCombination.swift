@@ -176,6 +176,18 @@ struct SortedSetStoreCombined: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.sortedSet("z\(combination.operation.word)store")] }
+
+    var redisCommand: CommandText {
+        let name: String = "Z\(combination.operation.word.uppercased())STORE"
+        let weights: CommandText = combination.weights.isEmpty ? "" : "WEIGHTS \(combination.weights.map(\.text))"
+        let aggregate: CommandText =
+            switch combination.aggregate {
+            case .sum: ""
+            case .minimum: "AGGREGATE MIN"
+            case .maximum: "AGGREGATE MAX"
+            }
+        return "\(Bytes(name.utf8)) \(key: destination) \(combination.keys.count) \(keys: combination.keys) \(weights) \(aggregate)"
+    }
 }
 
 extension CommandRequest {

@@ -44,12 +44,14 @@ package struct SortedSetAdd: WriteOperation {
             },
         ]
 
+    private static let optionWords: KeyValuePairs<StaticString, Options> = [
+        "NX": .onlyNew, "XX": .onlyExisting, "GT": .onlyGreater, "LT": .onlyLess, "CH": .countsChanged, "INCR": .increments,
+    ]
+
     /// `ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member …`
     private static func parse(_ request: CommandRequest) throws -> ParsedCommand {
         var arguments = request.options(from: 2)
-        let options = Options(
-            taking: ["NX": .onlyNew, "XX": .onlyExisting, "GT": .onlyGreater, "LT": .onlyLess, "CH": .countsChanged, "INCR": .increments],
-            from: &arguments)
+        let options = Options(taking: optionWords, from: &arguments)
         let rest = arguments.remainingCount
         guard rest > 0, rest.isMultiple(of: 2) else { throw RequestError.syntax }
         if options.isSuperset(of: [.onlyNew, .onlyExisting]) {
@@ -108,6 +110,12 @@ package struct SortedSetAdd: WriteOperation {
     }
 
     package func events(for key: Key) -> [KeyEvent] { [.sortedSet(options.contains(.increments) ? "zincr" : "zadd")] }
+
+    package var redisCommand: CommandText {
+        let flags: [Bytes] = Self.optionWords.filter { options.contains($0.value) }.map { Bytes($0.key.description.utf8) }
+        let pairs: [Bytes] = members.flatMap { [$0.score.text, $0.member] }
+        return options == .increments ? "ZINCRBY \(key: key) \(pairs)" : "ZADD \(key: key) \(flags) \(pairs)"
+    }
 }
 
 /// Removes members from the first sorted set that has any. Returns them as `Popped`, with their scores.
@@ -227,6 +235,11 @@ struct SortedSetPop: PopOperation {
         let members = popped.values.inPairs.map { ScoredMember(member: $0 ?? [], score: Score(answered: $1) ?? Score(0)) }
         return SortedSetAdd(key: keys[popped.keyIndex], options: .onlyNew, members: members)
     }
+
+    var redisCommand: CommandText {
+        guard keys.count == 1 else { return "ZMPOP \(keys.count) \(keys: keys) \(takesHighest ? "MAX" : "MIN") COUNT \(count)" }
+        return "\(takesHighest ? "ZPOPMAX" : "ZPOPMIN") \(keys: keys) \("\(count)", if: count != 1)"
+    }
 }
 
 /// Returns how many members it has removed.
@@ -286,6 +299,8 @@ struct SortedSetRemoveRange: SteppedWrite {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.sortedSet(Self.name(range.order))] }
+
+    var redisCommand: CommandText { "\(Bytes(Self.name(range.order).uppercased().utf8)) \(key: key) \(range.boundWords)" }
 }
 
 extension SortedSetAdd: SlicedWrite {

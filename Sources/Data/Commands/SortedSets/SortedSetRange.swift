@@ -76,6 +76,26 @@ struct SortedSetRange: Equatable, Sendable {
             bounds = .names(Bound(kind: kinds.0, value: names.0), Bound(kind: kinds.1, value: names.1))
         }
     }
+
+    /// `start stop`
+    var boundWords: CommandText {
+        func word(_ kind: BoundKind, _ value: Bytes, inclusive: String, unbounded: String) -> Bytes {
+            let prefix: String = kind == .exclusive ? "(" : inclusive
+            return kind == .unbounded ? Bytes(unbounded.utf8) : Bytes(prefix.utf8) + value
+        }
+        let low: Bytes
+        let high: Bytes
+        switch bounds {
+        case .ranks(let first, let last): return "\(first) \(last)"
+        case .scores(let lower, let upper):
+            low = word(lower.kind, lower.value.text, inclusive: "", unbounded: "-inf")
+            high = word(upper.kind, upper.value.text, inclusive: "", unbounded: "inf")
+        case .names(let lower, let upper):
+            low = word(lower.kind, lower.value, inclusive: "[", unbounded: "-")
+            high = word(upper.kind, upper.value, inclusive: "[", unbounded: "+")
+        }
+        return isReversed ? "\(high) \(low)" : "\(low) \(high)"
+    }
 }
 
 // MARK: - Parsing

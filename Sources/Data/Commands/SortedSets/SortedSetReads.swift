@@ -166,6 +166,12 @@ struct SortedSetStoreRange: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.sortedSet("zrangestore")] }
+
+    var redisCommand: CommandText {
+        let limit: CommandText = range.offset == 0 && range.count == -1 ? "" : "LIMIT \(range.offset) \(range.count)"
+        let order: CommandText = range.order == .rank ? "" : "\(range.order == .score ? "BYSCORE" : "BYLEX") \(limit)"
+        return "ZRANGESTORE \(key: destination) \(key: source) \(range.boundWords) \(order) \("REV", if: range.isReversed)"
+    }
 }
 
 extension KeyPositions {

@@ -199,4 +199,12 @@ struct SortInto: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.list("sortstore")] }
+
+    var redisCommand: CommandText {
+        let weights: CommandText = sort.weightPattern.isEmpty ? "" : "BY \(sort.weightPattern)"
+        let limit: CommandText = sort.offset == 0 && sort.count == -1 ? "" : "LIMIT \(sort.offset) \(sort.count)"
+        let results: [Bytes] = sort.resultPatterns.flatMap { [Bytes("GET".utf8), $0] }
+        let order: CommandText = "\("DESC", if: sort.isDescending) \("ALPHA", if: sort.isByText)"
+        return "SORT \(key: sort.key) \(weights) \(limit) \(results) \(order) STORE \(key: destination)"
+    }
 }

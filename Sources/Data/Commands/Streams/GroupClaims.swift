@@ -131,6 +131,12 @@ struct GroupClaim: WriteOperation {
     fileprivate func answer(for entry: Element) -> Outcome { returnsOnlyIDs ? .value(entry.streamID.text) : entry.streamEntry }
 
     func events(for key: Key) -> [KeyEvent] { [] }
+
+    var redisCommand: CommandText {
+        let delivery: CommandText = timeForm == .now ? "" : "\(timeForm == .instant ? "TIME" : "IDLE") \(time)"
+        let options: CommandText = "\(option: "RETRYCOUNT", deliveryCount) \("FORCE", if: isForced) \("JUSTID", if: returnsOnlyIDs)"
+        return "XCLAIM \(key: key) \(group) \(consumer) \(idleMin) \(ids.map(\.text)) \(delivery) \(options)"
+    }
 }
 
 extension GroupClaim: SlicedWrite {
@@ -223,4 +229,8 @@ struct GroupClaimNext: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [] }
+
+    var redisCommand: CommandText {
+        "XAUTOCLAIM \(key: key) \(group) \(consumer) \(idleMin) \(first.text) COUNT \(count) \("JUSTID", if: returnsOnlyIDs)"
+    }
 }

@@ -71,6 +71,12 @@ struct GroupSetID: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.stream(createsGroup ? "xgroup-create" : "xgroup-setid")] }
+
+    var redisCommand: CommandText {
+        let id: CommandText = last == StreamID.last ? "$" : "\(last.text)"
+        let options: CommandText = "\("MKSTREAM", if: createsStream) \(option: "ENTRIESREAD", readCount)"
+        return "XGROUP \(createsGroup ? "CREATE" : "SETID") \(key: key) \(group) \(id) \(options)"
+    }
 }
 
 /// Removes a consumer group. Returns 1 if it existed.
@@ -107,6 +113,8 @@ struct GroupRemove: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.stream("xgroup-destroy")] }
+
+    var redisCommand: CommandText { "XGROUP DESTROY \(key: key) \(group)" }
 }
 
 /// Creates a consumer, and returns 1 if it is new. Or removes one, and returns how many entries it had pending.
@@ -161,4 +169,6 @@ struct ConsumerChange: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.stream(removes ? "xgroup-delconsumer" : "xgroup-createconsumer")] }
+
+    var redisCommand: CommandText { "XGROUP \(removes ? "DELCONSUMER" : "CREATECONSUMER") \(key: key) \(group) \(consumer)" }
 }

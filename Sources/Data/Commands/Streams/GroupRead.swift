@@ -203,6 +203,12 @@ package struct GroupRead: WriteOperation {
     }
 
     package func events(for key: Key) -> [KeyEvent] { [] }
+
+    package var redisCommand: CommandText {
+        let options: CommandText = "\(option: "COUNT", count) \("NOACK", if: skipsAcknowledgement)"
+        let starts: [Bytes] = ids.map { $0 == StreamID.last ? Bytes(">".utf8) : $0.text }
+        return "XREADGROUP GROUP \(group) \(consumer) \(options) STREAMS \(keys: keys) \(starts)"
+    }
 }
 
 /// Removes entries from a group's pending entries. Returns how many.
@@ -237,6 +243,8 @@ struct GroupAcknowledge: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [] }
+
+    var redisCommand: CommandText { "XACK \(key: key) \(group) \(ids.map(\.text))" }
 }
 
 /// Returns a group's pending entries, each with its ID, consumer, idle time and number of deliveries.

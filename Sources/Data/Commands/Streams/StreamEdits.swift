@@ -89,6 +89,16 @@ struct StreamAdd: SteppedWrite {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.stream("xadd")] }
+
+    var redisCommand: CommandText {
+        let given: Bytes =
+            switch givenPart {
+            case .nothing: Bytes("*".utf8)
+            case .milliseconds: Bytes("\(id.milliseconds)-*".utf8)
+            case .whole: id.text
+            }
+        return "XADD \(key: key) \("NOMKSTREAM", if: onlyIfExists) \(trimming.words) \(given) \(fields)"
+    }
 }
 
 /// Removes entries by their IDs. Returns how many.
@@ -122,6 +132,8 @@ struct StreamRemove: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.stream("xdel")] }
+
+    var redisCommand: CommandText { "XDEL \(key: key) \(ids.map(\.text))" }
 }
 
 /// Sets a stream's last ID, and its counters.
@@ -182,6 +194,10 @@ struct StreamSetID: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.stream("xsetid")] }
+
+    var redisCommand: CommandText {
+        "XSETID \(key: key) \(last.text) \(option: "ENTRIESADDED", addedCount) \("MAXDELETEDID \(removed.text)", if: removed != .zero)"
+    }
 }
 
 extension StreamRemove: SlicedWrite {

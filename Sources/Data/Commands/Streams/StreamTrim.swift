@@ -31,6 +31,8 @@ struct StreamTrim: SteppedWrite {
     }
 
     func events(for key: Key) -> [KeyEvent] { [.stream("xtrim")] }
+
+    var redisCommand: CommandText { "XTRIM \(key: key) \(trimming.words)" }
 }
 
 /// What `MAXLEN` and `MINID` remove.
@@ -94,6 +96,15 @@ struct StreamTrimming: Equatable {
         guard isInBlocks else { return count }
         let earlierCount = stream.streamState.addedCount.reduced(by: stream.count)
         return max(0, count - Int((earlierCount &+ UInt64(count)) % UInt64(Self.entriesPerBlock)))
+    }
+
+    var words: CommandText {
+        let isApproximate: Bool = isInBlocks || limit != 0
+        switch rule {
+        case .keepAll: return ""
+        case .length(let length): return isApproximate ? "MAXLEN ~ \(length) LIMIT \(limit)" : "MAXLEN \(length)"
+        case .before(let id): return isApproximate ? "MINID ~ \(id.text) LIMIT \(limit)" : "MINID \(id.text)"
+        }
     }
 }
 

@@ -57,6 +57,8 @@ package struct Increment: WriteOperation {
 
     package func events(for key: Key) -> [KeyEvent] { [.string("incrby")] }
     package func text(_ quoted: Quoting) -> String { "INCRBY \(quoted(key)) \(amount)" }
+
+    package var redisCommand: CommandText { amount == 1 ? "INCR \(key: key)" : "INCRBY \(key: key) \(amount)" }
 }
 
 /// Adds to a decimal number, and returns the sum. A key that does not exist counts as 0.
@@ -97,6 +99,8 @@ struct IncrementDecimal: WriteOperation {
 
     func events(for key: Key) -> [KeyEvent] { [.string("incrbyfloat")] }
     func text(_ quoted: Quoting) -> String { "INCRBYFLOAT \(quoted(key)) \(quoted(amount))" }
+
+    var redisCommand: CommandText { "INCRBYFLOAT \(key: key) \(amount)" }
 }
 
 extension Bytes {

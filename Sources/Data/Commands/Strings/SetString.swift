@@ -207,6 +207,17 @@ package struct SetString: WriteOperation {
             }
         return "SET \(quoted(key)) \(quoted(value))\(option)\(returnsPrevious ? " GET" : "")\(timeToLive?.optionText ?? "")"
     }
+
+    package var redisCommand: CommandText {
+        let only: CommandText =
+            switch condition {
+            case .always: ""
+            case .ifAbsent: "NX"
+            case .ifPresent: "XX"
+            case .ifEqual(let expected): "IFEQ \(expected)"
+            }
+        return "SET \(key: key) \(value) \(only) \("GET", if: returnsPrevious) \((timeToLive ?? .unlimited).words())"
+    }
 }
 
 extension SetString.Condition {

@@ -21,6 +21,8 @@ enum ExistenceCondition: UInt8 {
     func holds<Item>(for items: some Sequence<Item>, exists: (Item) throws -> Bool) rethrows -> Bool {
         try self == .always || items.allSatisfy { try exists($0) == (self == .ifAllExist) }
     }
+
+    var words: CommandText { self == .always ? "" : self == .ifNoneExists ? "NX" : "XX" }
 }
 
 /// Sets all pairs with one TTL, or none of them.
@@ -61,6 +63,8 @@ struct SetStringsWithTTL: WriteOperation {
         let set: SetString = SetString(key: pair.key, value: pair.value, timeToLive: timeToLive)
         return set.keepingAnyTTL ?? set
     }
+
+    var redisCommand: CommandText { "MSETEX \(pairs.count) \(each: pairs, \.words) \(condition.words) \(timeToLive.words())" }
 }
 
 extension SetStringsWithTTL: SlicedWrite {

@@ -16,6 +16,8 @@ package struct SetStrings: WriteOperation {
             coder.key(&key, .write)
             coder.string(&value)
         }
+
+        var words: CommandText { "\(key: key) \(value)" }
     }
 
     package var pairs: [Pair]
@@ -62,6 +64,8 @@ package struct SetStrings: WriteOperation {
 
     package func events(for key: Key) -> [KeyEvent] { [.string("set")] }
     package func text(_ quoted: Quoting) -> String { (onlyIfAbsent ? "MSETNX " : "MSET ") + quoted(pairs.map(\.key)) }
+
+    package var redisCommand: CommandText { "\(onlyIfAbsent ? "MSETNX" : "MSET") \(each: pairs, \.words)" }
 }
 
 /// Appends to a value. Returns the new length.
@@ -100,6 +104,8 @@ package struct Append: WriteOperation {
 
     package func events(for key: Key) -> [KeyEvent] { [.string("append")] }
     package func text(_ quoted: Quoting) -> String { "APPEND \(quoted(key)) \(quoted(value))" }
+
+    package var redisCommand: CommandText { "APPEND \(key: key) \(value)" }
 }
 
 /// Overwrites a value from `offset` on. Zeros fill a gap between the value's end and `offset`. Returns the new length.
@@ -144,6 +150,8 @@ struct SetRange: WriteOperation {
 
     func events(for key: Key) -> [KeyEvent] { [.string("setrange")] }
     func text(_ quoted: Quoting) -> String { "SETRANGE \(quoted(key)) \(offset) \(quoted(part))" }
+
+    var redisCommand: CommandText { "SETRANGE \(key: key) \(offset) \(part)" }
 }
 
 /// Deletes a key, and returns its value.
@@ -170,6 +178,8 @@ package struct GetAndDelete: WriteOperation {
 
     package func events(for key: Key) -> [KeyEvent] { [.string("set")] }
     package func text(_ quoted: Quoting) -> String { "GETDEL \(quoted(key))" }
+
+    package var redisCommand: CommandText { "GETDEL \(key: key)" }
 }
 
 /// Valkey's `DELIFEQ`, which releases a lock only if the caller still holds it.
@@ -201,6 +211,8 @@ package struct DeleteIfEqual: WriteOperation {
     /// An earlier command of the same transaction has written the key.
     package func events(for key: Key) -> [KeyEvent] { [.string("set")] }
     package func text(_ quoted: Quoting) -> String { "DELIFEQ \(quoted(key)) \(quoted(expected))" }
+
+    package var redisCommand: CommandText { "DELIFEQ \(key: key) \(expected)" }
 }
 
 extension Bytes {
