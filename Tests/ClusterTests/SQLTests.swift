@@ -31,7 +31,7 @@ extension ClusterTests {
             let answers: [String: Regex<Substring>] = [
                 "What is the value of a key?": /hello/, "What is a field of a JSON value?": /Ada/,
                 "Which keys are the largest?": /(?s)user:7\|string\|\|325\n.*/,
-                "Who wrote a key, and when?": /20[-0-9]+ [:.0-9]+\|dc1\|[^|]*'order:1' 'status' 'open' 'total' '5'/,
+                "Who wrote a key, and when?": /20[-0-9]+ [:.0-9]+\|dc1\|HSET order:1 status open total 5/,
                 "How many keys does each shard have?": /high\|4\nlow\|5/, "Which collections have the most elements?": /(?s)jobs\|3\n.*/,
                 "Which hashes have a field with a value?": /order:1/, "Who leads a ranking?": /grace\|2.5\nada\|1.0/,
                 "Which entries of a stream have a field with a value?": /1-1/, "Which keys expire within an hour?": /session:1\|20.*/,
@@ -48,6 +48,8 @@ extension ClusterTests {
                 cluster.expect(isRight, "\(question) \(found)")
             }
             cluster.expect(try cluster.decree(["sql", data, "DELETE FROM logged_keys"], endsWith: 8).contains("readonly"), "it may write")
+            let command = try cluster.succeed("sql", data, "SELECT command FROM writes WHERE key = 'order:1'")
+            cluster.expect(command == "hash set 'order:1' 'status' 'open' 'total' '5'\n", "a released column has changed: \(command)")
             guard furtherShards == 0 else { return }
             let hashes = try cluster.succeed("sql", data, "SELECT count(*) FROM high.hashes WHERE field = 'status'")
             cluster.expect(hashes == "0\n", "a string with a TTL is taken for a hash: \(hashes)")

@@ -26,7 +26,7 @@ struct SQL: ParsableCommand {
     var arguments: [String] = []
 
     func run() throws {
-        var shell: SQLShell = try SQLShell(directory, only: shard, isPartial: partial)
+        let shell: SQLShell = try SQLShell(directory, only: shard, isPartial: partial)
         let code: Int32 = try shell.run(arguments, readsLogs: writes)
         if code != 0 { throw ExitCode(code) }
     }

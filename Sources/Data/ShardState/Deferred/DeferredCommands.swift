@@ -39,6 +39,7 @@ package struct DeferredCommands: Sendable {
 
     package var isIdle: Bool { running.isEmpty && waiting.isEmpty && parts.locks.isEmpty }
     package var wantsStep: Bool { !running.isEmpty || mayRelease && !waiting.isEmpty }
+    package var firstSlot: UInt64? { (running + waiting.prefix(1)).map(\.slot).min() }
     var isFull: Bool { running.count + waiting.count >= Self.countMax || byteCount >= Self.bytesMax }
 
     /// Collections that are being built, and have no key yet.

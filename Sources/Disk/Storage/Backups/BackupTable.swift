@@ -81,10 +81,19 @@ package struct BackupTable {
         return added
     }
 
-    /// Deletes the rows that a flush has left behind, and that clients no longer see.
-    package func finishFlushes() throws(StorageError) {
+    /// Like `settle`, but keeps the parts that `commits` does not name, for an operator to look at.
+    package func finish(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) {
         try change { (table, _) throws(StorageError) in
-            while !table.applied.deferred.flushedRows.isEmpty { _ = try Self.apply(.step(workMax: .max), to: &table) }
+            while let mutation = Self.nextMutations(table.applied.deferred, commits).first(where: Self.keepsParts) {
+                _ = try Self.apply(mutation, to: &table)
+            }
+        }
+    }
+
+    private static func keepsParts(_ mutation: Mutation) -> Bool {
+        switch mutation {
+        case .twoPhase(.abort), .twoPhase(.forget): false
+        default: true
         }
     }
 

@@ -1,25 +1,42 @@
 package import Paxos
 import Rows
-import ShardState
+import SQLite
+package import ShardState
 
-/// How far the file of a replica's table has come. The node may run.
+/// How far the file of a table has come, as of one moment. Its node may run.
 package struct TableProgress {
     package let appliedUpTo: Slot
-    /// The first slot of a transaction across shards that is prepared, and whose writes the rows do not have yet.
-    package let undecided: Slot?
+    /// Whether the file has all views of this release.
+    package let hasCurrentSchema: Bool
+    package let transfers: KeyTransfers
+    /// The slot of the oldest command that runs in steps, or waits.
+    package let firstDeferred: Slot?
+    private let deferred: DeferredCommands
 
     package init(path: String) throws(StorageError) {
-        let found: (Slot, Slot?)? = try Reading.file(path, .table) { (connection) throws(StorageError) -> (Slot, Slot?) in
-            let slots: [UInt64] = try PartRows.read(connection, path).all.map(\.open).filter(\.isUndecided).map(\.slot)
-            return (try TableState.read(connection, path)?.appliedUpTo ?? Slot.none, slots.min().map { Slot($0) })
+        let found: TableProgress? = try Reading.file(path, .table) { (connection) throws(StorageError) in
+            try TableProgress(connection, path)
         }
         guard let found else { throw .damaged(path, "it is missing or empty") }
-        (appliedUpTo, undecided) = found
+        self = found
     }
 
-    /// Whether the file has rows that a flush has taken from clients, and has yet to delete.
-    package static func hasFlushedRows(path: String) throws(StorageError) -> Bool {
-        try Reading.file(path, .table) { (connection) throws(StorageError) in try !DeferredRows.read(connection, path).flushedRows.isEmpty }
-            ?? false
+    private init(_ connection: borrowing Connection, _ path: String) throws(StorageError) {
+        var deferred: DeferredCommands = try DeferredRows.read(connection, path)
+        deferred.parts = try PartRows.read(connection, path)
+        self.deferred = deferred
+        firstDeferred = deferred.firstSlot.map { Slot($0) }
+        appliedUpTo = try TableState.read(connection, path)?.appliedUpTo ?? Slot.none
+        hasCurrentSchema = try Schema.check(connection, path, .table) == DatabaseKind.table.migrations.count
+        transfers = try TransferRows.read(connection, path)
     }
+
+    /// The transactions across shards that have a part in it.
+    package var parts: [OpenTransaction] { deferred.parts.all.map(\.open) }
+
+    /// Whether the file has rows that a flush has taken from clients, and has yet to delete.
+    package var hasFlushedRows: Bool { !deferred.flushedRows.isEmpty }
+
+    /// Whether a deferred command or an open transaction may change this stored key.
+    package func mayChange(_ key: [UInt8]) -> Bool { hasFlushedRows || deferred.write(key) }
 }

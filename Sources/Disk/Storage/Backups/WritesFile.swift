@@ -13,13 +13,15 @@ package struct WritesFile {
         /// Empty for a flush.
         let keys: [Key]
         let command: String
+        let redisCommand: String
 
-        package init(_ entry: SlottedEntry, node: String?, keys: [Key], command: String) {
+        package init(_ entry: SlottedEntry, node: String?, keys: [Key], command: String, redisCommand: String) {
             slot = entry.slot
             stamp = entry.entry.stamp
             self.node = node
             self.keys = keys
             self.command = command
+            self.redisCommand = redisCommand
         }
     }
 
@@ -32,19 +34,15 @@ package struct WritesFile {
             try connection.execute(
                 """
                 PRAGMA synchronous = OFF;
-                CREATE TABLE logged_commands (id INTEGER PRIMARY KEY, stamp INTEGER, node TEXT, command TEXT, shard TEXT, slot INTEGER);
+                CREATE TABLE logged_commands (
+                    id INTEGER PRIMARY KEY, stamp INTEGER, node TEXT, command TEXT, shard TEXT, slot INTEGER, redis_command TEXT);
                 CREATE TABLE logged_keys (id INTEGER, key TEXT, database INTEGER);
                 CREATE VIEW writes AS
-                SELECT strftime('%Y-%m-%d %H:%M:%f', stamp / 1000.0, 'unixepoch') AS time, node, key, command, database, shard, slot
+                SELECT strftime('%Y-%m-%d %H:%M:%f', stamp / 1000.0, 'unixepoch') AS time, node, key, command, database, shard, slot,
+                    redis_command
                 FROM logged_keys CROSS JOIN logged_commands USING (id)
                 """)
         }
-    }
-
-    /// Whether the table's file has all views of this release.
-    package static func isCurrent(table path: String) throws(StorageError) -> Bool {
-        try Reading.file(path, .table) { (connection) throws(StorageError) in try Schema.check(connection, path, .table) }
-            == DatabaseKind.table.migrations.count
     }
 
     package func add(_ rows: [Row], of shard: String) throws(StorageError) {
@@ -53,12 +51,13 @@ package struct WritesFile {
             try connection.execute("PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF")
             let transaction: Transaction = try connection.begin()
             var id: Int64 = try connection.integer("SELECT max(id) FROM logged_commands") ?? 0
-            let commands: Statement = try connection.prepare("INSERT INTO logged_commands VALUES (?1, ?2, nullif(?3, ''), ?4, ?5, ?6)")
+            let commands: Statement = try connection.prepare("INSERT INTO logged_commands VALUES (?1, ?2, nullif(?3, ''), ?4, ?5, ?6, ?7)")
             let keys: Statement = try connection.prepare("INSERT INTO logged_keys VALUES (?1, CAST(?2 AS TEXT), ?3)")
             for row in rows {
                 id += 1
                 try commands.run(
-                    with: id, Int64(clamping: row.stamp.rawValue), row.node ?? "", row.command, shard, Int64(clamping: row.slot.rawValue))
+                    with: id, Int64(clamping: row.stamp.rawValue), row.node ?? "", row.command, shard, Int64(clamping: row.slot.rawValue),
+                    row.redisCommand)
                 if row.keys.isEmpty { try connection.execute("INSERT INTO logged_keys (id) VALUES (\(id))") }
                 for key in row.keys {
                     try keys.bind(id, at: 1)

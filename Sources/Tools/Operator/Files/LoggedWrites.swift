@@ -8,24 +8,27 @@ import Storage
 /// Turns the chosen entries of one replica into the rows of `writes`.
 struct LoggedWrites {
     private let names: [NodeID: String]
+    private let key: Key?
     /// A transaction across shards counts at its commit.
     private var prepared: [TransactionID: [WritesFile.Row]] = [:]
 
     private static let (wordBytesMax, wordsMax, commandBytesMax): (Int, Int, Int) = (1_000, 200, 4_000)
 
-    /// The log counts up to `end`.
-    static func add(of replica: StoredReplica, through end: Slot, to file: WritesFile) throws(StorageError) {
-        var writes: LoggedWrites = LoggedWrites(names: try replica.nodeNames())
+    /// Adds the writes that the table has. With `key`, it leaves out the commands that do not name that key.
+    static func add(of table: CurrentTable, key: Key?, to file: WritesFile) throws(StorageError) {
+        guard let replica = table.replica else { return }
+        var writes: LoggedWrites = LoggedWrites(names: try replica.nodeNames(), key: key)
         var next: Slot? = nil
         var missing: Slot? = nil
         try replica.forEachPage { (entries) throws(StorageError) in
-            let chosen: [SlottedEntry] = entries.filter { $0.slot <= end }
+            let chosen: [SlottedEntry] = entries.filter { $0.slot <= table.loggedUpTo }
             for row in chosen {
                 if let next, next < row.slot { missing = next }
                 next = row.slot.next
             }
             try file.add(chosen.flatMap { writes.rows(of: $0) }, of: replica.owner.shardName)
         }
+        for id in table.commits.keys { try file.add(writes.prepared[id] ?? [], of: table.name) }
         // A running node may have compacted its log meanwhile.
         let directory: String = (replica.ledgerPath as NSString).deletingLastPathComponent
         guard let missing, missing <= replica.chosenUpTo, try ReplicaInspection(directory: directory, entriesMax: 0).compactedUpTo < missing
@@ -39,10 +42,10 @@ struct LoggedWrites {
         else { return [] }
         let node: String? = names[NodeID(rawValue: command.session.node)]
         switch command.mutation {
-        case .write(let write): return Self.rows(of: write.operation, entry, node)
-        case .transaction(let transaction): return transaction.writes.flatMap { Self.rows(of: $0, entry, node) }
-        case .removeExpired(let keys, _): return keys.isEmpty ? [] : [Self.row(entry, nil, keys: keys, "expired")]
-        case .twoPhase(.prepare(let prepare)): prepared[prepare.id] = prepare.transaction.writes.flatMap { Self.rows(of: $0, entry, node) }
+        case .write(let write): return rows(of: write.operation, entry, node)
+        case .transaction(let transaction): return transaction.writes.flatMap { rows(of: $0, entry, node) }
+        case .removeExpired(let keys, _): return keys.isEmpty ? [] : [Self.row(entry, nil, keys: keys, "expired", redis: "# expired")]
+        case .twoPhase(.prepare(let prepare)): prepared[prepare.id] = prepare.transaction.writes.flatMap { rows(of: $0, entry, node) }
         case .twoPhase(.abort(let id)): prepared[id] = nil
         case .twoPhase(.commit(let id, _)): return prepared.removeValue(forKey: id) ?? []
         default: break
@@ -50,14 +53,18 @@ struct LoggedWrites {
         return []
     }
 
-    private static func rows(of write: any WriteOperation, _ entry: SlottedEntry, _ node: String?) -> [WritesFile.Row] {
-        let text: String = String(decoding: write.text(Quoting(countMax: wordsMax, word)).utf8.prefix(commandBytesMax), as: UTF8.self)
+    private func rows(of write: any WriteOperation, _ entry: SlottedEntry, _ node: String?) -> [WritesFile.Row] {
+        guard write.mayChange(key) else { return [] }
+        let quoting: Quoting = Quoting(countMax: Self.wordsMax, Self.word)
+        let text: String = String(decoding: write.text(quoting).utf8.prefix(Self.commandBytesMax), as: UTF8.self)
         let keys: [Key] = write.isFlush ? [] : write.keyUses.filter { $0.access.contains(.write) }.map(\.key)
-        return keys.isEmpty && !write.isFlush ? [] : [row(entry, node, keys: keys, text)]
+        guard !keys.isEmpty || write.isFlush else { return [] }
+        return [Self.row(entry, node, keys: keys, text, redis: write.redisCommand.lines ?? "# no command: \(write.name)")]
     }
 
-    private static func row(_ entry: SlottedEntry, _ node: String?, keys: [Key], _ command: String) -> WritesFile.Row {
-        WritesFile.Row(entry, node: node, keys: keys.map { (Database(of: $0).number, Database.name(of: $0)) }, command: command)
+    private static func row(_ entry: SlottedEntry, _ node: String?, keys: [Key], _ command: String, redis: String) -> WritesFile.Row {
+        WritesFile.Row(
+            entry, node: node, keys: keys.map { (Database(of: $0).number, Database.name(of: $0)) }, command: command, redisCommand: redis)
     }
 
     private static func word(_ bytes: Bytes) -> String {

@@ -11,25 +11,27 @@ import Storage
 struct SQLSource {
     struct Shard {
         let name: String
-        var path: String
+        let path: String
         /// Nil in a backup.
         let replica: StoredReplica?
     }
 
-    private(set) var shards: [Shard] = []
+    let path: String
+    private var backupShards: [Shard] = []
+    /// The directories of a node's replicas. A ledger is opened only if a query needs its shard.
+    private var directories: [String] = []
     private(set) var isRunning: Bool = false
     /// Set for a node's directory that says which shards there are.
     private var cluster: ClusterDescription?
-    /// The node's witnesses, and its replicas that have got nothing yet.
-    private var withoutKeys: [String] = []
 
     init(_ path: String) throws {
+        self.path = path
         var isDirectory: ObjCBool = false
         guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) else {
             throw ExitFailure.configuration("\(path) is not there: name the directory of a node, or a backup")
         }
         if !isDirectory.boolValue {
-            shards = [Shard(name: try BackupFile(path: path).shardName, path: path, replica: nil)]
+            backupShards = [Shard(name: try BackupFile(path: path).shardName, path: path, replica: nil)]
             BackupManifest.whole(ofFile: path).map(printWarning)
         } else if FileManager.default.fileExists(atPath: "\(path)/\(BackupManifest.name)") {
             try readBackup(path)
@@ -44,7 +46,7 @@ struct SQLSource {
     private mutating func readBackup(_ path: String) throws {
         let manifest: BackupManifest = try BackupManifest.read(path)
         manifest.warning.map(printWarning)
-        shards = manifest.shards.map { Shard(name: $0.name, path: "\(path)/\($0.file)", replica: nil) }
+        backupShards = manifest.shards.map { Shard(name: $0.name, path: "\(path)/\($0.file)", replica: nil) }
     }
 
     private mutating func readNode(_ path: String) throws {
@@ -53,25 +55,39 @@ struct SQLSource {
         do throws(StorageError) { try NodeLock(reading: isReplica ? "\(path)/.." : path).release() } catch {
             isRunning = error.kind == .inUse
         }
-        let replicas: [StoredReplica] = try (isReplica ? [path] : ReplicaPaths.all(in: path)).map { try StoredReplica(directory: $0) }
+        directories = try isReplica ? [path] : ReplicaPaths.all(in: path)
         if !isReplica {
             cluster =
                 try MapCopy.read(path)?.map.rows.cluster(source: "the map")
                 ?? (try? ParsedFile(path: "\(path)/\(SavedClusterFile.name)"))?.cluster
         }
+    }
+
+    /// Witnesses are without keys, and so are replicas that have got nothing yet.
+    func shards() throws -> (withKeys: [Shard], withoutKeys: [String]) {
         let removed: [String] = cluster?.removedShards.map(\.name) ?? []
-        for replica in replicas where !removed.contains(replica.owner.shardName) {
-            if replica.hasKeys {
-                shards.append(Shard(name: replica.owner.shardName, path: replica.tablePath, replica: replica))
-            } else {
-                withoutKeys.append(replica.owner.shardName)
-            }
+        let replicas: [StoredReplica] = try directories.map { try StoredReplica(directory: $0) }.filter {
+            !removed.contains($0.owner.shardName)
         }
+        return (backupShards + replicas.compactMap(Self.shard), replicas.filter { !$0.hasKeys }.map(\.owner.shardName))
+    }
+
+    /// The shard to which the node's map gives this key, if it is here.
+    func owner(of key: [UInt8]) throws -> Shard? {
+        guard let name = cluster?.owners.first(where: { KeyBounds($0.keys).contains(key) })?.name,
+            let directory = directories.first(where: { $0.hasSuffix("/\(name)") })
+        else { return nil }
+        return Self.shard(of: try StoredReplica(directory: directory))
+    }
+
+    private static func shard(of replica: StoredReplica) -> Shard? {
+        replica.hasKeys ? Shard(name: replica.owner.shardName, path: replica.tablePath, replica: replica) : nil
     }
 
     /// The cluster's shards of which these tables lack keys. The source of a split that has not finished still has those of the new shard.
-    func lacking(_ transfers: [String: KeyTransfers]) -> [String] {
-        guard let cluster else { return withoutKeys }
+    /// Nil if no map says which shards there are.
+    func lacking(_ transfers: [String: KeyTransfers]) -> [String]? {
+        guard let cluster else { return nil }
         let held: [KeyBounds] = KeyHolders(transfers).ranges.flatMap { (name, ranges) -> [KeyBounds] in
             guard transfers[name]?.incoming == nil else { return ranges }
             // A table that does not know its range yet claims all keys.

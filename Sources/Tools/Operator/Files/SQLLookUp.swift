@@ -1,0 +1,104 @@
+/// A query that needs only the rows of one key: `SELECT … FROM view WHERE key = '…'`, perhaps with further conditions and clauses.
+///
+/// It is no parser of SQL. In any doubt a query is no look-up, and then only takes longer.
+package struct SQLLookUp {
+    package let view: String
+    package let key: [UInt8]
+
+    private enum Token: Equatable {
+        /// A name or a keyword in lower case, or one sign.
+        case word(String)
+        case text([UInt8])
+        /// A quoted name, or all between two parentheses.
+        case other
+    }
+
+    private static let optionsWithValue: Set<String> = ["separator", "newline", "nullvalue"]
+    private static let clauses: [Token] = ["group", "order", "limit"].map(Token.word)
+    /// With these, an `AND` may not join two conditions that both have to hold.
+    private static let ambiguous: [Token] = ["or", "between", "case"].map(Token.word)
+
+    /// `arguments` are those of `sqlite3`.
+    package init?(arguments: [String]) {
+        guard let query = Self.onlyQuery(in: arguments), var all = Self.tokens(of: query) else { return nil }
+        if all.last == .word(";") { all.removeLast() }
+        guard all.first == .word("select"), !all.dropFirst().contains(.word("select")), !all.contains(.word(";")) else { return nil }
+        // `IN name` reads a table without a `SELECT`.
+        guard !zip(all, all.dropFirst()).contains(where: { $0 == .word("in") && $1 != .word("(") }) else { return nil }
+        let rest: [Token] = Array(Self.outermost(all).drop { $0 != .word("from") })
+        guard rest.count > 3, case .word(let view) = rest[1], rest[2] == .word("where") else { return nil }
+        let condition: ArraySlice<Token> = rest.dropFirst(3).prefix { !Self.clauses.contains($0) }
+        guard !condition.contains(where: { Self.ambiguous.contains($0) }) else { return nil }
+        for term in condition.split(separator: Token.word("and")) {
+            guard case .text(let key)? = term.last, term.dropLast() == [.word("key"), .word("=")] else { continue }
+            self.view = view
+            self.key = key
+            return
+        }
+        return nil
+    }
+
+    private static func onlyQuery(in arguments: [String]) -> String? {
+        var queries: [String] = []
+        var rest: ArraySlice<String> = arguments[...]
+        while let argument = rest.popFirst() {
+            let name: String = String(argument.drop { $0 == "-" })
+            if name == argument {
+                queries.append(argument)
+            } else if optionsWithValue.contains(name) {
+                rest = rest.dropFirst()
+            } else if name == "cmd" {
+                // Further queries may come from standard input.
+                return nil
+            }
+        }
+        return queries.count == 1 ? queries[0] : nil
+    }
+
+    /// Nil if the query has a comment, or a quote without an end.
+    private static func tokens(of query: String) -> [Token]? {
+        func isInName(_ scalar: Unicode.Scalar) -> Bool {
+            !scalar.isASCII || scalar.properties.isAlphabetic || "0123456789_$@:".unicodeScalars.contains(scalar)
+        }
+        var tokens: [Token] = []
+        var rest: ArraySlice<Unicode.Scalar> = ArraySlice(query.unicodeScalars)
+        while let first = rest.popFirst() {
+            switch (first, rest.first) {
+            case ("-", "-"), ("/", "*"), ("[", _): return nil
+            case (" ", _), ("\t", _), ("\n", _), ("\r", _): continue
+            case ("'", _), ("\"", _), ("`", _):
+                guard let text = take(upTo: first, from: &rest) else { return nil }
+                tokens.append(first == "'" ? .text(text) : .other)
+            default:
+                var word: String = String(first)
+                while isInName(first), rest.first.map(isInName) == true { word.unicodeScalars.append(rest.removeFirst()) }
+                tokens.append(word.unicodeScalars.allSatisfy(\.isASCII) ? .word(word.lowercased()) : .other)
+            }
+        }
+        return tokens
+    }
+
+    /// Two quotes stand for one.
+    private static func take(upTo quote: Unicode.Scalar, from rest: inout ArraySlice<Unicode.Scalar>) -> [UInt8]? {
+        var text: [UInt8] = []
+        while let next = rest.popFirst() {
+            if next == quote {
+                guard rest.first == quote else { return text }
+                rest.removeFirst()
+            }
+            text.append(contentsOf: next.utf8)
+        }
+        return nil
+    }
+
+    private static func outermost(_ tokens: [Token]) -> [Token] {
+        var depth: Int = 0
+        var outer: [Token] = []
+        for token in tokens {
+            if depth == 0 { outer.append(token == .word("(") ? .other : token) }
+            if token == .word("(") { depth += 1 }
+            if token == .word(")") { depth -= 1 }
+        }
+        return outer
+    }
+}
