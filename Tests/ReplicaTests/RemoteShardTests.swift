@@ -144,6 +144,18 @@ private final class RemoteNode: NetworkPort, TimingPort {
         }
     }
 
+    @Test func anExpiredSessionIsReplacedAlthoughTheLeaderChanges() throws {
+        let node = try RemoteNode()
+        node.shard.received(.level(FeatureLevel.v4.rawValue), from: n2)
+        node.shard.execute(.mutation(.write(DeleteKeys(keys: [[1]]))), isLocal: false) { _ in }
+        guard case .propose(let session, 1, _, _) = node.takeSent().first?.message else { throw Unexpected() }
+        node.shard.received(.outcome(session: session, sequence: 1, .done), from: n2)
+        node.shard.received(.outcome(session: session, sequence: 2, .failed(.noSession)), from: n2)
+        node.shard.received(.leads, from: n3)
+        node.run(for: .milliseconds(50))
+        #expect(node.takeSent().contains { if case .propose(let next, 1, _, _) = $0.message { next != session } else { false } })
+    }
+
     @Test func aWriteThatFindsItsSessionFullIsSentAgain() throws {
         let node = try RemoteNode()
         var replies: [ServiceReply] = []

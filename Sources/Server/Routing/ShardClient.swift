@@ -140,6 +140,8 @@ final class ShardClient {
         for number in writes.numbers { writes[number]?.isWaiting = false }
         sendRun()
         queries.resendAll(to: queryDestination)
+        // Only a retry replaces an expired session, and nothing is sent that could cause one.
+        if case .expired = session { retryLater() }
     }
 
     private func sendRun() {
