@@ -64,6 +64,18 @@ struct SeedTests {
         #expect(Simulation.run(options).statistics.faults["older copy noticed"] == 1)
     }
 
+    @Test func aGroupReplacesALostDirectoryByItself() {
+        var statistics = SimulationStatistics()
+        for seed in UInt64(90_000)...90_003 {
+            var options = SimulationOptions(seed: seed, profile: .lan)
+            options.scenario = .olderCopy
+            let result = Simulation.run(options)
+            #expect(result.violations == [], "\(options.replayCommand)")
+            statistics.add(result.statistics)
+        }
+        #expect(statistics.faults["replacement left to the group", default: 0] > 0)
+    }
+
     /// Logs are compacted, so that nodes which were away need snapshots. Lost directories are replaced, and lost tables are rebuilt.
     @Test func whatAFilesWholeLifeIsMadeOfHappens() {
         var statistics = SimulationStatistics()

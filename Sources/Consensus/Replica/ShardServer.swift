@@ -26,6 +26,7 @@ package final class ShardServer: CommandExecutor {
     private let localProcedures: LocalProcedures?
     private let changes: ChangeReporting
     private let operatorTasks: OperatorTasks
+    private var replacement = AutomaticReplacement()
     private lazy var senders: KeySenders = makeSenders()
     private var claim: RangeClaim?
     private let snapshots: SnapshotExchange
@@ -44,6 +45,9 @@ package final class ShardServer: CommandExecutor {
 
     /// Finds the shards that get keys from this one, and the other participants of its transactions.
     package var shard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
+
+    /// Called if this replica has to be made again, with the role of the member that it is to replace.
+    package var onWrongRole: (_ isWitness: Bool) -> Void = { _ in }
 
     /// Called for problems with tables and snapshots that an operator should know of.
     package var onProblem: (ShardProblem) -> Void = { _ in }
@@ -143,6 +147,12 @@ package final class ShardServer: CommandExecutor {
         let needsIteration = replica.needsIteration(since: earlier) || timer.wouldMiss(replica.status.deadline)
         carryOutRequests()
         if needsIteration { timing.requestIteration() }
+        guard settings.cluster.replacement == .automatic, case .introduction(let message) = envelope.message else { return }
+        switch AutomaticReplacement.step(after: message, in: envelope, replica.group) {
+        case .replace(let node)?: step(.replacementWanted(node))
+        case .changeRole(let isWitness)?: onWrongRole(isWitness)
+        case nil: break
+        }
     }
 
     /// `nodes` are those with which this node has streams in both directions. Called at each change.
@@ -262,7 +272,7 @@ package final class ShardServer: CommandExecutor {
             case .notice(let notice):
                 if case .leads = notice { for node in settings.otherNodes { loopback.send(.leads, to: node) } }
                 if case .logTooLarge(let node, _) = notice { snapshots.logOvertook(node) }
-                onNotice(notice)
+                if !replacement.isRepeated(notice) { onNotice(notice) }
             case .snapshot(let need): snapshots.wanted(need)
             case .snapshotSize(let slot): snapshots.requestSize(atLeast: slot)
             case .keysChanged(let keys):

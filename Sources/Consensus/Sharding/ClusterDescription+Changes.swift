@@ -1,5 +1,5 @@
 extension ClusterDescription {
-    /// A running node reloads nodes, shards, addresses, families, `reads` and users. All other settings need a restart.
+    /// A running node reloads nodes, shards, addresses, families, `reads`, `replace` and users. All other settings need a restart.
     package func needsRestart(for next: ClusterDescription) -> Bool {
         settings.reloading(next.settings) != next.settings || encryption != next.encryption
     }

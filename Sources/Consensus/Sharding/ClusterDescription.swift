@@ -64,8 +64,13 @@ package struct NodeDescription: Hashable, Sendable {
     package let http: Address?
     /// The host to listen on, where it differs from the one by which others know the node.
     package let listen: String?
+    /// No automatic placement gives the node a replica of a shard.
+    package let isDrained: Bool
 
-    package init(id: NodeID, name: String, datacenter: String, peer: Address, client: Address, http: Address?, listen: String? = nil) {
+    package init(
+        id: NodeID, name: String, datacenter: String, peer: Address, client: Address, http: Address?, listen: String? = nil,
+        isDrained: Bool = false
+    ) {
         self.id = id
         self.name = name
         self.datacenter = datacenter
@@ -73,6 +78,7 @@ package struct NodeDescription: Hashable, Sendable {
         self.client = client
         self.http = http
         self.listen = listen
+        self.isDrained = isDrained
     }
 
     /// Where the node itself listens, when others know it by `address`.

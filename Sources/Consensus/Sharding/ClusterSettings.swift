@@ -5,8 +5,11 @@ package struct ClusterSettings: Hashable, Sendable {
     package enum Transport: String, Hashable, Sendable, CaseIterable { case udp, tcp }
     /// What the HTTP port asks of its clients. `users` includes TLS.
     package enum Monitoring: String, Hashable, Sendable, CaseIterable { case open, tls, users }
+    /// Who replaces a member that has come back empty.
+    package enum Replacement: String, Hashable, Sendable, CaseIterable { case manual, automatic }
 
     package var reads: ReadMode = .lease
+    package var replacement: Replacement = .manual
     package var transport = Transport.udp
     package var monitoring: Monitoring = .open
     package var keyBytesMax = 4096
@@ -39,6 +42,7 @@ package struct ClusterSettings: Hashable, Sendable {
         var settings: ClusterSettings = self
         settings.families = next.families
         settings.reads = next.reads
+        settings.replacement = next.replacement
         return settings
     }
 }

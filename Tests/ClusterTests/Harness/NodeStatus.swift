@@ -18,8 +18,17 @@ struct NodeStatus: Decodable {
         var holdsReadLease: Bool?
         var readLeaseHolders: [String]?
         var forwardedReadCount: Int?
+        var incarnation: String?
+        var isWitness: Bool?
+        var members: [Member]?
+        var isConfigurationPending: Bool?
 
         var hasReplica: Bool { role != "none" }
+    }
+
+    struct Member: Decodable {
+        var incarnation: String
+        var isVoter: Bool
     }
 
     struct KeyMove: Decodable {
@@ -44,6 +53,7 @@ struct NodeStatus: Decodable {
 
     struct Map: Decodable {
         var epoch: Int
+        var replica: Shard?
     }
 
     struct Transport: Decodable {

@@ -41,11 +41,13 @@ package struct MapAdoption: Sendable {
     package let groups: NodeGroups
     package let steps: [Step]
 
-    /// Only new groups get a replica here. `decree apply` adds those of existing groups.
+    /// New groups get a replica here. `decree apply` and `decree replace` add those of existing groups, unless replacement is automatic:
+    /// this node may have come back empty, with a file from before they moved here.
     package init(from former: NodeGroups, to cluster: ClusterDescription, at node: NodeID) {
         var next: NodeGroups = former
         next.use(cluster)
-        let added: [Int] = (former.all.count..<next.all.count).filter { cluster.nodes(of: next.all[$0]).contains(node) }
+        let first: Int = cluster.settings.replacement == .automatic ? 0 : former.all.count
+        let added: [Int] = (first..<next.all.count).filter { !next.isRemoved($0) && cluster.nodes(of: next.all[$0]).contains(node) }
         groups = next
         steps = [.prepare] + added.map(Step.addReplica) + [.route]
     }

@@ -100,6 +100,7 @@ package final class ShardHost {
         // A timeout that is too short must not keep an operator from correcting it.
         var own: ClusterSettings = shard.isMap ? ClusterSettings() : cluster.settings
         own.reads = cluster.reads(of: shard)
+        own.replacement = cluster.settings.replacement
         return ShardServer.Settings(
             shard: shard, node: node, nodes: cluster.nodes.map(\.id), cluster: own, group: groupSettings, limits: limits,
             receivers: cluster.history.receivers(of: shard), target: cluster.history.target(of: shard),
@@ -110,6 +111,12 @@ package final class ShardHost {
         guard let server = port.makeServer(ordinal, settings: settings(ordinal)) else { return nil }
         if !groups.all[ordinal].isMap { server.onChanges = { [weak table] in table?.gateway?.changed($0) } }
         server.shard = { [weak table] in table?.router?.plainShard($0) }
+        server.onWrongRole = { [weak self] isWitness in
+            // The server is still handling a message.
+            self?.port.after(.zero) { [weak self] in
+                if self?.table.servers[ordinal] != nil { self?.addReplica(ordinal, isWitness: isWitness) { _ in } }
+            }
+        }
         table.set(server, at: ordinal)
         return server
     }

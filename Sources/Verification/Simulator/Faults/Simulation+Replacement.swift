@@ -48,6 +48,7 @@ extension Simulation {
     /// Asks the leader repeatedly: it may refuse a first request for a while, or be lost.
     func replace(_ node: SimulatedNode, shard ordinal: Int) {
         guard replacesLostNodes, !isReplaced(node, shard: ordinal) else { return }
+        if cluster.settings.replacement == .automatic, !isOlderCopy(node, shard: ordinal) { return count("replacement left to the group") }
         if !isKnown(node, shard: ordinal) {
             administer(.replace(node.id), ofShard: ordinal) { [self] reply in
                 note("\(node.id)/\(cluster.shards[ordinal].name) is to be replaced: \(reply)")

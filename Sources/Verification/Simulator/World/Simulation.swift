@@ -98,7 +98,7 @@ package final class Simulation {
             options.scenario?.limits
             ?? (options.omissions.smallLimits ? SimulationLimits() : SimulationLimits(seed: options.seed, isWide: network.isWide))
         // With a small α, a new configuration governs before the run ends.
-        if options.hasAbsence || options.changesMembers { limits.group.alpha = 16 }
+        if options.hasAbsence || options.changesMembers || cluster.settings.replacement == .automatic { limits.group.alpha = 16 }
         if options.hasLulls {
             limits.group.quiescentAfter = .milliseconds(20)
             limits.group.quiescenceMax = .milliseconds(4_000)
@@ -212,6 +212,7 @@ extension ClusterDescription {
         let usualShards = options.movesKeys ? max(drawnShards, 2) : drawnShards
         let shardCount = options.shardCount ?? (options.scenario == nil ? usualShards : 1)
         var settings = ClusterSettings()
+        if options.replacesAutomatically { settings.replacement = .automatic }
         let drawnReads: ReadMode = random.isTrue(perMille: 700) ? .lease : .quorum
         settings.reads = options.reads ?? options.scenario?.reads ?? (options.hasReadLeases ? .everywhere : drawnReads)
         settings.requestTimeout = random.milliseconds(1_500...5_000)

@@ -75,6 +75,9 @@ package struct SimulationOptions: Hashable, Sendable {
     /// Whether the run has the clients and faults that aim at early learning and read leases. Tests and mutants name lower seeds.
     var aimsAtDistance: Bool { scenario == nil && planned == nil && recordsCallsOfNode == nil && (seed >= 80_000 || reads != nil) }
 
+    /// Whether the cluster has `replace: automatic`. Tests and mutants name lower seeds.
+    var replacesAutomatically: Bool { seed >= 90_000 && draws(.replacement, perMille: 500) }
+
     /// Whether shards have `reads: everywhere`, at least some of them for some time.
     var hasReadLeases: Bool { reads.map { $0 == .everywhere } ?? (aimsAtDistance && draws(.readLeases, perMille: 550)) }
 

@@ -1,0 +1,34 @@
+import Paxos
+
+/// Finds in introductions the members that have come back empty (docs/internals/membership.md, "Automatic replacement").
+/// A non-member repeats its introduction, so no step needs a timer.
+struct AutomaticReplacement {
+    enum Step {
+        /// This leader asks its group for what `decree replace` would.
+        case replace(NodeID)
+        /// An outdated cluster file has given this empty replica another role than the lost member had.
+        case changeRole(isWitness: Bool)
+    }
+
+    private var lastAnswers: [NodeID: ReplacementAnswer] = [:]
+
+    static func step(after message: Introduction, in envelope: Envelope, _ group: Group) -> Step? {
+        if group.stage == .notMember, group.lastSlot == .none, message.stage == .bootstrapped {
+            guard let lost = message.members.first(where: { $0.node == group.identity.node }) else { return nil }
+            return lost.incarnation.isWitness == group.identity.incarnation.isWitness
+                ? nil : .changeRole(isWitness: lost.incarnation.isWitness)
+        }
+        // A snapshot would overwrite what a former member or a restored directory holds. That is for an operator to decide.
+        let isEmpty: Bool = envelope.configuration == 0 && message.origin == .empty
+        guard group.leads != nil, message.stage == .notMember, isEmpty, let lost = group.configuration?.member(envelope.from.node) else {
+            return nil
+        }
+        let newcomer: Incarnation = envelope.from.incarnation
+        return newcomer != lost.incarnation && newcomer.isWitness == lost.incarnation.isWitness ? .replace(lost.node) : nil
+    }
+
+    /// A lasting refusal would fill the log.
+    mutating func isRepeated(_ notice: Notice) -> Bool {
+        if case .replacement(let node, let answer) = notice { lastAnswers.updateValue(answer, forKey: node) == answer } else { false }
+    }
+}
