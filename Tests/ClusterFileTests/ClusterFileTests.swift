@@ -144,7 +144,7 @@ import Testing
         ("cluster: demo", "cluster: [demo]", "cluster.yaml:1: cluster: must be one plain value"),
         (
             "dc2: { datacenter", "dc2: { rack: 7, datacenter",
-            "cluster.yaml:4: nodes.dc2.rack: is not known here: the fields are datacenter, peer, client, http, listen"
+            "cluster.yaml:4: nodes.dc2.rack: is not known here: the fields are datacenter, peer, client, http, listen, drained"
         ),
         ("dc2: { datacenter", "dc2: { datacentre", "cluster.yaml:4: nodes.dc2.datacentre: is not known here: did you mean 'datacenter'?"),
         (" client: 127.0.0.1:7002,", "", "cluster.yaml:4: nodes.dc2: has no 'client'; add it"),
@@ -188,7 +188,7 @@ import Testing
         (
             "shards:", "durability: low\nshards:",
             "cluster.yaml:6: durability: is not known here: the fields are "
-                + "cluster, nodes, replicas, placed, added, shards, reads, transport, monitoring, request-timeout, staleness, keyspace-events, family-delimiter, limits, tls, users, users-file"
+                + "cluster, nodes, replicas, placed, added, shards, reads, transport, monitoring, replace, request-timeout, staleness, keyspace-events, family-delimiter, limits, tls, users, users-file"
         ),
         (
             "shards:", "keyspace-events: KEQ\nshards:",
@@ -198,8 +198,8 @@ import Testing
         ("shards:", "transport: carrier pigeon\nshards:", "cluster.yaml:6: transport: 'carrier pigeon' is not known: write udp or tcp"),
         ("shards:", "request-timeout: 5\nshards:", "cluster.yaml:6: request-timeout: '5' is no time from 10ms to 600s, as in 300ms or 5s"),
         (
-            "shards:", "limits: { key-bytes: 4KB }\nshards:",
-            "cluster.yaml:6: limits.key-bytes: '4KB' is no size from 1 to 65535 bytes, as in 2048 or 2KiB"
+            "shards:", "limits: { key-bytes: 4KBit }\nshards:",
+            "cluster.yaml:6: limits.key-bytes: '4KBit' is no size from 1 to 65535 bytes, as in 2048 or 2KiB"
         ),
         (
             "shards:", "limits: { disk-reserve: 9999999999999999999GiB }\nshards:",
