@@ -126,7 +126,8 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     package func channelReadComplete(context: ChannelHandlerContext) {
-        schedule.isReading = false
+        // Without new bytes this may be the end of the input, where NIO asserts that no handler closes the channel.
+        guard exchange(&schedule.isReading, with: false) else { return scheduleProcessing() }
         if flow.readCompleted() { gateway.scheduler.throttle(self) }
         // The loop sends the replies of all connections in one batch, because waking a client costs the sender more than a read.
         let isAlone: Bool = gateway.scheduler.isOnlyReader(self)
