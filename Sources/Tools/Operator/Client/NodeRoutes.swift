@@ -146,9 +146,13 @@ struct NodeRoutes: Sendable {
             try client.relay(to: target.name, access, seconds: endpointSeconds)
             return Connection(client: client, status: try client.status(seconds: endpointSeconds), way: .throughEndpoint)
         } catch {
+            // The connection's errors name the endpoint, which has just answered.
+            let reason: String =
+                error.isAnswer
+                ? String(error.reason.trimmingPrefix("UNAVAILABLE ")) : error.reason.replacing("\(entry.endpoint)", with: target.name)
             let isUnreachable: Bool = error.description.hasPrefix("UNAVAILABLE ")
             throw QueryError(
-                "through \(first.node): \(error.reason.trimmingPrefix("UNAVAILABLE "))", isBehindRelay: isUnreachable || error.isSilence)
+                "through \(first.node): \(reason)", isBehindRelay: isUnreachable || error.isSilence)
         }
     }
 
