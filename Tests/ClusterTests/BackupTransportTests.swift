@@ -43,10 +43,11 @@ extension ClusterTests {
             }
             write()
             let generation = try #require(cluster.generations.first)
-            let listed = try files.contentsOfDirectory(atPath: generation).filter { $0.contains(/\.(log|jsonl|sqlite)$|^follow/) }
+            let listed = try files.contentsOfDirectory(atPath: generation).filter { $0.contains(/\.(log|jsonl?|sqlite)$/) }
             // A write may have been under way during the listing.
             write()
-            try cluster.script("mkdir bucket; cd '\(generation)'; cp \(listed.joined(separator: " ")) users.json '\(bucket)'", says: "")
+            try cluster.script("mkdir bucket; cd '\(generation)'; cp \(listed.joined(separator: " ")) '\(bucket)'", says: "")
+            cluster.insist("ACL", "SETUSER", "reader", "on", ">secret")
             write()
             _ = follower.killAndWait()
             let changed = listed.filter { !files.contentsEqual(atPath: "\(generation)/\($0)", andPath: "\(bucket)/\($0)") }

@@ -69,7 +69,7 @@ package struct BackupVerification {
                 try Self.checkRows(path)
             }
         }
-        if manifest.usersVersion ?? 0 > 0 { checkUsers(in: directory) }
+        if manifest.usersVersion ?? 0 > 0 { checkUsers(SavedUsers.name, in: directory) }
         checkClusterFile(in: directory)
         if let warning = manifest.warning { say("note", warning) }
         return "a backup of cluster \(manifest.cluster), taken at \(manifest.takenAt)"
@@ -109,7 +109,7 @@ package struct BackupVerification {
                 try Self.checkRows(path)
             }
         }
-        if held.usersVersion != nil { checkUsers(in: directory) }
+        if let version = held.usersVersion { checkUsers(SavedUsers.name(ofVersion: version), in: directory) }
         if let text = held.clusterFile {
             do { _ = try ParsedFile(text: text, name: "the cluster file of \(directory)") } catch { fail("DAMAGED", "\(error)") }
         } else {
@@ -120,8 +120,8 @@ package struct BackupVerification {
         return held.until
     }
 
-    private mutating func checkUsers(in directory: String) {
-        check("\(directory)/\(SavedUsers.name)") { _ = try SavedUsers(in: directory) }
+    private mutating func checkUsers(_ name: String, in directory: String) {
+        check("\(directory)/\(name)") { _ = try SavedUsers(in: directory, named: name) }
     }
 
     private mutating func checkClusterFile(in directory: String) {

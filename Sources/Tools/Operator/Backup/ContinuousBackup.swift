@@ -199,7 +199,7 @@ package final class ContinuousBackup {
                 return "goes on without the last changes of users: \(error)"
             }
             guard let users = download.users, users.version > manifest.usersVersion ?? -1 else { return nil }
-            try users.write(in: directory)
+            try users.write(in: directory, named: SavedUsers.name(ofVersion: users.version))
             manifest.usersVersion = users.version
             return nil
         }

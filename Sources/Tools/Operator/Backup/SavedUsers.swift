@@ -23,14 +23,27 @@ struct SavedUsers {
     init() {}
 
     /// Reads the file of a backup or of a node's map.
-    init(in directory: String) throws(ExitFailure) {
-        let path: String = "\(directory)/\(Self.name)"
+    init(in directory: String, named name: String = SavedUsers.name) throws(ExitFailure) {
+        let path: String = "\(directory)/\(name)"
         guard let text = try? FileText.read(path) else {
             throw .inputOutput(
                 "can't read \(path), which has the users of ACL SETUSER: run this as its owner, or see \"Users in backups\" in docs/security.md"
             )
         }
         try take(text, from: path)
+    }
+
+    /// The newest users of a followed backup.
+    init(generation directory: String) throws(ExitFailure) {
+        try self.init(in: directory, named: Self.name(ofVersion: Self.newestVersion(inGeneration: directory) ?? 0))
+    }
+
+    /// A generation has a file for each version: rclone deletes its copy of a file that is replaced during the upload.
+    static func name(ofVersion version: Int) -> String { "users.\(version).json" }
+
+    static func newestVersion(inGeneration directory: String) -> Int? {
+        let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
+        return names.filter { $0.hasPrefix("users.") && $0.hasSuffix(".json") }.compactMap { Int($0.split(separator: ".")[1]) }.max()
     }
 
     /// Nil if the backup, a directory or a single file, does not say which users there were.
@@ -87,8 +100,8 @@ struct SavedUsers {
 
     private mutating func take(_ next: UserChanges) { if next.version > version { changes = next } }
 
-    func write(in directory: String) throws(ExitFailure) {
-        let file: OutputFile = try OutputFile("\(directory)/\(Self.name)", mode: names.isEmpty ? 0o644 : 0o600)
+    func write(in directory: String, named name: String = SavedUsers.name) throws(ExitFailure) {
+        let file: OutputFile = try OutputFile("\(directory)/\(name)", mode: names.isEmpty ? 0o644 : 0o600)
         try file.write(Array(JSONText.of(changes).utf8))
         try file.finish()
     }

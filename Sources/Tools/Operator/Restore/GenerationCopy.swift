@@ -28,12 +28,9 @@ package struct GenerationCopy {
             held.until = min(held.until, max(time ?? 0, 1) - 1)
         }
         // A file that can't be read is reported when the users are restored.
-        if let version = listed.usersVersion, let saved = try? SavedUsers(in: directory), saved.version < version {
-            held.usersVersion = saved.version
-            shortfall = shortfall ?? "the last change of the users is missing"
-        } else if listed.usersVersion != nil, try medium.fileSystem.byteCount(of: "\(directory)/\(SavedUsers.name)") == nil {
-            held.usersVersion = nil
-            shortfall = shortfall ?? "\(SavedUsers.name) is gone (see \"Users in backups\" in docs/security.md)"
+        if let version = listed.usersVersion {
+            held.usersVersion = SavedUsers.newestVersion(inGeneration: directory)
+            if held.usersVersion ?? -1 < version { shortfall = shortfall ?? "\(SavedUsers.name(ofVersion: version)) is missing" }
         }
         if shortfall != nil, listed.round != nil {
             manifest = try Self.lastRound(within: held, in: directory, medium.fileSystem)

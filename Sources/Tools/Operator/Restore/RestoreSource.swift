@@ -116,7 +116,7 @@ package struct RestoreSource {
     private func users(report: (String) -> Void) throws -> SavedUsers? {
         switch kind {
         case .backup(let path): try SavedUsers(backup: path)
-        case .followed(let generation): try generation.manifest.usersVersion.map { _ in try SavedUsers(in: generation.directory) }
+        case .followed(let generation): try generation.manifest.usersVersion.map { _ in try SavedUsers(generation: generation.directory) }
         case .nodes(let paths): try SavedUsers(nodes: paths, report: report)
         }
     }
