@@ -105,6 +105,15 @@ import Testing
         expect(inService: true)
     }
 
+    @Test mutating func aNodeThatIsAddedIsNotAwaited() {
+        status.uptimeSeconds = 1
+        var added = status.peers.removeLast()
+        expect(inService: true)
+        added.path = "down"
+        status.peers.append(added)
+        expect(inService: true)
+    }
+
     @Test mutating func aSplitThatWaitsCountsOnlyDuringTheStart() {
         status.shards[1].role = "unborn"
         status.shards[1].leader = nil

@@ -9,8 +9,8 @@ package struct ServiceGate {
     /// A table of this age has caught up. The setting `staleness` may be hours.
     private static let ageMaxMilliseconds: Int64 = 5000
 
-    /// The peers that this node has had streams with since its start.
-    private var reachedPeers: Set<String> = []
+    /// The peers that this node has had no streams with yet. Nil before the first check. A node that is added later does not count.
+    private var awaitedPeers: [String]?
     /// The groups whose replicas have yet to catch up. Nil means all.
     private var awaitedGroups: Set<String>?
     /// The uptime at which each group was last seen to work.
@@ -26,7 +26,7 @@ package struct ServiceGate {
             .subtracting(gaps.shards.map(\.name))
         for name in working { workedAt[name] = status.uptimeSeconds }
         let connected: [String] = status.peers.filter(\.hasStreams).map(\.node)
-        reachedPeers.formUnion(connected)
+        awaitedPeers = (awaitedPeers ?? status.peers.map(\.node)).filter { !connected.contains($0) }
 
         let isInMinority: Bool = 2 * (connected.count + 1) < status.peers.count + 1
         let isCutOff: Bool = !gaps.shards.isEmpty && (isInMinority || gaps.shards.count == status.shards.count)
@@ -37,8 +37,8 @@ package struct ServiceGate {
 
         var obstacles: [String] = []
         // If another node stopped now, the remaining two might not reach each other.
-        for peer in status.peers where status.uptimeSeconds < Self.waitSeconds && !reachedPeers.contains(peer.node) {
-            obstacles.append("waits for connections with \(peer.node), for at most \(Self.waitSeconds) s after the start")
+        for peer in awaitedPeers ?? [] where status.uptimeSeconds < Self.waitSeconds {
+            obstacles.append("waits for connections with \(peer), for at most \(Self.waitSeconds) s after the start")
         }
         var behind: Set<String> = []
         for group in groups where awaitedGroups?.contains(group.name) != false || group.olderCopy != nil {
