@@ -32,6 +32,7 @@ struct Namespaces: Sendable {
             try ip("netns", "add", hub)
             try ip("-n", hub, "link", "add", "bridge", "type", "bridge")
             try ip("-n", hub, "link", "set", "bridge", "up")
+            try ip("-n", hub, "address", "add", "10.77.0.254/24", "dev", "bridge")
             for number in 1...3 {
                 let space = namespace(number)
                 try ip("netns", "add", space)
@@ -77,6 +78,19 @@ struct Namespaces: Sendable {
     }
 
     // MARK: Clients inside
+
+    /// Moves this thread into the bridge's namespace while `body` runs. Sockets that it opens stay there.
+    func fromHub<Value>(_ body: () throws -> Value) throws -> Value {
+        // Swift's Glibc does not declare setns.
+        let enter = unsafeBitCast(dlsym(nil, "setns"), to: (@convention(c) (Int32, Int32) -> Int32).self)
+        let home = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC)
+        defer { close(home) }
+        let target = open("/var/run/netns/" + hub, O_RDONLY | O_CLOEXEC)
+        defer { close(target) }
+        guard home >= 0, enter(target, 0) == 0 else { throw HarnessFailure(description: "can't enter \(hub): error \(errno)") }
+        defer { _ = enter(home, 0) }
+        return try body()
+    }
 
     /// Waits until every node accepts a write to each shard.
     func waitForWrites(through nodes: [Cluster.Node], seconds: Double) -> Bool {
@@ -138,7 +152,7 @@ struct Namespaces: Sendable {
         try check(words)
     }
 
-    private func check(_ words: [String]) throws {
+    func check(_ words: [String]) throws {
         let (ending, output) = try Program.run(words)
         if ending != .exited(0) { throw HarnessFailure(description: "\(words.joined(separator: " ")): \(output)") }
     }

@@ -7,21 +7,26 @@ extension Load {
     /// Checks a running cluster after the clients have stopped: every answer was right, and every file is intact.
     func expectNothingLost(_ cluster: Cluster, _ label: String) throws {
         guard cluster.waitUntilServing(seconds: 60) else { return }
-        guard let final = Self.finalReads(cluster) else { return cluster.fail("\(label): a node does not answer the final reads") }
+        expectRightAnswers(cluster, label)
+        try cluster.expectIntegrity()
+    }
+
+    /// Checks the history together with a last read of every key, and that no node has crashed.
+    func expectRightAnswers(_ cluster: Cluster, _ label: String) {
+        guard let final = finalReads(cluster) else { return cluster.fail("\(label): a node does not answer the final reads") }
         print("\(label): \(LoadSummary(records))")
         cluster.expect(unexpected.isEmpty, "\(label): \(unexpected.prefix(5))")
         Self.expectCountersAddUp(records, final: final, cluster)
         Self.expectLinearizable(records + final, cluster)
-        try cluster.expectIntegrity()
         cluster.expect(cluster.crashLines().isEmpty, "\(label): \(cluster.crashLines())")
     }
 
     /// Reads every key through every node, and returns the reads as calls of the history. Nil if a node does not answer.
-    static func finalReads(_ cluster: Cluster) -> [Record]? {
+    private func finalReads(_ cluster: Cluster) -> [Record]? {
         var records: [Record] = []
         let workload = Workload(client: "final", generator: SplitMix64(seed: 0))
         for (index, node) in cluster.nodes.enumerated() {
-            guard let client = try? RESPClient(node.client, seconds: 10) else { return nil }
+            guard let client = try? connect(node.client, 10) else { return nil }
             for target in Workload.targets {
                 let request = workload.request(target, .get)
                 let invoked = monotonicNanoseconds()

@@ -11,6 +11,8 @@ final class Load: Sendable {
         let call: KeyModel.Call
     }
 
+    typealias Connect = @Sendable (SocketAddress, _ seconds: Double) throws -> RESPClient
+
     private struct Shared {
         var records: [Record] = []
         var unexpected: [String] = []
@@ -19,6 +21,7 @@ final class Load: Sendable {
     /// How long clients wait for an answer. A node answers sooner, if only to say that the outcome is unknown.
     private static let answerSeconds = 8.0
 
+    let connect: Connect
     private let shared: Mutex<Shared> = Mutex(Shared())
     private let isStopping = Atomic(false)
     /// For each shard, the number of acknowledged requests.
@@ -26,7 +29,8 @@ final class Load: Sendable {
     private let nextProcess = Atomic(0)
     private let workers: Mutex<[Worker]> = Mutex([])
 
-    init(_ cluster: Cluster, clientsPerNode: Int, seed: UInt64) {
+    init(_ cluster: Cluster, clientsPerNode: Int, seed: UInt64, connect: @escaping Connect = { try RESPClient($0, seconds: $1) }) {
+        self.connect = connect
         let started = cluster.nodes.flatMap { node in
             (0..<clientsPerNode).map { index in
                 let name = "\(node.name).\(index)"
@@ -63,7 +67,7 @@ final class Load: Sendable {
     private func run(_ first: Workload, _ address: SocketAddress) {
         var workload = first
         while !isStopping.load(ordering: .relaxed) {
-            guard let client = try? RESPClient(address, seconds: Self.answerSeconds) else {
+            guard let client = try? connect(address, Self.answerSeconds) else {
                 pause(milliseconds: 20)
                 continue
             }
