@@ -29,6 +29,9 @@ struct AutomaticReplacement {
 
     /// A lasting refusal would fill the log.
     mutating func isRepeated(_ notice: Notice) -> Bool {
-        if case .replacement(let node, let answer) = notice { lastAnswers.updateValue(answer, forKey: node) == answer } else { false }
+        guard case .replacement(let node, let answer) = notice else { return false }
+        // The newcomer goes on introducing itself while its own replacement is under way.
+        if case .proposed? = lastAnswers[node], answer == .refused(.changeUnderWay) { return true }
+        return lastAnswers.updateValue(answer, forKey: node) == answer
     }
 }
