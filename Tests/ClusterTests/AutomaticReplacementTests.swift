@@ -4,6 +4,35 @@ import RESP
 import Testing
 
 extension ClusterTests {
+    /// By the old file, dc4 alone has `low`. So it bootstraps that shard again, and also makes a replica of `high`.
+    @Test(.timeLimit(.minutes(5))) func aNodeThatComesBackEmptyDoesNotServeARemovedShard() async throws {
+        let first = "  low: { keys: ..m, nodes: [dc4] }\n  high: { keys: m.., nodes: [dc1] }"
+        let merged = "  low: { keys: ..m, nodes: [dc4], into: high }\n  high: { keys: \"*\", nodes: [dc1] }"
+        try await withCluster(try Cluster(nodeCount: 4, shards: first)) { cluster in
+            try cluster.startAll()
+            for key in ["a", "x"] { cluster.insist("SET", key, "kept") }
+            try cluster.apply(shards: merged)
+            try cluster.apply(shards: merged.replacing("into:", with: "removed: true, into:"), settings: "replace: automatic\n")
+            let (lost, file) = (cluster.nodes[3], cluster.directory + "/old.yaml")
+            cluster.kill([lost])
+            try FileManager.default.removeItem(atPath: cluster.data(of: lost))
+            try cluster.writeConfiguration(shards: first.replacing("[dc1]", with: "[dc1, dc4]"), to: file)
+            // The node learns its users, and can't adopt the map while a directory has the name of the copy's temporary file.
+            let obstacle = cluster.data(of: lost) + "/cluster.map/copy.json.part"
+            try FileManager.default.createDirectory(atPath: obstacle + "/full", withIntermediateDirectories: true)
+            try cluster.start(lost, with: cluster.command(lost, configuration: file))
+            cluster.expect(Deadline(60).wait { cluster.logText(of: lost).contains("can't take up epoch") }, cluster.lastLines(lost))
+            let reply = try RESPClient.ask(lost.client, ["GET", "a"], seconds: 30)
+            cluster.expect("\(reply)".contains("has not reached its cluster"), "the removed shard is asked: \(reply)")
+            try FileManager.default.removeItem(atPath: obstacle)
+            cluster.expect(cluster.insist("GET", "a", at: 3).text == "kept", "the key is lost")
+            for shard in ["low", "high"] {
+                let isGone = Deadline(30).wait { !FileManager.default.fileExists(atPath: cluster.data(of: lost) + "/" + shard) }
+                cluster.expect(isGone, "the replica of \(shard) stays")
+            }
+        }
+    }
+
     /// The file is from before the setting. It makes dc3 a witness of `low`, places `high` elsewhere, and lacks `top`.
     @Test(.timeLimit(.minutes(5))) func aNodeThatComesBackEmptyWithAnOldFileGetsItsVotesByItself() async throws {
         let first = "  low: { keys: ..m }\n  high: { keys: m.., nodes: [dc1, dc2] }"

@@ -46,7 +46,7 @@ import Testing
             { $0.shards[1].role = "stranger" }, { $0.shards[1].incarnation = "2" }, { $0.shards[1].members?[0].isVoter = false },
             { $0.shards[1].stalenessMilliseconds = nil }, { $0.shards[1].stalenessMilliseconds = 6000 },
             { $0.shards[1].isConfigurationPending = true }, { $0.shards[1].isConfigurationStored = false },
-            { $0.map?.replica?.role = "stranger" },
+            { $0.map?.replica?.role = "stranger" }, { $0.map?.epoch = 0 }, { ($0.shards[1].role, $0.shards[1].nodes) = ("none", ["dc3"]) },
         ]
         for fault in faults {
             fault(&status)

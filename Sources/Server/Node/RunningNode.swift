@@ -27,16 +27,15 @@ package final class RunningNode: Sendable {
         control: ProcessControl? = nil
     ) async throws(ExitFailure) {
         let loopCount = eventLoops ?? LoopPlacement.defaultCount()
-        let range = LoopPlacement.countRange
-        guard range.contains(loopCount) else {
-            throw .usage("a node has \(range.lowerBound) to \(range.upperBound) event loops, not \(loopCount)")
-        }
+        try Self.check(loopCount: loopCount)
         let openFiles = OpenFiles.withRaisedLimit()
         let configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
         let cluster = configuration.cluster
         let node = configuration.node
         let (access, filedUsers) = try AccessFiles.read(configurationPath, cluster, node)
-        let isNew: Bool = NodeUsers.isNew(directory, hasMap: configuration.copy != nil)
+        let hasMap: Bool = configuration.copy != nil
+        let isNew: Bool = NodeUsers.isNew(directory, hasMap: hasMap)
+        let leftovers: LeftoverReplicas = LeftoverReplicas(configuration)
         let userChanges: UserChanges = try NodeUsers.copy(in: directory)
         let users: Users = userChanges.applied(to: filedUsers)
         let groups = NodeGroups(cluster, LoopPlacement(count: loopCount, cluster, node: node.id))
@@ -61,7 +60,7 @@ package final class RunningNode: Sendable {
             encryption: access.encryption, facts: NodeFacts(users: users), fileText: configuration.text, requests: requests,
             manager: manager, log: log)
         do {
-            runtime = try await .start(parts, map: configuration.copy?.map, clientsMax: clientsMax, users: users, awaitsUsers: isNew)
+            runtime = try await .start(parts, map: configuration.copy?.map, clientsMax: clientsMax, users: users, awaitsUsers: !hasMap)
         } catch {
             storage.close()
             throw .unavailable("\(error)")
@@ -71,10 +70,11 @@ package final class RunningNode: Sendable {
         settings = cluster.settings
         self.storage = storage
         self.log = log
-        let nodeUsers: NodeUsers = NodeUsers(files: filedUsers, changes: userChanges, isNew: isNew, directory: directory, runtime, log: log)
+        let nodeUsers: NodeUsers = NodeUsers(
+            files: filedUsers, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, directory: directory, runtime, log: log)
         watching = Self.watch(access, nodeUsers, log)
         self.requests = requests
-        let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, control: control)
+        let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, leftovers: leftovers, control: control)
         following = Task { await follower.run() }
         polling = Task { [runtime] in await MapTable(runtime).watch(beginningWith: configuration.firstMap, found: requests.found) }
         guard control == nil else { return }
@@ -82,6 +82,13 @@ package final class RunningNode: Sendable {
         Task { [weak self, following] in
             await following.value
             await self?.stop()
+        }
+    }
+
+    package static func check(loopCount: Int) throws(ExitFailure) {
+        let range: ClosedRange<Int> = LoopPlacement.countRange
+        guard range.contains(loopCount) else {
+            throw .usage("a node has \(range.lowerBound) to \(range.upperBound) event loops, not \(loopCount)")
         }
     }
 

@@ -9,19 +9,19 @@ import Synchronization
 
 extension Gateway {
     /// Replaces the users. Connected clients continue under the new rules. A client is disconnected if its user is gone or off, or may no
-    /// longer get the messages that it has asked for.
-    package func use(_ users: Users) {
+    /// longer get the messages that it has asked for. With `endsWait`, the commands that `awaitUsers` holds back go on.
+    package func use(_ users: Users, endsWait: Bool = true) {
         let log = NIOLoopBound<(ACLDenial, String) -> Void>(
             { [weak self] in self?.refused($0.logged.reason, $0.logged.object, nil, user: $1, in: .script) }, eventLoop: eventLoop)
         scripts.engine?.use(users, of: shared) { denial, user in log.eventLoop.execute { log.value(denial, user) } }
         onEveryLoop { $0.follow(users) }
-        guard shared.options.withLock({ exchange(&$0.awaitsUsers, with: false) }) else { return }
+        guard endsWait, shared.options.withLock({ exchange(&$0.awaitsUsers, with: false) }) else { return }
         sharedStateChanged()
     }
 
     package var awaitsUsers: Bool { options.awaitsUsers }
 
-    /// Until the next `use`, commands on keys wait, each for `request-timeout` at most. They are checked again with the users that come.
+    /// Until `use` ends the wait, commands on keys wait, each for `request-timeout` at most. They are checked again with the users that come.
     package func awaitUsers() {
         shared.options.withLock { $0.awaitsUsers = true }
         sharedStateChanged()

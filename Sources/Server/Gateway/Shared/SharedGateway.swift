@@ -18,7 +18,7 @@ package final class SharedGateway: Sendable {
         var pause: (until: NIODeadline, onlyWrites: Bool)?
         /// Nil until the node has looked at its peers.
         var sentinel: SentinelView?
-        /// A node with a new directory does not know yet what `ACL SETUSER` has done. Commands on keys wait meanwhile.
+        /// A node with a new directory does not know yet what `ACL SETUSER` has done, nor which shards are left. Commands on keys wait meanwhile.
         var awaitsUsers: Bool = false
     }
 

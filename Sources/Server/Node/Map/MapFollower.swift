@@ -15,6 +15,7 @@ actor MapFollower {
     let parts: NodeParts
     let runtime: NodeRuntimeHandle
     private var port: MonitoringPort?
+    private var leftovers: LeftoverReplicas
     /// Why the node could not adopt the newest map.
     private var failure: String?
     private var shown: StatusDocument.Map?
@@ -23,12 +24,13 @@ actor MapFollower {
     private var knowsOfRemoval: Bool = false
 
     init(
-        _ configuration: NodeConfiguration, _ parts: NodeParts, _ runtime: NodeRuntimeHandle, users: NodeUsers,
+        _ configuration: NodeConfiguration, _ parts: NodeParts, _ runtime: NodeRuntimeHandle, users: NodeUsers, leftovers: LeftoverReplicas,
         control: ProcessControl?
     ) {
         self.configuration = configuration
         self.parts = parts
         self.users = users
+        self.leftovers = leftovers
         self.runtime = runtime
         self.control = control
         table = MapTable(runtime)
@@ -77,6 +79,7 @@ actor MapFollower {
         case .ignore: break
         }
         if map.epoch == epoch { failure = nil }
+        await users.shardsAreKnown()
     }
 
     /// With `map`, the current file becomes the baseline for later edits. `edit` replaces the file, and overrides the map.
@@ -154,6 +157,7 @@ actor MapFollower {
         knowsOfRemoval = false
         do throws(ExitFailure) {
             try await follow(map)
+            await removeLeftovers()
             // During a change, `decree apply` restarts the nodes one by one. A node that it has missed restarts by itself afterwards.
             guard hasNewSettings, control != nil, configuration.copy?.map.change == nil else { return }
             let next = try NodeConfiguration(path: configuration.path, nodeName: parts.node.name, directory: configuration.directory)
@@ -163,6 +167,21 @@ actor MapFollower {
             let text = "it can't take up epoch \(map.epoch) of the map: \(error)"
             if text != failure { parts.log.error("\(text)") }
             failure = text
+            if !routesToRemovedShard(of: map) { await users.shardsAreKnown() }
+        }
+    }
+
+    /// Other outdated routes are safe: a shard knows which keys it has given away.
+    private func routesToRemovedShard(of map: ClusterMap) -> Bool {
+        guard let agreed = try? map.rows.cluster(source: "the map") else { return true }
+        return !Set(agreed.removedShards.map(\.id)).isDisjoint(with: configuration.cluster.shards.map(\.id))
+    }
+
+    private func removeLeftovers() async {
+        for shard in leftovers.due(with: configuration) {
+            // A removal waits for the commands that the replica has taken.
+            await show()
+            if await runtime.removeReplica(of: shard) { leftovers.removed(shard) }
         }
     }
 

@@ -17,17 +17,21 @@ actor NodeUsers {
     private var changes: UserChanges
     /// The node has never read the map, so its gateway waits.
     private var isNew: Bool
+    /// The node has only its file, which may name shards that are gone. Its gateway waits for this too.
+    private var awaitsShards: Bool
 
     /// Other nodes' requests may come in between.
     private static let attemptsMax: Int = 20
 
-    init(files: Users, changes: UserChanges, isNew: Bool, directory: String, _ runtime: NodeRuntimeHandle, log: Logger) {
+    init(files: Users, changes: UserChanges, isNew: Bool, awaitsShards: Bool, directory: String, _ runtime: NodeRuntimeHandle, log: Logger)
+    {
         self.files = files
         self.changes = changes
         path = Self.path(directory)
         self.runtime = runtime
         self.log = log
         self.isNew = isNew
+        self.awaitsShards = awaitsShards
     }
 
     static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/users.json" }
@@ -44,7 +48,9 @@ actor NodeUsers {
     }
 
     /// The event loop gets the users before another call can change them, so it ends with the newest.
-    private func useCurrent() async { if !isNew { try? await runtime.use(changes.applied(to: files))?.get() } }
+    private func useCurrent() async { if !isNew { try? await runtime.use(changes.applied(to: files), endsWait: !awaitsShards)?.get() } }
+
+    func shardsAreKnown() async { if exchange(&awaitsShards, with: false) { await useCurrent() } }
 
     /// Reads the map once a second, until the task is cancelled. A notice of the node that has changed it is usually sooner.
     func watch() async {

@@ -16,7 +16,8 @@ package enum Readiness {
         }
 
         var lines: [String] {
-            shards.map { "\($0.name): \($0.doubt)" } + (awaitsUsers ? ["this new node has yet to learn the cluster's users"] : [])
+            shards.map { "\($0.name): \($0.doubt)" }
+                + (awaitsUsers ? ["this new node has yet to learn the cluster's users and shards"] : [])
         }
     }
 

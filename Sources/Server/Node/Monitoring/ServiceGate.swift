@@ -36,6 +36,8 @@ package struct ServiceGate {
         }
 
         var obstacles: [String] = []
+        // The node's own file may lack replicas that the cluster counts on.
+        if let map = status.map, map.epoch == 0 { obstacles.append(map.difference ?? "this node does not have the map yet") }
         // If another node stopped now, the remaining two might not reach each other.
         for peer in awaitedPeers ?? [] where status.uptimeSeconds < Self.waitSeconds {
             obstacles.append("waits for connections with \(peer), for at most \(Self.waitSeconds) s after the start")
@@ -55,7 +57,8 @@ package struct ServiceGate {
 
     /// Why the group can't rely on this node's replica yet. Nil also if the cluster file wants no replica here.
     private static func lack(of group: StatusDocument.Shard, _ status: StatusDocument) -> String? {
-        guard group.hasReplica, group.nodes?.contains(status.node) != false else { return nil }
+        guard group.nodes?.contains(status.node) ?? group.hasReplica else { return nil }
+        guard group.hasReplica else { return "this node lacks its replica: decree status says what to do" }
         // A witness has no table that could be old.
         let isFollowingWitness: Bool = group.isWitness == true && group.leader != nil && group.fetching == nil
         if !isFollowingWitness, let doubt = Readiness.doubt(group, status, ageMax: ageMaxMilliseconds) { return doubt }

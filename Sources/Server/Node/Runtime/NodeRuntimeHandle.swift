@@ -115,6 +115,15 @@ final class NodeRuntimeHandle: Sendable {
         NodeLog.of(name, parts.log).error("has no replica here until decree apply runs again: \(text)")
     }
 
+    /// Returns false while the replica's group may need it.
+    func removeReplica(of shard: ShardID) async -> Bool {
+        guard let ordinal = groups.withLock({ $0?.ordinals[shard] }) else { return false }
+        let reply: AdministrationReply = await withCheckedContinuation { removed in
+            first.eventLoop.execute { [first] in first.value.host.removeReplica(ordinal) { removed.resume(returning: $0) } }
+        }
+        return if case .done = reply { true } else { false }
+    }
+
     /// After a failure, some of the ports are closed.
     func movePorts(from former: NodeDescription, to next: NodeDescription) async throws(ExitFailure) {
         do { try await first.eventLoop.flatSubmit { [first] in first.value.movePorts(from: former, to: next) }.get() } catch {
@@ -130,10 +139,12 @@ final class NodeRuntimeHandle: Sendable {
     }
 
     /// Replaces the ACL users.
-    func use(_ users: Users) -> EventLoopFuture<Void>? {
+    func use(_ users: Users, endsWait: Bool = true) -> EventLoopFuture<Void>? {
         facts.users = users
         // Under the lock, so that nothing comes to an event loop that has ended.
-        return groups.withLock { $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.gateway.use(users) } }
+        return groups.withLock {
+            $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.gateway.use(users, endsWait: endsWait) }
+        }
     }
 
     func tellPeers(_ notice: NodeNotice) async { try? await first.eventLoop.submit { [first] in first.value.tellPeers(notice) }.get() }

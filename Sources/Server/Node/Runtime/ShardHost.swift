@@ -181,7 +181,7 @@ extension ShardHost: NodeHost {
         }
     }
 
-    private func removeReplica(_ ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
+    func removeReplica(_ ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
         if let otherLoops, !table.owns(ordinal) {
             return otherLoops.askOwner(of: ordinal, { $0.removeReplica(ordinal, completion: $1) }, completion: completion)
         }
