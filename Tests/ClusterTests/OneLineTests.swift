@@ -39,6 +39,7 @@ extension ClusterTests {
             let refusals: [([String], Int32, String)] = [
                 (["DECREE_BIND=0.0.0.0", "DECREE_PASSWORD="], 78, "set DECREE_PASSWORD"),
                 (["DECREE_PASSWORD_FILE=\(data)/none"], 78, "No such file"),
+                (["DECREE_EVENT_LOOPS=0", "DECREE_PORT=\(cluster.nodes[0].client.port)"], 64, "1 to 64 event loops"),
                 (["DECREE_PASSWORD=a", "DECREE_NO_PASSWORD=1"], 64, "does not go with"),
                 (["DECREE_PORT=many", "DECREE_LOG_FORMAT=json"], 64, "\"message\":\"DECREE_PORT is 'many'"),
                 (["DECREE_DATA=\(cluster.configuration)/data"], 74, "can't write into \(cluster.configuration)"),
@@ -96,6 +97,23 @@ extension ClusterTests {
             cluster.expect(try Deadline(60).wait { try RESPClient.ask(moved, ["ACL", "SETUSER", "default", "-keys"]) == .ok }, "no change")
             cluster.kill([node])
             try cluster.expectLine(line(second, "serve", "--bind", "0.0.0.0"), code: 78, has: "until ACL LOAD")
+            let stored = try String(contentsOfFile: restored + "/cluster.yaml", encoding: .utf8)
+            for text in [stored.replacing(moved.host, with: "0.0.0.0"), stored.replacing("client:", with: "listen: 0.0.0.0, client:")] {
+                try text.write(toFile: restored + "/cluster.yaml", atomically: true, encoding: .utf8)
+                try cluster.expectLine(line(second, "serve"), code: 78, has: "could read and write")
+            }
+        }
+    }
+
+    @Test(.timeLimit(.minutes(2))) func aJoinWithoutAPasswordMakesNothing() async throws {
+        let users = "users: |\n  user default on nopass +@all\n  user a on password-env=APP_SECRET\n"
+        try await withCluster(try Cluster(nodeCount: 2, shards: oneShard, settings: users)) { cluster in
+            let (first, data) = (cluster.nodes[0], cluster.directory + "/joined")
+            try cluster.start(first, with: ["env", "APP_SECRET=pw"] + cluster.command(first))
+            cluster.expect(logsIn(first.client, "a", "pw"), cluster.lastLines(first))
+            try cluster.expectLine(
+                line([], "serve", "--join", "\(first.client)", "--node", "dc2", "--data", data), code: 78, has: "APP_SECRET")
+            cluster.expect(!FileManager.default.fileExists(atPath: data), "the directory has been made")
         }
     }
 
@@ -109,6 +127,9 @@ extension ClusterTests {
             let inside = ["nsenter", "--net", "--pid", "--mount", "--target", "\(server)"]
             try cluster.expectLine(inside + line([], "health", "--container"), code: 0, has: "answers at 127.0.0.1:6379")
             cluster.expect(cluster.logText(of: node).contains("clients on 0.0.0.0:6379, peers on 127.0.0.1:16379"), "the peer port is open")
+            let question = "exec 3<>/dev/tcp/127.0.0.9/6379; printf 'AUTH pw\\r\\nSENTINEL MASTERS\\r\\nQUIT\\r\\n' >&3; cat <&3"
+            let isNamed = try Deadline(20).wait { try Program.run(inside + ["bash", "-c", question]).output.contains("127.0.0.9") }
+            cluster.expect(isNamed, "Sentinel clients are sent to another address than the one that they have reached")
             for (path, login, status) in [("metrics", "", "401"), ("metrics", "default:pw", "200"), ("health", "", "200")] {
                 let request = "GET /\(path) HTTP/1.1\r\nHost: a\r\nAuthorization: Basic \(Data(login.utf8).base64EncodedString())\r\n\r\n"
                 let script = "exec 3<>/dev/tcp/127.0.0.1/7201; printf %s \"$0\" >&3; head -c 12 <&3"

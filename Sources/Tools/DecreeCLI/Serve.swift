@@ -37,6 +37,8 @@ struct Serve: AsyncParsableCommand {
     func run() async throws {
         let logSettings: LogSettings = LogSettings(form: try log.use(), level: try Variable.logLevel.value(unless: logLevel) ?? .notice)
         let loopCount: Int? = try Variable.eventLoops.value(unless: eventLoops)
+        if let loopCount { try RunningNode.check(loopCount: loopCount) }
+        guard node.directory != "" else { throw ExitFailure.usage("--data is empty: name the node's directory") }
         let local: LocalNode = node.local
         if isSingle {
             single.exportPassword()
@@ -50,6 +52,7 @@ struct Serve: AsyncParsableCommand {
                     LineOutput.standardError.write(LogLine.json($0) ?? "decree: \($0)")
                 }
         }
+        if !isSingle { local.warnOfUnusedPassword() }
         try await NodeProcess.run(
             configurationPath: local.configurationPath, nodeName: local.name, directory: local.directory, eventLoops: loopCount,
             stopsWhenInputEnds: untilInputEnds, logSettings: logSettings, restore: NodeRestore.recover)

@@ -46,7 +46,7 @@ enum SentinelCommands {
             guard let view = gateway.options.sentinel else { return .error("TRYAGAIN this node does not know its peers yet") }
             guard !takesName || arguments.text(2) == view.cluster else { return .reply(otherwise) }
             if choosesNode { gateway.sentinelClients.note(client) }
-            return .reply(reply(view))
+            return .reply(reply(view.seen(at: client.localAddress)))
         }
     }
 

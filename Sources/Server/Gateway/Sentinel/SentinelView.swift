@@ -17,6 +17,15 @@ package struct SentinelView: Hashable, Sendable {
     /// The node that clients should use.
     let named: NodeDescription
 
+    /// The view for a client that has connected to `localAddress`. An address such as 0.0.0.0 would send it to its own machine.
+    func seen(at localAddress: String) -> SentinelView {
+        guard named == own, ["0.0.0.0", "::"].contains(own.client.host), let local = try? Address(text: localAddress) else { return self }
+        let client: Address = Address(host: String(local.host.trimmingPrefix("::ffff:")), port: own.client.port)
+        let node: NodeDescription = NodeDescription(
+            id: own.id, name: own.name, datacenter: own.datacenter, peer: own.peer, client: client, http: own.http)
+        return SentinelView(cluster: cluster, own: own, peers: peers, serves: serves, named: node)
+    }
+
     /// What clients that listen for `+switch-master` have to learn after `earlier`: the nodes to leave for the named one.
     func abandoned(since earlier: SentinelView) -> [NodeDescription] {
         guard named.client == earlier.named.client else { return [earlier.named] }

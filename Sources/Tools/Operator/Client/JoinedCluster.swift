@@ -32,7 +32,8 @@ package struct JoinedCluster {
         {
             return output("\(access.endpoint) has an older map than this node: going on with \(path)")
         }
-        try check(text)
+        // The node would not start without its users' passwords.
+        _ = try LoginPreview(try checked(text), configurationPath: path, directory: directory)
         guard text != (try? FileText.read(path)) else { return }
         let folder = (path as NSString).deletingLastPathComponent
         if !folder.isEmpty { try? FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true) }
@@ -55,10 +56,10 @@ package struct JoinedCluster {
     }
 
     /// Validates the received file before it replaces a good one.
-    private func check(_ text: String) throws(ExitFailure) {
+    private func checked(_ text: String) throws(ExitFailure) -> ClusterDescription {
         let name = "the cluster file of \(access.endpoint)"
         let cluster = try ParsedFile(text: text, name: name).cluster
-        guard cluster.node(named: nodeName) == nil else { return }
+        guard cluster.node(named: nodeName) == nil else { return cluster }
         let names = cluster.nodes.map(\.name).joined(separator: ", ")
         throw .configuration("\(name): has no node '\(nodeName)': the nodes are \(names). Add it to the cluster file, and run decree apply")
     }

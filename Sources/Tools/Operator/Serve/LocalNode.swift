@@ -34,6 +34,14 @@ package struct LocalNode {
         return address.description
     }
 
+    /// The variable alone protects a single node, so an operator may expect the same beside a cluster file.
+    package func warnOfUnusedPassword() {
+        guard (try? Secret.inEnvironment(Secret.passwordVariable)) != nil, let cluster = try? preview().cluster, cluster.users == nil,
+            (try? LoginPreview(cluster, configurationPath: configurationPath, directory: directory))?.isOpen == true
+        else { return }
+        printWarning("DECREE_PASSWORD does not protect this node: \(configurationPath) needs a user with password-env=DECREE_PASSWORD")
+    }
+
     func preview() throws(ExitFailure) -> NodePreview {
         try NodePreview(configurationPath: configurationPath, nodeName: name, directory: directory)
     }

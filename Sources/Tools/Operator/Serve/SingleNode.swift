@@ -41,7 +41,7 @@ package struct SingleNode {
                 "\(node.directory) has files, and no cluster.yaml: name its cluster file with --config, or an empty directory with --data")
         }
         let file: ParsedFile = try SingleNodeFile.changed(try SingleNodeFile.first(of: node), by: settings, path: path)
-        try checkLogin(file.cluster, followsOptions: true)
+        try checkLogin(file.cluster, at: file.cluster.nodes[0].client, followsOptions: true)
         try checkPorts(of: file.cluster.nodes[0])
         try? FileManager.default.createDirectory(atPath: node.directory, withIntermediateDirectories: true)
         try OutputFile.write(file.text, to: path)
@@ -54,7 +54,7 @@ package struct SingleNode {
             return try keep(preview)
         }
         let file: ParsedFile = try SingleNodeFile.changed(former, by: settings, path: path)
-        try checkLogin(file.cluster, followsOptions: true)
+        try checkLogin(file.cluster, at: file.cluster.nodes[0].client, followsOptions: true)
         guard file.text != former.text else { return }
         // A node that runs there would take up the new users at once.
         let lock: NodeLock
@@ -70,26 +70,28 @@ package struct SingleNode {
         guard settings.port ?? own.client.port == own.client.port else {
             throw .configuration("\(path) gives \(node.name) the port \(own.client.port): edit that file, or name another --data")
         }
-        try checkLogin(preview.cluster, followsOptions: false)
+        try checkLogin(preview.cluster, at: preview.listeningAddress, followsOptions: false)
         let host: String = preview.listeningAddress.host
         let httpPort: Int = own.http?.port ?? 0
         guard settings.host ?? host != host || settings.httpPort ?? httpPort != httpPort else { return }
         printWarning("--bind and --http-port have no effect on a node that is set up for peers: \(path) has its addresses")
     }
 
-    private func checkLogin(_ cluster: ClusterDescription, followsOptions: Bool) throws(ExitFailure) {
+    private func checkLogin(_ cluster: ClusterDescription, at address: Address, followsOptions: Bool) throws(ExitFailure) {
         let hasOwnUsers: Bool = SingleNodeFile.hasOwnUsers(cluster)
         if followsOptions, hasOwnUsers, settings.login == nil {
             throw .configuration("\(path) asks for a password, and DECREE_PASSWORD is not set: set it, or give --no-password")
         }
         let login: LoginPreview = try LoginPreview(cluster, configurationPath: path, directory: node.directory)
         let source: String = login.isDefaultOverridden ? "ACL SETUSER default holds until ACL LOAD" : "\(path) decides about the users"
-        let isExposed: Bool = settings.host != nil && followsOptions && !PortCheck.isLoopback(cluster.nodes[0].client)
+        // Beside an operator's own users, the variable may only be meant for commands.
+        let expectsPassword: Bool = settings.login == .password && (cluster.users == nil || hasOwnUsers)
+        let isExposed: Bool = (expectsPassword || (settings.host != nil && followsOptions)) && !PortCheck.isLoopback(address)
         if isExposed, login.isOpen, settings.login != .open {
-            let takesPassword: Bool = cluster.users == nil && !login.isDefaultOverridden
+            let takesPassword: Bool = followsOptions && cluster.users == nil && !login.isDefaultOverridden
             let advice: String = takesPassword ? "set DECREE_PASSWORD" : "give the user default a password (\(source))"
             throw .configuration(
-                "everybody who reaches \(cluster.nodes[0].client) could read and write: \(advice), or allow that with --no-password")
+                "everybody who reaches \(address) could read and write: \(advice), or allow that with --no-password")
         }
         if settings.login == .password, !login.usesPasswordVariable || (hasOwnUsers && login.isDefaultOverridden) {
             printWarning("the password of this start has no effect: \(source)")
