@@ -85,6 +85,10 @@ extension ClusterTests {
             cluster.expect(
                 try cluster.decree(["status", "--check"] + endpoint, endsWith: 1).contains("dc1 has the only copy"), "no warning")
             try cluster.insist("DECREE", "CONFIG").text?.write(toFile: alone, atomically: true, encoding: .utf8)
+            // A tunnel that has ended says nothing about the cluster at the file's addresses.
+            let other = cluster.directory + "/other.yaml"
+            try (String(contentsOfFile: alone, encoding: .utf8) + "reads: quorum\n").write(toFile: other, atomically: true, encoding: .utf8)
+            try cluster.decree(["apply", "--config", other, "--endpoint", "\(cluster.nodes[1].client)"], endsWith: 69)
             try cluster.succeed("apply", "--config", alone)
             try cluster.decree(["status", "--check"] + endpoint)
         }

@@ -40,7 +40,7 @@ import Testing
     private func change(_ from: ParsedFile, _ to: ParsedFile) -> ReadsChange { ReadsChange(from: from.cluster, to: to.cluster) }
 
     private func check(_ from: ParsedFile, _ to: ParsedFile, isOfFile: Bool = false) -> ReleaseCheck {
-        ReleaseCheck(from: from.cluster, isOfFile: isOfFile, to: to)
+        ReleaseCheck(from: from.cluster, rows: from.rows, isOfFile: isOfFile, to: to)
     }
 
     @Test(arguments: [("c\n", "c\nreplace: automatic\n"), ("c\n", "c\nreplace: manual\n"), ("D4", "D4, drained: true")])
@@ -52,6 +52,13 @@ import Testing
         #expect(check(running, next).obstacle(status(running)) == nil)
         #expect(check(running, next).obstacle(status(running, level: 3, old: "dc2"))?.contains("dc2 runs 0.3.0") == true)
         #expect(check(running, next).obstacle(status(running, level: 3, down: "dc2"))?.contains("dc2 does not answer") == true)
+    }
+
+    @Test(arguments: ["64Mi", "64mb", "64 MiB", "64mib", "64MiB", "67108864"]) func aNewUnitWaitsForANodeThatIsDown(size: String) throws {
+        let running = try file()
+        let next = try ParsedFile(text: running.text + "\nlimits: { cache-bytes: \(size), snapshots: 2 }")
+        #expect((check(running, next).obstacle(status(running, level: 3, down: "dc2")) == nil) == ["64MiB", "67108864"].contains(size))
+        #expect(check(next, next).obstacle(status(next, down: "dc4")) == nil)
     }
 
     @Test func aShardOverridesTheClusterAndTheMapHasNoReadLeases() throws {

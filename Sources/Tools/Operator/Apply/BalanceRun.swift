@@ -92,7 +92,9 @@ package struct BalanceRun {
         var rows: ClusterRows = file.rows
         drain.edit(&rows)
         let isOfFile: Bool = status.newestMap?.epoch ?? 0 <= ClusterMap.firstEpoch
-        if let obstacle = ReleaseCheck(from: running, isOfFile: isOfFile, to: try file.with(rows, name: path)).obstacle(status) {
+        if let obstacle = ReleaseCheck(from: running, rows: file.rows, isOfFile: isOfFile, to: try file.with(rows, name: path)).obstacle(
+            status)
+        {
             printNow("warning: a later decree balance may fill \(NameList.text(draining)) again, since \(obstacle)")
             rows = file.rows
             drain.edit(&rows, marksNodes: false)

@@ -34,22 +34,32 @@ struct MapChange {
         self.access = access
         self.waitSeconds = waitSeconds
         var present: [String: Address] = [:]
+        var endpointFailure: ExitFailure?
         do throws(ExitFailure) { present = try Self.presentAddresses(access, file.cluster, path) } catch {
             // An interrupted run may have moved the endpoint's node already.
             guard error.isUnavailable else { throw error }
-            printNow("\(access.endpoint) gives no status (\(error)): going on with the addresses of \(path)")
+            endpointFailure = error
         }
         func gather() -> ClusterStatus { .gather(given.cluster, access, at: present) }
-        try Self.checkNodes(gather(), path)
+        do throws(ExitFailure) { try Self.checkNodes(gather(), path) } catch { throw endpointFailure ?? error }
         let (node, json) = try Self.askMap([], access, seconds: min(waitSeconds, Self.readingSeconds), status: gather)
         let former = try ClusterMap(json: json.text ?? "")
         let running =
             if former.epoch > ClusterMap.firstEpoch { try former.rows.cluster(source: "the map") } else {
                 try Self.cluster(of: node, gather(), access)
             }
+        if let endpointFailure {
+            // Beside a tunnel that has ended, the file's addresses may lead to another cluster of the same name.
+            let isOwn: Bool = running.nodes.contains { $0.client.description == access.endpoint }
+            guard isOwn || given.rows.keys(changedSince: former.rows).allSatisfy(ClusterRows.remembered.contains) else {
+                throw endpointFailure
+            }
+            printNow("\(access.endpoint) gives no status (\(endpointFailure)): going on with the addresses of \(path)")
+        }
         let status = Self.status(file.cluster, running, access)
         reads = ReadsChange(from: running, to: file.cluster)
-        let releases: ReleaseCheck = ReleaseCheck(from: running, isOfFile: former.epoch <= ClusterMap.firstEpoch, to: file)
+        let releases: ReleaseCheck = ReleaseCheck(
+            from: running, rows: former.rows, isOfFile: former.epoch <= ClusterMap.firstEpoch, to: file)
         if let obstacle = releases.obstacle(status) { throw .configuration(obstacle) }
         // An earlier release would refuse the further lines. A map that has them keeps them, or its shards would move.
         if !status.showsEarlierRelease || ClusterRows.remembered.contains(where: { former.rows.values[$0] != nil }) {

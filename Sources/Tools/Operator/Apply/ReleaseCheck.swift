@@ -6,28 +6,28 @@ package import Sharding
 /// Keeps the fields of this release out of the map until every node knows them.
 package struct ReleaseCheck {
     private let running: ClusterDescription
+    private let runningRows: ClusterRows
     private let next: ParsedFile
     /// Whether `running` is only one node's file. The other nodes have not had to parse it.
     private let isOfFile: Bool
 
-    package init(from running: ClusterDescription, isOfFile: Bool, to next: ParsedFile) {
+    package init(from running: ClusterDescription, rows: ClusterRows, isOfFile: Bool, to next: ParsedFile) {
         self.running = running
+        runningRows = rows
         self.isOfFile = isOfFile
         self.next = next
     }
 
     /// Why the file must not become the map yet: a node of an earlier release could not parse it. Nil if all nodes can.
     package func obstacle(_ status: ClusterStatus) -> String? {
-        guard let field = Self.fieldOfLevel4(in: next.cluster) ?? next.rows.values["settings/replace"].map({ "replace: \($0)" }) else {
-            return nil
-        }
+        guard let field = Self.fieldOfLevel4(in: next.cluster, next.rows) else { return nil }
         let level: UInt16 = FeatureLevel.v4.rawValue
         let need: String = "\(field) needs decree \(FeatureLevel.v4.release) on every node"
         let documents: [StatusDocument] = status.withMap.nodes.compactMap(\.status)
         if let old = documents.first(where: { $0.supportedFeatureLevel ?? 1 < level }) {
             return "\(need), and \(old.node) runs \(old.version): upgrade it first"
         }
-        guard isOfFile || Self.fieldOfLevel4(in: running) == nil else { return nil }
+        guard isOfFile || Self.fieldOfLevel4(in: running, runningRows) == nil else { return nil }
         // A group reaches a level only once all its members support it.
         let upgraded: Set<String> = Set(documents.flatMap(\.shards).filter { $0.featureLevel ?? 1 >= level }.flatMap(\.voters))
         let unknown: String? = next.cluster.nodes.map(\.name).first {
@@ -36,9 +36,11 @@ package struct ReleaseCheck {
         return unknown.map { "\(need), and \($0) does not answer: start it with that release first" }
     }
 
-    private static func fieldOfLevel4(in cluster: ClusterDescription) -> String? {
+    private static func fieldOfLevel4(in cluster: ClusterDescription, _ rows: ClusterRows) -> String? {
         if cluster.settings.reads == .everywhere { return "reads: everywhere" }
-        if cluster.settings.replacement == .automatic { return "replace: automatic" }
+        if let mode = rows.values["settings/replace"] { return "replace: \(mode)" }
+        // Earlier releases know only KiB, MiB and GiB, without a blank.
+        if let size = rows.values["settings/limits"]?.firstMatch(of: /\d+(?![KMG]iB) *[A-Za-z]+/) { return "the size \(size.output)" }
         if let node = cluster.nodes.first(where: \.isDrained) { return "drained: in the line of \(node.name)" }
         return (cluster.shards + cluster.removedShards).first { $0.reads != nil }.map { "reads: in the line of \($0.name)" }
     }
