@@ -22,6 +22,17 @@ extension ClusterTests {
             try cluster.script("\(backup) - > mixed 2>&1 || cat mixed", says: "would damage it")
             try cluster.script("test ! -e new; \(backup) volume", says: "volume is whole")
             try cluster.script("\(backup) volume", endsWith: 78, says: "is there already")
+            cluster.insist("ACL", "SETUSER", "reader", "on", ">secret", "+get")
+            try cluster.script("\(backup) - | sed s/+get/+set/ | decree verify -", endsWith: 74, says: "DAMAGED     stream/users.json")
+            try cluster.script("echo >> volume/cluster.yaml; decree verify volume", endsWith: 74, says: "DAMAGED     volume/cluster.yaml")
+            try cluster.script("rm volume/cluster.yaml; decree verify volume", endsWith: 74, says: "INCOMPLETE")
+            try cluster.script("decree sql b.tar", endsWith: 64, says: "unpack it")
+            try cluster.script(
+                """
+                mkdir killed; mkfifo pipe; "$program" restore --from - --out killed < pipe & exec 3> pipe; head -c 9000 b.tar >&3
+                until find killed -name a.sqlite | grep -q .; do kill -0 $!; done; kill -9 $!; wait
+                \(backup) killed; test -z "$(find killed -mindepth 1 -type d)"
+                """, says: "killed is whole")
             try cluster.script("echo >> plain/b.sqlite; decree verify plain", endsWith: 74, says: "DAMAGED     plain/b.sqlite")
             cluster.kill(cluster.nodes)
             try FileManager.default.removeItem(atPath: cluster.data(of: node))
@@ -56,6 +67,11 @@ extension ClusterTests {
             // The last rounds come first, and the oldest entries last.
             for name in try files.contentsOfDirectory(atPath: generation).sorted(by: >) where !files.fileExists(atPath: "\(bucket)/\(name)")
             {
+                if name.hasPrefix("users.") {
+                    try cluster.script(
+                        "head -c 9 '\(generation)/\(name)' > bucket/\(name); decree restore --from bucket --out \(name); rm bucket/\(name)",
+                        says: "")
+                }
                 try files.copyItem(atPath: "\(generation)/\(name)", toPath: "\(bucket)/\(name)")
                 let said = try cluster.succeed("restore", "--from", bucket, "--out", "\(bucket).\(name).out")
                 let time = String(said.firstMatch(of: /acknowledged before (\S+)/)?.1 ?? "")
@@ -64,12 +80,41 @@ extension ClusterTests {
             }
             try cluster.script("decree verify followed", says: "reaches \(reached): sound")
             try cluster.script("rm bucket/a.*.log; decree verify bucket", endsWith: 74, says: "INCOMPLETE")
+            let (restore, next) = ("decree restore --from followed --out", "followed/29990101T000000.000Z")
+            try cluster.script("mkdir \(next); touch \(next)/follow.json; \(restore) begun", says: "is cut short")
+            try cluster.script("rm followed/*/follow.json; \(restore) unlisted", says: "before \(reached)")
+            try cluster.script("export TZ=UTC-8 LC_ALL=C; \(restore) zone --until \"$(date)\"", endsWith: 64, says: "which zone UTC")
+            try cluster.script("export TZ=UTC-8; \(restore) zone --until '\(reached.dropLast()) UTC'", says: "back to \(reached)")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3))) func aFollowerOfARemovedShardBeginsNoFilesWithoutACopy() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
+            try cluster.startAll()
+            var follower = try cluster.startFollower()
+            defer { _ = follower.killAndWait() }
+            for removal in ["", ", removed: true"] {
+                try cluster.apply(shards: "  a: { keys: \"..m\", into: b\(removal) }\n  b: { keys: \"*\" }")
+                cluster.awaitFollower()
+            }
+            _ = follower.killAndWait()
+            let generation = try #require(cluster.generations.last)
+            func roundCount(from first: Int) -> Int {
+                FileManager.default.contents(atPath: "\(generation)/rounds.\(first).jsonl")?.count { $0 == UInt8(ascii: "\n") } ?? 0
+            }
+            var next = 1
+            while roundCount(from: next) > 0 { next += roundCount(from: next) }
+            // `startFollower` would list the directory.
+            follower = try ChildProcess(
+                [DecreeExecutable.path, "backup", "--follow", "--endpoint", "\(cluster.nodes[0].client)", "--out", cluster.followed],
+                standardError: cluster.followed + ".log")
+            cluster.expect(Deadline(30).wait { roundCount(from: next) >= 2 }, "its check of the files has begun another file")
         }
     }
 }
 
 extension Cluster {
-    fileprivate func script(_ text: String, endsWith code: Int32 = 0, says phrase: String) throws {
+    func script(_ text: String, endsWith code: Int32 = 0, says phrase: String) throws {
         let start = "program=$(realpath \"$0\"); decree() { \"$program\" \"$@\"; }; cd \"$1\"; export TMPDIR=scratch; "
         let (ending, output) = try Program.run(["sh", "-ec", start + text, DecreeExecutable.path, directory])
         expect(ending == .exited(code) && (phrase.isEmpty || output.contains(phrase)), "\(text) ended with \(ending): \(output)")

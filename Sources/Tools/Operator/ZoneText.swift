@@ -15,7 +15,10 @@ enum ZoneText {
     /// Seconds east of UTC. `zone` is in upper case.
     static func offset(of zone: String, atWallClock seconds: Int) -> Int? {
         guard let match = zone.wholeMatch(of: /([+-])([0-9]{2}):?([0-9]{2})?/) else {
-            return unambiguous[zone].map { $0 * 3600 } ?? localOffset(named: zone, near: seconds)
+            let local: Int? = zone.isEmpty ? nil : localOffset(named: zone, near: seconds)
+            guard let usual = unambiguous[zone].map({ $0 * 3600 }) else { return local }
+            // With TZ=UTC-8, `date` and `date -u` both print UTC, eight hours apart.
+            return local == nil || local == usual ? usual : nil
         }
         let minutes: Int = (Int(match.2) ?? 0) * 60 + (Int(match.3 ?? "") ?? 0)
         return minutes * (match.1 == "-" ? -60 : 60)

@@ -34,9 +34,11 @@ package struct BackupManifest: Codable, Hashable, Sendable {
     package var incomplete: [String]?
     /// The version of `users.json`. With 0 there is no such file. Nil if the users are unknown, as before release 0.4.0.
     package var usersVersion: Int?
+    /// The `Checksum` of the cluster file and of the users, by file name. Nil before release 0.4.0.
+    var hashes: [String: String]?
 
     private enum CodingKeys: String, CodingKey {
-        case cluster, version, shards, incomplete
+        case cluster, version, shards, incomplete, hashes
         case takenAt = "taken_at"
         case usersVersion = "users_version"
     }
@@ -89,7 +91,18 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         var manifest: BackupManifest = self
         manifest.usersVersion = users?.version
         if let users, users.version > 0 { try users.write(in: directory) }
+        var hashes: [String: String] = [:]
+        for file in [SavedClusterFile.name, SavedUsers.name] where FileManager.default.fileExists(atPath: "\(directory)/\(file)") {
+            hashes[file] = hexadecimal(try Self.measure("\(directory)/\(file)").hash)
+        }
+        manifest.hashes = hashes
         try OutputFile.write(JSONText.of(manifest) + "\n", to: "\(directory)/\(Self.name)")
+    }
+
+    func checkHash(of file: String, in directory: String) throws(ExitFailure) {
+        guard let hash = hashes?[file], hash != hexadecimal(try Self.measure("\(directory)/\(file)").hash) else { return }
+        throw .inputOutput(
+            "\(directory)/\(file) is not the file that was backed up: if you have changed it, take its hash out of \(Self.name)")
     }
 
     static func read(_ directory: String) throws(ExitFailure) -> BackupManifest {

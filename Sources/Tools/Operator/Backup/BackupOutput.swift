@@ -1,5 +1,6 @@
 import ClusterFile
 import Foundation
+import Storage
 
 /// Where `--out` puts a plain backup: into a new or empty directory, or with `-` into a stream.
 enum BackupOutput {
@@ -29,21 +30,36 @@ enum BackupOutput {
         guard flock(lock, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
             throw ExitFailure.unavailable("another backup is being written into \(directory): name another place")
         }
-        guard try names(in: directory).allSatisfy({ $0 == "lost+found" }) else { throw taken(directory) }
+        guard try names(in: directory).allSatisfy({ $0 == "lost+found" || $0.hasPrefix(ScratchDirectory.prefix) }) else {
+            throw taken(directory)
+        }
         guard access(directory, W_OK | X_OK) == 0 else { throw OutputFile.failure("write into", directory) }
-        do { try fill(directory) } catch {
-            for name in (try? names(in: directory)) ?? [] where isOfBackup(name) { unlink("\(directory)/\(name)") }
+        do { try stage(in: directory, fill) } catch {
             if isNew { rmdir(directory) }
             throw error
         }
     }
 
-    private static func names(in directory: String) throws(ExitFailure) -> [String] {
-        try failing { try FileManager.default.contentsOfDirectory(atPath: directory) }
+    /// The files grow in a scratch directory, so that a killed run does not block the next one.
+    private static func stage(in directory: String, _ fill: (String) throws -> Void) throws {
+        let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+        try ScratchDirectory.with(in: directory) { scratch in
+            do throws(ExitFailure) { try failing { try fill(scratch) } } catch {
+                guard error == .inputOutput(error.description) else { throw error }
+                throw ExitFailure.inputOutput(error.description.replacing(scratch, with: directory))
+            }
+            let all: [String] = try names(in: scratch)
+            guard Set(try names(in: directory)).isDisjoint(with: all) else { throw taken(directory) }
+            try failing {
+                for group in [all.filter { $0 != BackupManifest.name }, [BackupManifest.name]] {
+                    for name in group { try fileSystem.rename("\(scratch)/\(name)", to: "\(directory)/\(name)") }
+                    try fileSystem.syncDirectory(directory)
+                }
+            }
+        }
     }
 
-    /// Another program may have put files of its own into a volume meanwhile.
-    private static func isOfBackup(_ name: String) -> Bool {
-        [BackupManifest.name, SavedClusterFile.name, SavedUsers.name].contains(name) || name.contains(/\.(sqlite|former|upgraded)/)
+    private static func names(in directory: String) throws(ExitFailure) -> [String] {
+        try failing { try FileManager.default.contentsOfDirectory(atPath: directory) }
     }
 }

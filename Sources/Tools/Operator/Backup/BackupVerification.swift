@@ -69,17 +69,17 @@ package struct BackupVerification {
                 try Self.checkRows(path)
             }
         }
-        if manifest.usersVersion ?? 0 > 0 { checkUsers(SavedUsers.name, in: directory) }
-        checkClusterFile(in: directory)
+        if manifest.usersVersion ?? 0 > 0 { check("\(directory)/\(SavedUsers.name)") { _ = try SavedUsers(backup: directory) } }
+        checkClusterFile(in: directory, of: manifest)
         if let warning = manifest.warning { say("note", warning) }
         return "a backup of cluster \(manifest.cluster), taken at \(manifest.takenAt)"
     }
 
     private mutating func checkFollowed() throws -> String {
-        let listed: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(in: root)
+        let listed: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(inCopy: root)
         for path in FollowManifest.generations(in: root) where !listed.contains(where: { $0.directory == path }) {
-            if try listed.isEmpty || RoundFiles(in: path, medium.fileSystem).last() != nil {
-                fail("INCOMPLETE", "\(path) has no \(FollowManifest.name)")
+            if listed.isEmpty || FollowManifest.isCutShort(in: path) {
+                fail("INCOMPLETE", "\(path) has no whole \(FollowManifest.name)")
             } else {
                 say("note", "\(path) has not begun, and a restore leaves it out")
             }
@@ -94,7 +94,8 @@ package struct BackupVerification {
             fail("DAMAGED", "\(path) has a line that is no round")
         }
         if FollowManifest.first(in: directory, medium.fileSystem) == nil {
-            fail("DAMAGED", "\(directory)/\(FollowManifest.name) can't be read")
+            let path: String = "\(directory)/\(FollowManifest.name)"
+            fail(Self.isFile(path) && !FollowManifest.isCutShort(in: directory) ? "DAMAGED" : "INCOMPLETE", "\(path) can't be read")
         }
         let copy: GenerationCopy = try GenerationCopy(listed, in: directory, medium: medium)
         if let shortfall = copy.shortfall {
@@ -124,10 +125,15 @@ package struct BackupVerification {
         check("\(directory)/\(name)") { _ = try SavedUsers(in: directory, named: name) }
     }
 
-    private mutating func checkClusterFile(in directory: String) {
+    private mutating func checkClusterFile(in directory: String, of manifest: BackupManifest? = nil) {
         let path: String = "\(directory)/\(SavedClusterFile.name)"
-        guard Self.isFile(path) else { return say("note", "\(path) is not there: a restore needs --config") }
-        check(path) { _ = try ParsedFile(path: path) }
+        guard Self.isFile(path) || manifest?.hashes?[SavedClusterFile.name] != nil else {
+            return say("note", "\(path) is not there: a restore needs --config")
+        }
+        check(path) {
+            _ = try ParsedFile(path: path)
+            try manifest?.checkHash(of: SavedClusterFile.name, in: directory)
+        }
     }
 
     private static func checkRows(_ path: String) throws(ExitFailure) {

@@ -85,7 +85,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         directory: String, manifest: FollowManifest
     )] {
         var all: [(directory: String, manifest: FollowManifest)] = []
-        for path in [directory] + ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).map({ "\(directory)/\($0)" }) {
+        for path in places(in: directory) {
             guard FileManager.default.fileExists(atPath: "\(path)/\(name)") else { continue }
             if path == running?.directory, let written = running?.written {
                 all.append((path, written))
@@ -93,8 +93,35 @@ package struct FollowManifest: Codable, Hashable, Sendable {
                 all.append((path, try last(in: path)))
             }
         }
+        return inOrder(all)
+    }
+
+    /// The same for a reader. An interrupted copy may have the rounds of a generation without `follow.json`, or only half of that file.
+    static func all(inCopy directory: String) throws -> [(directory: String, manifest: FollowManifest)] {
+        var all: [(directory: String, manifest: FollowManifest)] = []
+        let named: [String] = generations(in: directory)
+        for path in places(in: directory) {
+            let isListed: Bool = FileManager.default.fileExists(atPath: "\(path)/\(name)")
+            if isListed, path == directory || !isCutShort(in: path) {
+                all.append((path, try last(in: path)))
+            } else if isListed || named.contains(path),
+                let manifest = try RoundFiles(in: path, StorageMedium.operatingSystem().fileSystem).last()
+            {
+                all.append((path, manifest))
+            }
+        }
+        return inOrder(all)
+    }
+
+    static func isCutShort(in directory: String) -> Bool { JSONText.isCutShort(at: "\(directory)/\(name)") }
+
+    private static func places(in directory: String) -> [String] {
+        [directory] + ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).map { "\(directory)/\($0)" }
+    }
+
+    private static func inOrder(_ all: [(directory: String, manifest: FollowManifest)]) -> [(directory: String, manifest: FollowManifest)] {
         // One that began while the clocks were ahead has too late a time. Slots give the order, unless the nodes have used them again.
-        return all.sorted { $0.manifest.since < $1.manifest.since }.reduce(into: []) { ordered, next in
+        all.sorted { $0.manifest.since < $1.manifest.since }.reduce(into: []) { ordered, next in
             let first: Int = ordered.lastIndex { $0.manifest.isAbandoned == true }.map { $0 + 1 } ?? 0
             ordered.insert(next, at: ordered[first...].firstIndex { next.manifest.begins(before: $0.manifest) } ?? ordered.endIndex)
         }

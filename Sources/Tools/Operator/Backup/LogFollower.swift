@@ -35,6 +35,8 @@ package final class LogFollower {
     private let copyCount: () -> Int
     private var rounds: RoundFiles
     private var logs: [String: LogDownload] = [:]
+    /// The logs of removed shards. To open one again would list the directory, which counts as a copy.
+    private var endedLogs: [String: BackupLog] = [:]
     /// The source's `connectionCount` at which the nodes last had the same log as this generation, by shard.
     private var comparedAt: [String: Int] = [:]
 
@@ -102,8 +104,10 @@ package final class LogFollower {
     func damage() -> String? {
         if let missing = manifest.missingSnapshot(in: directory, medium.fileSystem) { return missing }
         for shard in manifest.shards {
+            let log: BackupLog = logs[shard.name]?.log ?? endedLogs[shard.name] ?? manifest.log(of: shard, in: directory, medium)
+            if logs[shard.name] == nil { endedLogs[shard.name] = log }
             do throws(StorageError) {
-                try (logs[shard.name]?.log ?? manifest.log(of: shard, in: directory, medium)).checkEnds()
+                try log.checkEnds()
             } catch {
                 if error.kind != .busy { return "\(error)" }
             }

@@ -43,15 +43,21 @@ struct SavedUsers {
 
     static func newestVersion(inGeneration directory: String) -> Int? {
         let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
-        return names.filter { $0.hasPrefix("users.") && $0.hasSuffix(".json") }.compactMap { Int($0.split(separator: ".")[1]) }.max()
+        let versions: [Int] = names.filter { $0.hasPrefix("users.") && $0.hasSuffix(".json") }.compactMap {
+            Int($0.split(separator: ".")[1])
+        }
+        return versions.sorted().last { !JSONText.isCutShort(at: "\(directory)/\(name(ofVersion: $0))") }
     }
 
     /// Nil if the backup, a directory or a single file, does not say which users there were.
     init?(backup path: String) throws {
         var isDirectory: ObjCBool = false
         if FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory), isDirectory.boolValue {
-            guard let version = try BackupManifest.read(path).usersVersion else { return nil }
-            if version > 0 { changes = try SavedUsers(in: path).changes }
+            let manifest: BackupManifest = try BackupManifest.read(path)
+            guard let version = manifest.usersVersion else { return nil }
+            guard version > 0 else { return }
+            changes = try SavedUsers(in: path).changes
+            try manifest.checkHash(of: Self.name, in: path)
         } else {
             guard let text = try StoredUsers.text(inBackup: path) else { return nil }
             try take(text, from: path)

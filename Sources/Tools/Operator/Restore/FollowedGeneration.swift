@@ -17,8 +17,12 @@ package struct FollowedGeneration {
 
     /// The newest one in the follower's directory that reaches the point. Nil if that is no such directory.
     static func find(_ point: RestorePoint, in path: String) throws -> FollowedGeneration? {
-        let listed: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(in: path)
-        guard !listed.isEmpty else { return nil }
+        let listed: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(inCopy: path)
+        let unlisted: [String] = FollowManifest.generations(in: path).filter { !listed.map(\.directory).contains($0) }
+        guard !listed.isEmpty else {
+            guard let first = unlisted.first else { return nil }
+            throw ExitFailure.configuration("\(first) has no whole instant: wait for the follower, or copy its directory again")
+        }
         var all: [FollowedGeneration] = []
         var notes: [String] = []
         for (directory, manifest) in listed.reversed() {
@@ -44,7 +48,8 @@ package struct FollowedGeneration {
                 "THE CLUSTER HAS BEGUN AGAIN after \(TimeText.of(former.manifest.until)), empty or restored, and this restores the later one: "
                     + "for the keys of the earlier one, use --from \(former.directory)")
         }
-        found.notes = notes
+        found.notes =
+            notes + unlisted.filter(FollowManifest.isCutShort).map { "\($0) is left out: its \(FollowManifest.name) is cut short" }
         return found
     }
 

@@ -30,7 +30,9 @@ package struct GenerationCopy {
         // A file that can't be read is reported when the users are restored.
         if let version = listed.usersVersion {
             held.usersVersion = SavedUsers.newestVersion(inGeneration: directory)
-            if held.usersVersion ?? -1 < version { shortfall = shortfall ?? "\(SavedUsers.name(ofVersion: version)) is missing" }
+            if held.usersVersion ?? -1 < version {
+                shortfall = shortfall ?? "\(SavedUsers.name(ofVersion: version)) is missing or cut short"
+            }
         }
         if shortfall != nil, listed.round != nil {
             manifest = try Self.lastRound(within: held, in: directory, medium.fileSystem)

@@ -6,9 +6,9 @@ import Foundation
 import Processes
 import Synchronization
 
-/// A private directory for the files of a stream. They are as large as the data, so they are deleted also when a signal ends the process.
+/// A private directory for the files of a stream or of an unfinished backup. They are as large as the data, so they are deleted also when a signal ends the process.
 enum ScratchDirectory {
-    private static let prefix: String = "decree.scratch."
+    static let prefix: String = "decree.scratch."
     private static let paths: Mutex<Set<String>> = Mutex([])
 
     static func with<Value>(in parent: String? = nil, _ body: (String) throws -> Value) throws -> Value {
@@ -77,7 +77,7 @@ enum ScratchDirectory {
     }
 
     /// The rename keeps a command that still runs from adding files.
-    private static func delete(_ path: String) {
+    static func delete(_ path: String) {
         try? FileManager.default.removeItem(atPath: rename(path, path + ".old") == 0 ? path + ".old" : path)
     }
 }
