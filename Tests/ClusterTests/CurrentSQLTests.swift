@@ -20,6 +20,20 @@ extension Cluster {
         for (table, bytes) in zip(tables, contents) { try bytes.write(to: table) }
     }
 
+    /// Returns the leader if its log has got the write. The other nodes are paused then.
+    fileprivate func writeWithoutMajority(_ value: String) throws -> Node? {
+        nodes.forEach(resume)
+        insist("SET", "k", "chosen")
+        guard let leader = leader(of: "a") else { return nil }
+        let client = try RESPClient(leader.client, seconds: 30)
+        defer { withExtendedLifetime(client) {} }
+        _ = try client.ask(["SET", "k", "chosen"])
+        for node in nodes where node.name != leader.name { pause(node) }
+        try client.send([["SET", "k", value]])
+        let search = ["sqlite3", "-readonly", data(of: leader) + "/a/ledger.sqlite", "SELECT value FROM log_entries"]
+        return Deadline(10).wait { (try? Program.run(search))?.output.contains(value) == true } ? leader : nil
+    }
+
     fileprivate func cutLog(of shard: String, at operation: String) throws {
         let query = "DELETE FROM log_rows WHERE slot >= (SELECT min(slot) FROM log_entries WHERE operation = '\(operation)')"
         let run = try Program.run(["sqlite3", "\(data(of: nodes[0]))/\(shard)/ledger.sqlite", query])
@@ -64,18 +78,61 @@ extension ClusterTests {
     func sqlWarnsOfAWriteThatMayNotBeChosen() async throws {
         try await withCluster(try Cluster(nodeCount: 3, shards: "  a: { keys: \"*\" }")) { cluster in
             try cluster.startAll()
-            cluster.insist("SET", "k", "chosen")
-            guard let leader = cluster.leader(of: "a") else { return cluster.fail("no leader") }
-            let client = try RESPClient(leader.client, seconds: 30)
-            _ = try client.ask(["SET", "k", "chosen"])
-            for node in cluster.nodes where node.name != leader.name { cluster.pause(node) }
-            try client.send([["SET", "k", "accepted"]])
-            let search = ["sqlite3", "-readonly", cluster.data(of: leader) + "/a/ledger.sqlite", "SELECT value FROM log_entries"]
-            // On a slow machine the leader may have resigned before the write.
-            guard Deadline(10).wait(until: { (try? Program.run(search))?.output.contains("accepted") == true }) else { return }
+            var holder: Cluster.Node?
+            // On a slow machine the leader may resign before the write.
+            for attempt in 1...8 where holder == nil { holder = try cluster.writeWithoutMajority("\(attempt)-accepted") }
+            guard let leader = holder else { return cluster.fail("no leader has accepted the write") }
             cluster.kill(cluster.nodes)
             let found = try cluster.succeed("sql", cluster.data(of: leader), "SELECT value FROM strings")
             cluster.expect(found.contains("accepted\n") && found.contains("may not have chosen"), found)
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+    func sqlShowsMovedKeysOnceOrSaysSo() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
+            let node = cluster.nodes[0]
+            try cluster.startAll()
+            cluster.insist("SET", "z", "old")
+            cluster.expect(cluster.terminate(node) == .exited(0), "it does not stop")
+            try cluster.script("mkdir scratch; cp -r \(node.name)/a lagging", says: "")
+            try cluster.startAll()
+            cluster.insist("DBSIZE")
+            try cluster.writeConfiguration(shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\", from: a }")
+            // The inner shell waits until the node has written its tables.
+            let split = ".shell $program apply --config \(cluster.configuration) && $program sql \(node.name) .quit"
+            try cluster.script("decree sql \(node.name) \"\(split)\" 'SELECT key FROM keys'", says: "a has moved keys meanwhile")
+            cluster.insist("SET", "z", "new")
+            cluster.kill([node])
+            try cluster.script("rm -r \(node.name)/a; mv lagging \(node.name)/a", says: "")
+            let found = try cluster.succeed("sql", cluster.data(of: node), "SELECT value FROM strings WHERE key >= 'z'")
+            cluster.expect(found == "new\n", "with a source that lags: \(found)")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+    func theSQLShellFollowsABusyNodeAndEndsCleanly() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
+            let node = cluster.nodes[0]
+            try cluster.startAll()
+            cluster.insist("DBSIZE")
+            let client = try RESPClient(node.client, seconds: 30)
+            for words in [["WATCH", "k"], ["SET", "k", "1"], ["MULTI"], ["SET", "k", "2"], ["EXEC"]] { _ = try client.ask(words) }
+            try cluster.script(
+                "mkdir scratch; decree sql \(node.name) 'SELECT redis_command FROM writes'", says: "SET k 1\nSET k 2\n# unless WATCH")
+            try cluster.script(
+                """
+                mkfifo queries answers; "$program" sql \(node.name) < queries > answers & exec 3> queries 4< answers
+                echo 'SELECT 1;' >&3; read answer <&4; kill $!; wait; rmdir scratch; timeout 30 cat <&4; mkdir scratch
+                """, says: "")
+            let load = try ChildProcess(
+                [
+                    DecreeExecutable.path, "bench", "run", "--endpoint", "\(node.client)", "--clients", "16", "--pipeline", "8", "--keys",
+                    "100", "--seconds", "120",
+                ], standardError: cluster.directory + "/load.log")
+            defer { _ = load.killAndWait() }
+            cluster.expect(Deadline(30).wait { cluster.insist("KEYS", "*").items.count > 20 }, "there is no load")
+            try cluster.script("echo .databases | decree sql \(node.name)", says: "/a/table-000001.sqlite")
         }
     }
 }

@@ -25,6 +25,7 @@ final class CurrentTable {
     private var decidedAt: Slot?
     /// The slot up to which the node's own files say that all is chosen.
     private var chosenUpTo: Slot
+    private var avoidsCopy: Bool = false
     private let key: Key?
     private let tail: UnwrittenLog
     private let scratch: SQLScratch
@@ -33,6 +34,8 @@ final class CurrentTable {
     private static let quietWait: Duration = .milliseconds(150)
     /// Under load a node writes its tables every 5 s.
     private static let longestWait: Duration = .seconds(10)
+    /// A node that is in touch with its group learns of chosen slots within this time.
+    private static let contactWait: Duration = .seconds(2)
     /// To copy such a table is much quicker than to wait for a node under load.
     private static let smallBytesMax: UInt64 = 64 << 20
     /// Writes to a copy are not paced.
@@ -57,6 +60,13 @@ final class CurrentTable {
     /// The prepared transactions across shards that may have been acknowledged before the call.
     var undecided: [OpenTransaction] { mayChange ? progress.parts.filter { $0.isUndecided && Slot($0.slot) <= tail.end } : [] }
 
+    /// Whether a split or a merge has reached another stage in the file since `progress` was read.
+    var haveKeysMoved: Bool {
+        guard copy == nil, let latest = try? TableProgress(path: original) else { return false }
+        func stages(_ transfers: KeyTransfers) -> [KeyTransfer.Stage] { transfers.all.filter { !$0.isFirstRange }.map(\.stage) }
+        return stages(latest.transfers) != stages(progress.transfers)
+    }
+
     private var goal: Slot { tail.writes.last?.slot ?? Slot.none }
     private var isDecided: Bool { loggedUpTo >= goal && undecided.isEmpty }
     private var isCurrent: Bool { isDecided && !hasUnfinishedCommand }
@@ -64,6 +74,12 @@ final class CurrentTable {
     private var hasUnfinishedCommand: Bool {
         guard mayChange, let slot = progress.firstDeferred else { return false }
         return slot <= decidedAt ?? slot || progress.hasFlushedRows
+    }
+
+    /// Whether the fate of a write has been unknown for `longestWait` already.
+    private var hasOverdueWrite: Bool {
+        guard let write = tail.writes.first(where: { $0.slot > chosenUpTo }) else { return false }
+        return Duration.seconds(Date().timeIntervalSince1970) - Duration.milliseconds(write.stamp.rawValue) >= Self.longestWait
     }
 
     private var mayChange: Bool {
@@ -74,17 +90,20 @@ final class CurrentTable {
     // MARK: Catching up
 
     /// For a node that runs. Only chosen entries count, and the node soon records which those are.
-    func follow(since start: ContinuousClock.Instant) throws {
+    func follow(since start: ContinuousClock.Instant, avoidsCopy: Bool) throws {
+        self.avoidsCopy = avoidsCopy
+        let firstChosen: Slot = chosenUpTo
         while !isCurrent, let directory = replica?.directory {
             let waited: Duration = ContinuousClock.now - start
-            let isLate: Bool = waited >= Self.longestWait
             // A snapshot may have replaced the table's file.
             let latest: StoredReplica = try StoredReplica(directory: directory)
             replica = latest
             original = latest.tablePath
             if copy == nil { try readProgress() }
             chosenUpTo = max(loggedUpTo, latest.chosenUpTo)
-            let isQuicker: Bool = try waited >= Self.quietWait && chosenUpTo >= goal && byteCount() <= Self.smallBytesMax
+            let isCutOff: Bool = waited >= Self.contactWait && chosenUpTo == firstChosen && hasOverdueWrite
+            let isLate: Bool = isCutOff || waited >= Self.longestWait
+            let isQuicker: Bool = try !avoidsCopy && waited >= Self.quietWait && chosenUpTo >= goal && byteCount() <= Self.smallBytesMax
             if !isCurrent, copy != nil || loggedUpTo < goal && (isQuicker || isLate) { try replay(through: chosenUpTo) }
             chosenUpTo = max(chosenUpTo, loggedUpTo)
             if isCurrent || isLate { return }
@@ -169,6 +188,7 @@ final class CurrentTable {
         if let slot = undecided.map(\.slot).min() {
             lines.append("\(name) has not decided the transaction across shards of slot \(slot), and shows none of it")
         }
+        if avoidsCopy, copy != nil { lines.append("\(name) is read from a copy, which gets no later writes") }
         return lines
     }
 

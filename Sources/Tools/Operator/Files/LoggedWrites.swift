@@ -43,7 +43,10 @@ struct LoggedWrites {
         let node: String? = names[NodeID(rawValue: command.session.node)]
         switch command.mutation {
         case .write(let write): return rows(of: write.operation, entry, node)
-        case .transaction(let transaction): return transaction.writes.flatMap { rows(of: $0, entry, node) }
+        case .transaction(let transaction):
+            // The log has no outcomes.
+            let note: String = transaction.conditions.isEmpty ? "" : "\n# unless WATCH has aborted it"
+            return transaction.writes.flatMap { rows(of: $0, entry, node, note: note) }
         case .removeExpired(let keys, _): return keys.isEmpty ? [] : [Self.row(entry, nil, keys: keys, "expired", redis: "# expired")]
         case .twoPhase(.prepare(let prepare)): prepared[prepare.id] = prepare.transaction.writes.flatMap { rows(of: $0, entry, node) }
         case .twoPhase(.abort(let id)): prepared[id] = nil
@@ -53,13 +56,13 @@ struct LoggedWrites {
         return []
     }
 
-    private func rows(of write: any WriteOperation, _ entry: SlottedEntry, _ node: String?) -> [WritesFile.Row] {
+    private func rows(of write: any WriteOperation, _ entry: SlottedEntry, _ node: String?, note: String = "") -> [WritesFile.Row] {
         guard write.mayChange(key) else { return [] }
         let quoting: Quoting = Quoting(countMax: Self.wordsMax, Self.word)
         let text: String = String(decoding: write.text(quoting).utf8.prefix(Self.commandBytesMax), as: UTF8.self)
         let keys: [Key] = write.isFlush ? [] : write.keyUses.filter { $0.access.contains(.write) }.map(\.key)
         guard !keys.isEmpty || write.isFlush else { return [] }
-        return [Self.row(entry, node, keys: keys, text, redis: write.redisCommand.lines ?? "# no command: \(write.name)")]
+        return [Self.row(entry, node, keys: keys, text, redis: (write.redisCommand.lines ?? "# no command: \(write.name)") + note)]
     }
 
     private static func row(_ entry: SlottedEntry, _ node: String?, keys: [Key], _ command: String, redis: String) -> WritesFile.Row {

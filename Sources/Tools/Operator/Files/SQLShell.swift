@@ -2,6 +2,7 @@ package import ClusterFile
 import Foundation
 import Node
 import Paxos
+import Processes
 import ShardState
 import Sharding
 import Storage
@@ -33,25 +34,39 @@ package struct SQLShell {
     /// Returns the shell's exit code. `arguments` are its options and queries. With `readsLogs`, `writes` is made however long that takes.
     package func run(_ arguments: [String], readsLogs: Bool) throws(ExitFailure) -> Int32 {
         let scratch: SQLScratch = SQLScratch()
-        defer { scratch.remove() }
-        let (file, statements): (String?, [String]) = try failing { try prepare(arguments, readsLogs: readsLogs, scratch) }
+        let shell: SQLProcess = SQLProcess()
+        let signals: WatchedSignals = shell.watchSignals(deleting: scratch.directory)
+        defer {
+            ScratchDirectory.delete(scratch.directory)
+            signals.release()
+        }
+        let lookUp: SQLLookUp? = SQLLookUp(arguments: arguments).flatMap { (Self.views + ["writes"]).contains($0.view) ? $0 : nil }
+        let named: Set<String>? = lookUp.map { [$0.view] } ?? Self.names(in: arguments)
+        let tables: SQLTables = SQLTables(source, scratch: scratch, staysOpen: named == nil)
+        let parts: [Part] = try failing { try self.parts(for: lookUp, tables) }
+        for part in parts { try failing { try part.table.warnings().forEach(printWarning) } }
+        let (file, statements): (String?, [String]) = try failing {
+            try prepare(named, of: parts, key: lookUp?.key, readsLogs: readsLogs, scratch)
+        }
         // After an error the shell would go on, and answer from the shards that it has got so far.
         let ending: [String] = arguments.contains { ["-bail", "--bail"].contains($0) } ? [] : [".bail off"]
         let commands: [String] = [".bail on", ".timeout 5000"] + statements + ["PRAGMA query_only = ON"] + ending
         let options: [String] = commands.flatMap { ["-cmd", $0] }
-        return try Self.spawn(["sqlite3", file ?? ":memory:"] + options + arguments)
+        let code: Int32 = try shell.run([file ?? ":memory:"] + options + arguments)
+        for part in parts where source.isRunning && part.table.haveKeysMoved {
+            printWarning("\(part.table.name) has moved keys meanwhile, so an answer may lack them or have them twice: ask again")
+        }
+        return code
     }
 
     /// Returns the shell's own database, if it needs a file, and the statements that make the views.
-    private func prepare(_ arguments: [String], readsLogs: Bool, _ scratch: SQLScratch) throws -> (file: String?, statements: [String]) {
-        let lookUp: SQLLookUp? = SQLLookUp(arguments: arguments).flatMap { Self.views.contains($0.view) || $0.view == "writes" ? $0 : nil }
-        let named: Set<String>? = lookUp.map { [$0.view] } ?? Self.names(in: arguments)
-        let parts: [Part] = try parts(for: lookUp, SQLTables(source, scratch: scratch))
-        for part in parts { for line in try part.table.warnings() { printWarning(line) } }
+    private func prepare(_ named: Set<String>?, of parts: [Part], key: [UInt8]?, readsLogs: Bool, _ scratch: SQLScratch) throws -> (
+        file: String?, statements: [String]
+    ) {
         var file: String?
         var hint: [String] = []
         if readsLogs || named?.contains("writes") == true {
-            file = try writesFile(of: parts, key: lookUp?.key, scratch)
+            file = try writesFile(of: parts, key: key, scratch)
         } else if named == nil {
             do {
                 if try ledgerBytes(of: parts) <= Self.unaskedLedgerBytesMax { file = try writesFile(of: parts, key: nil, scratch) }
@@ -142,22 +157,5 @@ package struct SQLShell {
             "CAST(key AS BLOB) >= \(blob(range.lower))" + (range.upper.map { " AND CAST(key AS BLOB) < \(blob($0))" } ?? "")
         }
         return " WHERE " + (conditions.isEmpty ? "0" : conditions.joined(separator: " OR "))
-    }
-
-    /// Ctrl-C ends a query of the shell, and must not end this process, which has to delete its files.
-    private static func spawn(_ words: [String]) throws(ExitFailure) -> Int32 {
-        let arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) } + [nil]
-        defer { for argument in arguments { free(argument) } }
-        let variables: [UnsafeMutablePointer<CChar>?] = ProcessInfo.processInfo.environment.map { strdup("\($0)=\($1)") } + [nil]
-        defer { for variable in variables { free(variable) } }
-        var process: pid_t = 0
-        var status: Int32 = 0
-        let code: Int32 = posix_spawnp(&process, words[0], nil, nil, arguments, variables)
-        guard code == 0 else {
-            throw .unavailable("can't run sqlite3: \(String(cString: strerror(code))); install the package of that name")
-        }
-        signal(SIGINT, SIG_IGN)
-        while waitpid(process, &status, 0) < 0, errno == EINTR {}
-        return status & 0x7F == 0 ? status >> 8 & 0xFF : 128 + status & 0x7F
     }
 }

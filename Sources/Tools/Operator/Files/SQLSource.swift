@@ -22,7 +22,7 @@ struct SQLSource {
     private var directories: [String] = []
     private(set) var isRunning: Bool = false
     /// Set for a node's directory that says which shards there are.
-    private var cluster: ClusterDescription?
+    private(set) var cluster: ClusterDescription?
 
     init(_ path: String) throws {
         self.path = path
@@ -31,6 +31,9 @@ struct SQLSource {
             throw ExitFailure.configuration("\(path) is not there: name the directory of a node, or a backup")
         }
         if !isDirectory.boolValue {
+            do { try TarReader.refuseArchive(at: path) } catch {
+                throw ExitFailure.usage("\(path) is an archive: unpack it, and name that directory")
+            }
             backupShards = [Shard(name: try BackupFile(path: path).shardName, path: path, replica: nil)]
             BackupManifest.whole(ofFile: path).map(printWarning)
         } else if FileManager.default.fileExists(atPath: "\(path)/\(BackupManifest.name)") {

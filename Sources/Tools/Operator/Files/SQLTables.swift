@@ -11,11 +11,14 @@ struct SQLTables {
 
     private let source: SQLSource
     private let scratch: SQLScratch
+    /// The shell may get queries for a long time, and a copy would not show later writes.
+    private let staysOpen: Bool
     private let start: ContinuousClock.Instant = .now
 
-    init(_ source: SQLSource, scratch: SQLScratch) {
+    init(_ source: SQLSource, scratch: SQLScratch, staysOpen: Bool) {
         self.source = source
         self.scratch = scratch
+        self.staysOpen = staysOpen
     }
 
     /// The one table that has `key`, found without opening the others. Nil if the map and the table leave any doubt.
@@ -44,8 +47,11 @@ struct SQLTables {
                 "this node lacks the keys of \(NameList.text(lacking)): ask a backup, or add --partial or --shard NAME before the directory"
             )
         }
-        let holders: KeyHolders = KeyHolders(transfers)
-        return tables.map { ($0, Self.isMoving($0.progress.transfers) ? holders.ranges[$0.name] ?? [] : nil) }
+        let holders: KeyHolders = source.cluster.map { KeyHolders(transfers, laggingIn: $0) } ?? KeyHolders(transfers)
+        return tables.map { table in
+            let hasOtherRows: Bool = Self.isMoving(table.progress.transfers) || holders.lagging.contains(table.name)
+            return (table, hasOtherRows ? holders.ranges[table.name] ?? [] : nil)
+        }
     }
 
     /// While keys move, two tables have their rows.
@@ -68,7 +74,7 @@ struct SQLTables {
     private func caughtUp(_ shards: [SQLSource.Shard], key: [UInt8]?) throws -> [CurrentTable] {
         // All logs are read before the first wait, so that the waits overlap.
         let tables: [CurrentTable] = try shards.map { try CurrentTable($0, key: key, scratch: scratch) }
-        for table in tables { if source.isRunning { try table.follow(since: start) } else { try table.recover() } }
+        for table in tables { if source.isRunning { try table.follow(since: start, avoidsCopy: staysOpen) } else { try table.recover() } }
         return tables
     }
 

@@ -1,0 +1,51 @@
+import ClusterFile
+import Foundation
+import Processes
+import Synchronization
+
+/// The `sqlite3` process of `decree sql`. A signal must leave neither it nor the copies of tables behind: a long query holds up its node.
+final class SQLProcess: Sendable {
+    private let identifier: Mutex<pid_t?> = Mutex(nil)
+
+    /// Until `sqlite3` runs, a signal deletes `scratch` and ends this process. From then on it only ends `sqlite3`.
+    func watchSignals(deleting scratch: String) -> WatchedSignals {
+        WatchedSignals([SIGINT, SIGTERM, SIGHUP].filter { !Self.isIgnored($0) }) { [self] number in
+            identifier.withLock { (running) -> Void in
+                guard let process = running else {
+                    ScratchDirectory.delete(scratch)
+                    _exit(128 + number)
+                }
+                // The terminal sends Ctrl-C to the shell too, which ends only its query.
+                if number != SIGINT { kill(process, number) }
+            }
+        }
+    }
+
+    /// Returns the exit code.
+    func run(_ words: [String]) throws(ExitFailure) -> Int32 {
+        let arguments: [UnsafeMutablePointer<CChar>?] = (["sqlite3"] + words).map { strdup($0) } + [nil]
+        defer { for argument in arguments { free(argument) } }
+        let variables: [UnsafeMutablePointer<CChar>?] = ProcessInfo.processInfo.environment.map { strdup("\($0)=\($1)") } + [nil]
+        defer { for variable in variables { free(variable) } }
+        var process: pid_t = 0
+        var status: Int32 = 0
+        let code: Int32 = identifier.withLock { (running) -> Int32 in
+            let code: Int32 = posix_spawnp(&process, "sqlite3", nil, nil, arguments, variables)
+            if code == 0 { running = process }
+            return code
+        }
+        guard code == 0 else {
+            throw .unavailable("can't run sqlite3: \(String(cString: strerror(code))); install the package of that name")
+        }
+        while waitpid(process, &status, 0) < 0, errno == EINTR {}
+        identifier.withLock { $0 = nil }
+        return status & 0x7F == 0 ? status >> 8 & 0xFF : 128 + status & 0x7F
+    }
+
+    /// `nohup` has to keep its effect.
+    private static func isIgnored(_ number: Int32) -> Bool {
+        let former: sig_t? = signal(number, SIG_IGN)
+        signal(number, former)
+        return unsafeBitCast(former, to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self)
+    }
+}
