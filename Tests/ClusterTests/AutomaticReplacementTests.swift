@@ -4,7 +4,7 @@ import RESP
 import Testing
 
 extension ClusterTests {
-    /// By the old file, dc4 alone has `low`. So it bootstraps that shard again, and also makes a replica of `high`.
+    /// The old file gives dc4 the removed shard `low`, and a spare replica of `high`.
     @Test(.timeLimit(.minutes(5))) func aNodeThatComesBackEmptyDoesNotServeARemovedShard() async throws {
         let first = "  low: { keys: ..m, nodes: [dc4] }\n  high: { keys: m.., nodes: [dc1] }"
         let merged = "  low: { keys: ..m, nodes: [dc4], into: high }\n  high: { keys: \"*\", nodes: [dc1] }"
