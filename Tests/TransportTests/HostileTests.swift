@@ -101,7 +101,7 @@ import Wire
     @Test func aConnectionThatSaysNothingIsClosed() async throws {
         var limits = TransportLimits.quick
         limits.firstFrameTimeout = .milliseconds(100)
-        try await withPair(limits: limits) { description, first, _ in
+        try await withPair(limits: limits) { description, first, second in
             let silent = try await Stranger.connect(to: description.nodes[0].peer)
             let halfway = try await Stranger.connect(to: description.nodes[0].peer)
             var frame = FrameCodec(cluster: description, node: id(2)).frame(to: id(1))
@@ -109,6 +109,8 @@ import Wire
             try await silent.stream.closeFuture.get()
             try await halfway.stream.closeFuture.get()
             try await eventually("both are counted") { try await first.counters.dropped[.silentConnection, default: 0] >= 2 }
+            // On a busy machine so short a timeout also ends the peer's first connections, with the messages on them.
+            try await eventually("the peer is connected") { try await second.status(of: id(1)).ways.contains(.streamOut) }
         }
     }
 
