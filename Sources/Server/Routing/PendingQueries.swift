@@ -78,7 +78,7 @@ final class PendingQueries {
         send(number, to: leader)
     }
 
-    /// Returns the query's number if the client has to handle the refusal. That of a holder sends the query to the leader.
+    /// Returns the query's number if the client has to handle the refusal. A holder's refusal sends the query to the leader.
     func take(refusalOf token: UInt64, by replica: NodeID, sendingTo leader: NodeID?) -> UInt64? {
         let number: UInt64 = QueryAttempts.number(in: token)
         guard let query = queries[number], query.attempts.isLast(token, to: replica) else { return nil }

@@ -3,7 +3,7 @@ import Sharding
 
 /// The replicas that an outdated cluster file has given to an empty directory.
 ///
-/// Those of a removed shard have to go. Otherwise they would bootstrap that shard again, once each of its nodes had lost a directory.
+/// A removed shard's replicas have to go. Otherwise they would bootstrap that shard again, once each of its nodes had lost a directory.
 struct LeftoverReplicas {
     private var candidates: Set<ShardID> = []
 
