@@ -62,9 +62,9 @@ package struct StandardStream {
         try failing { while let piece = try file.read(upToCount: Self.pieceBytes), !piece.isEmpty { try write(Array(piece)) } }
     }
 
-    /// Makes the output durable, if it is a file.
+    /// Makes the output durable, if it is a file. A pipe or a socket answers `EINVAL`.
     func finish() throws(ExitFailure) {
-        guard fsync(descriptor) == 0 || errno == EINVAL || errno == EROFS else { throw OutputFile.failure("sync", "the stream") }
+        guard fsync(descriptor) == 0 || errno == EINVAL else { throw OutputFile.failure("sync", "the stream") }
     }
 
     /// Follows a failed call. Another process that shares the descriptor may have made it non-blocking.
