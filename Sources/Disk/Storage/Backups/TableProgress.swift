@@ -8,6 +8,8 @@ package struct TableProgress {
     package let appliedUpTo: Slot
     /// Whether the file has all views of this release.
     package let hasCurrentSchema: Bool
+    /// False if no key and no field has a TTL. A file of an older release is not asked.
+    package let mayExpireKeys: Bool
     package let transfers: KeyTransfers
     /// The slot of the oldest command that runs in steps, or waits.
     package let firstDeferred: Slot?
@@ -27,7 +29,12 @@ package struct TableProgress {
         self.deferred = deferred
         firstDeferred = deferred.firstSlot.map { Slot($0) }
         appliedUpTo = try TableState.read(connection, path)?.appliedUpTo ?? Slot.none
-        hasCurrentSchema = try Schema.check(connection, path, .table) == DatabaseKind.table.migrations.count
+        let isCurrent: Bool = try Schema.check(connection, path, .table) == DatabaseKind.table.migrations.count
+        hasCurrentSchema = isCurrent
+        mayExpireKeys = try stored(path) { () throws(SQLiteError) -> Bool in
+            guard isCurrent else { return true }
+            return try connection.integer("SELECT EXISTS (SELECT 1 FROM key_values WHERE expires_at IS NOT NULL)") == 1
+        }
         transfers = try TransferRows.read(connection, path)
     }
 

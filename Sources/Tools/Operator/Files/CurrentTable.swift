@@ -44,7 +44,7 @@ final class CurrentTable {
     /// With `key`, the rows of other keys may stay behind.
     init(_ shard: SQLSource.Shard, key: Key?, scratch: SQLScratch) throws(StorageError) {
         let progress: TableProgress = try TableProgress(path: shard.path)
-        tail = try UnwrittenLog(of: shard.replica, after: progress.appliedUpTo, key: key)
+        tail = try UnwrittenLog(of: shard.replica, after: progress, key: key)
         name = shard.name
         replica = shard.replica
         original = shard.path

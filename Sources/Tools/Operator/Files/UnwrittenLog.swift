@@ -13,24 +13,29 @@ struct UnwrittenLog {
     private(set) var end: Slot
 
     /// A backup has no `replica`. With `key`, only the writes of that key count, in any database.
-    init(of replica: StoredReplica?, after start: Slot, key: Key?) throws(StorageError) {
-        end = start
-        try replica?.forEachPage(after: start) { entries in
+    init(of replica: StoredReplica?, after table: TableProgress, key: Key?) throws(StorageError) {
+        end = table.appliedUpTo
+        let tableMayExpire: Bool = table.mayExpireKeys || !table.parts.isEmpty || table.firstDeferred != nil
+        try replica?.forEachPage(after: table.appliedUpTo) { entries in
             for row in entries {
                 end = max(end, row.slot)
-                guard case .command(let bytes) = row.entry.content, Self.mayChange(key, bytes) else { continue }
+                // An earlier write may have set a TTL.
+                let mayExpire: Bool = tableMayExpire || !writes.isEmpty
+                guard case .command(let bytes) = row.entry.content, Self.mayChange(key, bytes, mayExpire: mayExpire) else { continue }
                 writes.append((row.slot, row.entry.stamp))
             }
         }
     }
 
-    private static func mayChange(_ key: Key?, _ bytes: Bytes) -> Bool {
+    private static func mayChange(_ key: Key?, _ bytes: Bytes, mayExpire: Bool) -> Bool {
         guard !SessionCommand.isTransfer(bytes), let command = try? SessionCommand(bytes: bytes) else { return true }
         switch command.mutation {
         case .write(let write): return write.operation.mayChange(key)
         case .transaction(let transaction): return transaction.writes.contains { $0.mayChange(key) }
         case .twoPhase(.prepare(let prepare)): return key == nil || prepare.transaction.writes.contains { $0.mayChange(key) }
-        case .removeExpired(let keys, _): return key == nil || keys.isEmpty || keys.contains { Database.name(of: $0) == key }
+        // Without keys the entry only logs the time. A new leader does that before it knows whether any key has a TTL.
+        case .removeExpired(let keys, _) where keys.isEmpty: return mayExpire
+        case .removeExpired(let keys, _): return key == nil || keys.contains { Database.name(of: $0) == key }
         case .transfer, .resetClock: return true
         // The table itself says whether a key waits for a step or a decision.
         case .twoPhase, .step, .cancel, .changeLibraries: return key == nil
