@@ -157,11 +157,26 @@ import Testing
         #expect(try client.ask("BITCOUNT", "difference") == ":0\r\n")
     }
 
-    @Test func aScriptLogsTheValueOfAHyperLogLog() throws {
+    @Test func aScriptLogsAPFADDOrItsResultWhicheverIsShorter() throws {
         let script = "for i = 1, 100 do redis.call('PFADD', 'h', string.rep('x', 100000) .. i) end return redis.call('PFADD', 'h', 'short')"
         let (reply, result) = try ScriptShard().evaluate(script)
         #expect(reply == ":1\r\n")
-        #expect(!result.transaction.writes.isEmpty && result.transaction.writes.allSatisfy { $0 is SetString })
+        let writes = result.transaction.writes
+        #expect(writes.count > 90 && writes.dropLast().allSatisfy { $0 is SetString })
+        #expect(writes.last?.name == "hyper log log add")
+    }
+
+    @Test func manyAdditionsToADenseHyperLogLogMakeAShortEntry() throws {
+        let script = """
+            redis.call('SET', 'h', 'HYLL' .. string.rep('\\0', 12300))
+            for i = 1, 4000 do redis.call('PFADD', 'h', i) end
+            """
+        let result = try ScriptShard(requestTimeout: 600_000).evaluate(script).result
+        #expect(Command.mutation(.transaction(result.transaction)).byteCount < 500_000)
+        var rows = MemoryRows()
+        for write in result.transaction.writes { _ = try StateMachine().perform(write.erased, slot: 1, on: &rows) }
+        let logged = try #require(try rows.value(of: Array("h".utf8)))
+        #expect(try logged == result.written.first?.row?.string().bytes)
     }
 
     /// A procedure has limits on its time and its effects. A transaction of 100,000 `PFADD`s would take seconds to apply.

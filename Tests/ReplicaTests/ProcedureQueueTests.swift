@@ -25,7 +25,7 @@ import Testing
 
         var found: String? {
             guard case .string(let value)? = shard.running.first?.found?.content else { return nil }
-            return String(decoding: value, as: UTF8.self)
+            return String(decoding: value.bytes, as: UTF8.self)
         }
     }
 

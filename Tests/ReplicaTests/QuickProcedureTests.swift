@@ -19,7 +19,7 @@ struct Scripts: QuickProcedurePort {
         }
         guard name != "slow", let found = try? [rows.row(of: key)] else { return nil }
         let row = isDue(found[0]?.expiresAt, at: rows.time) ? nil : found[0]
-        let reply = (try? row?.value()) ?? (try? row?.collection()).map { bytes("\($0.count)") } ?? bytes("-")
+        let reply = (try? row?.string().bytes) ?? (try? row?.collection()).map { bytes("\($0.count)") } ?? bytes("-")
         let writes: [Mutation] =
             switch name {
             case "increment", "conflict": [.write(Increment(key: key, by: 1))]

@@ -14,21 +14,18 @@ package func isDue(_ expiresAt: UInt64?, at time: UInt64) -> Bool { expiresAt.ma
 /// time, and the time at which the key itself expires (0: never).
 extension RowContent {
     /// What the row has of a key that expires at this time.
-    package func row(expiresAt: UInt64?) -> (value: [UInt8], expiresAt: UInt64?) {
+    package func row(expiresAt: UInt64?) -> (value: StringValue, expiresAt: UInt64?) {
         switch self {
         case .string(let value): return (value, expiresAt)
         case .collection(var collection):
-            guard collection.kind == .hash, let first = collection.details.first else { return (collection.bytes, expiresAt) }
+            guard collection.kind == .hash, let first = collection.details.first else { return (.flat(collection.bytes), expiresAt) }
             collection.details = [first, expiresAt ?? 0]
-            return (collection.bytes, min(first, expiresAt ?? .max))
+            return (.flat(collection.bytes), min(first, expiresAt ?? .max))
         }
     }
 
     /// When the key itself expires, from what its row has.
     package static func keyExpiry(_ expiresAt: UInt64?, _ kind: Collection.Kind?, _ value: [UInt8]) -> UInt64? {
-        guard expiresAt != nil, kind == .hash, let hash = Collection(kind: .hash, bytes: value), hash.details.count == 2 else {
-            return expiresAt
-        }
-        return hash.details[1] == 0 ? nil : hash.details[1]
+        kind == .hash ? RowTTL(expiresAt, kind, value)?.keyExpiresAt : expiresAt
     }
 }

@@ -26,6 +26,10 @@ package struct MemoryRows: Rows, Sendable {
 
     package var count: UInt64 { UInt64(rows.count) }
 
+    package var ttlCounts: TTLCounts {
+        rows.reduce(into: TTLCounts()) { counts, row in counts.replace(nil, with: RowTTL(row.expiresAt, row.kind, row.value), of: row.key) }
+    }
+
     package func row(of key: [UInt8]) -> Row? { index(of: key).map { rows[$0] } }
 
     package mutating func advance(to time: UInt64) { self.time = max(self.time, time) }
@@ -59,7 +63,7 @@ package struct MemoryRows: Rows, Sendable {
             } else {
                 if expiry == .unchanged { keyExpiresAt = rows[index].keyExpiresAt }
                 let (value, expiresAt) = content.row(expiresAt: keyExpiresAt)
-                rows[index].value = value
+                rows[index].value = value.bytes
                 rows[index].modifiedSlot = slot
                 rows[index].expiresAt = expiresAt
                 return
@@ -70,7 +74,7 @@ package struct MemoryRows: Rows, Sendable {
         others.add(1, of: key)
         ids[key] = largestID
         rows.append(
-            Row(id: largestID, key: key, value: value, kind: kind, createdSlot: slot, modifiedSlot: slot, expiresAt: expiresAt))
+            Row(id: largestID, key: key, value: value.bytes, kind: kind, createdSlot: slot, modifiedSlot: slot, expiresAt: expiresAt))
     }
 
     package mutating func remove(_ key: [UInt8]) -> Bool {

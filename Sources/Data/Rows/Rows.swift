@@ -13,6 +13,8 @@ package protocol ReadableRows {
     var time: UInt64 { get }
     /// Throws `WrongKind` if the key has a collection.
     func value(of key: [UInt8]) throws -> [UInt8]?
+    /// The value without a copy of its pages. The caller looks at no more than `byteCount` of its bytes, and budgets count only those.
+    func string(of key: Key, reading byteCount: Int) throws -> StringValue?
     /// The length of the value in bytes; nil if the key does not exist. Throws `WrongKind` if the key has a collection.
     func length(of key: [UInt8]) throws -> Int?
     /// Nil if the key does not exist.
@@ -23,6 +25,8 @@ package protocol ReadableRows {
     var count: UInt64 { get }
     /// The same by database.
     var others: OtherDatabases { get }
+    /// Only whole tables keep these counts. Other rows return none.
+    var ttlCounts: TTLCounts { get }
     /// The largest id ever assigned. It never decreases, so that ids are the same on every replica.
     var largestID: UInt64 { get }
 
@@ -49,6 +53,8 @@ package protocol Rows: ReadableRows {
     /// If the key exists, replaces its value, expiry and modified slot; the row keeps its id and created slot. Otherwise inserts a row with
     /// the id `largestID + 1`.
     mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) throws
+    /// Writes a value that `string` has returned, changed or not, and keeps its pages.
+    mutating func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws
     /// False if the key did not exist. A collection goes with its elements, at a cost that does not grow with their number.
     mutating func remove(_ key: [UInt8]) throws -> Bool
     /// Removes all rows at once, however many there are.
@@ -68,13 +74,21 @@ package protocol Rows: ReadableRows {
     mutating func removeElements(of collection: Collection)
     /// Takes the number for a collection that gets its key only later.
     mutating func reserveCollection() -> UInt64
+    /// A write has removed expired fields, or a key that got a time in the past. A table itself notices the removal of an expired row.
+    mutating func note(expired: ExpiredCounts)
 }
 
 extension Rows {
+    package mutating func note(expired: ExpiredCounts) {}
+
     /// Unlike `advance`, this may set the time back.
     package mutating func setTime(to time: UInt64) {
         forgetTime()
         advance(to: time)
+    }
+
+    package mutating func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws {
+        try put(key, value.bytes, expiry: expiry, slot: slot)
     }
 
     /// Writes a value that never expires.
@@ -112,6 +126,10 @@ extension ReadableRows {
 
     package var countsWork: Bool { true }
 
+    package var ttlCounts: TTLCounts { TTLCounts() }
+
+    package func string(of key: Key, reading byteCount: Int) throws -> StringValue? { try value(of: key).map { .flat($0) } }
+
     package func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element? {
         try elements(in: range, of: collection, limit: 1).first
     }
@@ -120,17 +138,19 @@ extension ReadableRows {
         database == .first ? count &- UInt64(bitPattern: others.total) : UInt64(bitPattern: others[database])
     }
 
-    /// `state` is that of the key.
-    package func content(of key: [UInt8], _ state: KeyState?) throws -> RowContent? {
+    /// `state` is that of the key. `byteCount` is as for `string`.
+    package func content(of key: [UInt8], _ state: KeyState?, reading byteCount: Int = .max) throws -> RowContent? {
         guard let state else { return nil }
-        return try state.kind == nil ? value(of: key).map { .string($0) } : collection(of: key).map { .collection($0) }
+        return try state.kind == nil ? string(of: key, reading: byteCount).map { .string($0) } : collection(of: key).map { .collection($0) }
     }
 }
 
 /// What the row of a key holds.
 package enum RowContent: Hashable, Sendable {
-    case string([UInt8])
+    case string(StringValue)
     case collection(Collection)
+
+    package static func string(_ bytes: Bytes) -> RowContent { .string(StringValue.flat(bytes)) }
 
     package var kind: Collection.Kind? { if case .collection(let collection) = self { collection.kind } else { nil } }
 }

@@ -36,12 +36,25 @@ package struct StagedRows: Rows {
     /// No step of a flush is staged.
     package mutating func hide(_ flushed: FlushedRows) {}
 
+    package mutating func note(expired: ExpiredCounts) { changes.expired.add(expired) }
+
     package func value(of key: [UInt8]) throws -> [UInt8]? {
         guard let index = changes.index(of: key) else {
             let value = isCleared ? nil : try base.value(of: key)
             try limit?.spend(Work.lookUp + Work.ofBytes(value?.count ?? 0))
             return value
         }
+        return try stagedString(at: index)?.bytes
+    }
+
+    package func string(of key: Key, reading byteCount: Int) throws -> StringValue? {
+        if let index = changes.index(of: key) { return try stagedString(at: index) }
+        let value: StringValue? = isCleared ? nil : try base.string(of: key, reading: byteCount)
+        if let limit { try limit.spend(Work.lookUp + Work.ofBytes(min(value?.count ?? 0, limit.countsWholeStrings ? .max : byteCount))) }
+        return value
+    }
+
+    private func stagedString(at index: Int) throws(WrongKind) -> StringValue? {
         switch changes.rows[index].row?.content {
         case nil: return nil
         case .string(let value): return value
@@ -50,7 +63,7 @@ package struct StagedRows: Rows {
     }
 
     package func length(of key: [UInt8]) throws -> Int? {
-        if changes.index(of: key) != nil { return try value(of: key)?.count }
+        if let index = changes.index(of: key) { return try stagedString(at: index)?.count }
         return isCleared ? nil : try base.length(of: key)
     }
 
@@ -62,6 +75,19 @@ package struct StagedRows: Rows {
 
     package mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) throws {
         try limit?.spend(Work.write + Work.ofBytes(value.count))
+        try putString(key, .flat(value), expiry, slot)
+    }
+
+    package mutating func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws {
+        if let limit {
+            // What a string grows by is work too: one bit may make megabytes.
+            let keptBytes: Int = try limit.countsWholeStrings || state(of: key)?.kind != nil ? 0 : length(of: key) ?? 0
+            try limit.spend(Work.write + Work.ofBytes(max(value.count - keptBytes, 0)))
+        }
+        try putString(key, value, expiry, slot)
+    }
+
+    private mutating func putString(_ key: Key, _ value: StringValue, _ expiry: Expiry, _ slot: UInt64) throws {
         let existing = try state(of: key)
         if existing?.kind != nil { _ = try remove(key) }
         put(key, .string(value), over: existing?.kind == nil ? existing : nil, expiry, slot)

@@ -17,8 +17,13 @@ package struct TooMuchWork: Error {
 /// It is a class, since reads can't change their rows.
 package final class WorkLimit {
     package var room: Int
+    /// Below feature level 4, a command that uses a part of a string is charged for all of it.
+    let countsWholeStrings: Bool
 
-    package init(_ room: Int) { self.room = room }
+    package init(_ room: Int, countsWholeStrings: Bool = true) {
+        self.room = room
+        self.countsWholeStrings = countsWholeStrings
+    }
 
     package func spend(_ work: Int) throws(TooMuchWork) {
         room -= work

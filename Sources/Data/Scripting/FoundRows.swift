@@ -64,9 +64,11 @@ final class FoundRows: ReadableRows {
         return position(of: key).flatMap { all[$0].row }
     }
 
-    func value(of key: [UInt8]) throws -> [UInt8]? { try row(of: key)?.value() }
+    func value(of key: [UInt8]) throws -> [UInt8]? { try row(of: key)?.string().bytes }
 
-    func length(of key: [UInt8]) throws -> Int? { try value(of: key)?.count }
+    func string(of key: Key, reading byteCount: Int) throws -> StringValue? { try row(of: key)?.string() }
+
+    func length(of key: [UInt8]) throws -> Int? { try row(of: key)?.string().count }
 
     func state(of key: [UInt8]) throws -> KeyState? {
         try row(of: key).map { KeyState(modifiedSlot: 0, expiresAt: $0.expiresAt, kind: $0.content.kind) }

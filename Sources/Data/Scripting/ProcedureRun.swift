@@ -38,7 +38,7 @@ final class ProcedureRun {
 
     /// Whether the running script is read-only.
     private var isReadOnly = false
-    /// What a script has selected.
+    /// What a transaction or a script has selected.
     private var database = Database.first
     private var wasDenied = false
     private let startedAt: NIODeadline
@@ -90,8 +90,8 @@ final class ProcedureRun {
         let version = ProtocolVersion(rawValue: Int64(procedure.replyVersion)) ?? .resp2
         var reply = ByteBuffer()
         if procedure.isTransaction { reply.writeNumber("*", Int64(procedure.requests.count)) }
+        database = procedure.database
         for (index, request) in procedure.requests.enumerated() {
-            database = procedure.database
             reply.write(CopiedArguments(request).with { carryOut($0, version: version) }, as: version)
             // A procedure that has come to its end is not stopped for its time.
             if index + 1 < procedure.requests.count { _ = shouldStop(after: Self.requestSteps) }
@@ -122,7 +122,7 @@ final class ProcedureRun {
         let result = ProcedureResult(
             transaction: effects, found: all,
             written: rows.changedRows.map { key, row in (key, row.map { FoundRow(content: $0.content, expiresAt: $0.expiresAt) }) },
-            changes: rows.changes, deletesAll: deletesAll)
+            changes: rows.changes, deletesAll: deletesAll, featureLevel: source.featureLevel)
         let bound = engine.parser.commandBytesMax
         // The exact size needs the hashes of long values.
         let roughCount = all.reduce(Command.mutation(.transaction(effects)).byteCount) { $0 + $1.key.count + Self.expectedRowBytesMax }
@@ -168,6 +168,10 @@ final class ProcedureRun {
             guard let (_, role) = try engine.commands.command(of: arguments) else {
                 throw RequestError("ERR unknown command '\(arguments.prefix(0))'")
             }
+            if case .select? = role { return try perform(role, arguments, version) }
+            // What a script selects holds only for that script.
+            let selected: Database = database
+            defer { database = selected }
             return try perform(role, arguments, version)
         } catch {
             return .error(error.text)
@@ -188,9 +192,10 @@ final class ProcedureRun {
         case .publish(let isSharded):
             effectByteCount += arguments[1].count + arguments[2].count
             try checkMemory(effectByteCount)
-            publications.append(try Publication(request: arguments, isSharded: isSharded))
-            // The subscribers are known only once the log has the script's effects.
-            return .integer(0)
+            let publication: Publication = try Publication(request: arguments, isSharded: isSharded)
+            publications.append(publication)
+            // The log has the script's effects, so no other replica has to arrive at the same count.
+            return .integer(Int64(engine.commands.receiverCount(of: publication)))
         }
     }
 
@@ -217,7 +222,8 @@ final class ProcedureRun {
         let write = Corrections.applied(to: write.anchored(at: time), atLevel: source.featureLevel)
         let mutation: Mutation = .write(write)
         if let computed = write.computed { return try outcome(ofEffects: computed) }
-        guard write.code.level <= source.featureLevel else {
+        // Across shards, the log gets only the rows that the write has made.
+        guard keys == nil || write.code.level <= source.featureLevel else {
             throw RequestError(ServiceFailure.below(FeatureLevel(rawValue: write.code.level)).errorText)
         }
         let byteCount: Int = Command.mutation(mutation).byteCount
@@ -229,7 +235,9 @@ final class ProcedureRun {
             guard try sizes().allSatisfy({ $0.value == 0 || $0.key == database }), keys != nil else { return try empty(database) }
             staged = Flush(database: nil)
         }
-        let outcome = try reading { try stateMachine.perform(staged.erased, slot: 0, on: &rows) }
+        // Across shards the log gets rows instead of commands, and each shard takes what its level allows.
+        let isFourthLevel: Bool = keys == nil || source.featureLevel >= FeatureLevel.v4.rawValue
+        let outcome = try reading { try stateMachine.perform(staged.erased, slot: 0, on: &rows, isFourthLevel: isFourthLevel) }
         if write.isFlush {
             deletesAll = true
             emptied = [:]
@@ -253,13 +261,20 @@ final class ProcedureRun {
     }
 
     /// Logs the simpler writes that a write amounts to. Their size bounds the time that every replica needs for the entry.
+    /// A short `PFADD` is logged itself, since its effect has up to 12 KiB.
     private func outcome(ofEffects write: any ComputedWrite) throws(RequestError) -> Outcome {
         let (result, effects): (Outcome, [any WriteOperation]) = try reading {
             do { return try write.effects(on: rows, in: stateMachine.context(now: time)) } catch is WrongKind {
                 return (.failed(.wrongKind), [])
             }
         }
+        let before: (count: Int, byteCount: Int) = (mutations.count, effectByteCount)
         for effect in effects { if case .failed(let failure) = try outcome(of: effect) { return .failed(failure) } }
+        let byteCount: Int = before.byteCount + Command.mutation(.write(write.erased)).byteCount
+        if write.mayReplaceEffects, write.code.level <= source.featureLevel, byteCount < effectByteCount {
+            mutations.replaceSubrange(before.count..., with: [.write(write.erased)])
+            effectByteCount = byteCount
+        }
         return result
     }
 

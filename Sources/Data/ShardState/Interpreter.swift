@@ -10,9 +10,10 @@ struct Interpreter: Hashable, Sendable {
     var wasClockReset: Bool = false
     /// Every replica of a shard must have the same.
     private let valueBytesMax: Int
-    // Replicas of release 0.2.0 must get the same result from an entry that they can read. So the entry itself says which rules hold
-    // (docs/internals/sizes.md). These two change only while an entry is applied.
+    // Replicas of earlier releases must get the same result from an entry that they can read. So the entry itself says which rules hold
+    // (docs/internals/sizes.md). These three change only while an entry is applied.
     private var isSecondLevel: Bool = false
+    private var isFourthLevel: Bool = true
     private var answerBytesMax: Int = .max
 
     init(libraries: FunctionLibraries, transfers: KeyTransfers, absentKeys: AbsentKeys, valueBytesMax: Int) {
@@ -27,6 +28,7 @@ struct Interpreter: Hashable, Sendable {
     /// Nil stands for no entry.
     mutating func followRules(of command: SessionCommand?) {
         isSecondLevel = command.map { $0.answerBytesMax == nil && SessionCommand.hasAnswerLimit(kind: $0.mutation.kind) } ?? false
+        isFourthLevel = command?.isFourthLevel ?? true
         answerBytesMax = command?.answerBytesMax.map(Int.init) ?? .max
     }
 
@@ -80,8 +82,9 @@ struct Interpreter: Hashable, Sendable {
     }
 
     /// A log, a transaction and a script all carry out writes through this.
-    func perform(_ write: AnyWrite, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
-        let context = context(slot: slot, now: rows.time)
+    func perform(_ write: AnyWrite, slot: UInt64, on rows: inout some Rows, isFourthLevel: Bool? = nil) throws -> Outcome {
+        var context = context(slot: slot, now: rows.time)
+        if let isFourthLevel { context.isFourthLevel = isFourthLevel }
         do { return try write.apply(to: &rows, in: context) } catch is WrongKind { return .failed(.wrongKind) }
     }
 
@@ -101,7 +104,9 @@ struct Interpreter: Hashable, Sendable {
     }
 
     func context(slot: UInt64 = 0, now: UInt64) -> OperationContext {
-        OperationContext(slot: slot, now: now, valueBytesMax: valueBytesMax, isSecondLevel: isSecondLevel, answerBytesMax: answerBytesMax)
+        OperationContext(
+            slot: slot, now: now, valueBytesMax: valueBytesMax, isSecondLevel: isSecondLevel, isFourthLevel: isFourthLevel,
+            answerBytesMax: answerBytesMax)
     }
 
     private func stage<Result>(over rows: some Rows, _ body: (inout StagedRows) throws -> Result) rethrows -> (Result, StagedChanges) {
@@ -143,6 +148,7 @@ struct Interpreter: Hashable, Sendable {
             return try keyspace(rows).page(after: after, count: count, pattern: pattern, kind, in: database)
         case .count: return .integer(keyspace(rows).size(of: .first))
         case .databaseSizes: return .integers((0..<Int64(Database.count)).compactMap { Database($0).map(keyspace(rows).size) })
+        case .keyCounts: return KeyCounts(of: keyspace(rows), at: max(time, rows.time)).outcome
         case .randomKey(let seed, let database): return .value(try keyspace(rows).randomKey(seed: seed, in: database))
         case .modifiedSlots(let keys): return .integers(try keys.map { Int64(clamping: try version(of: $0, in: rows)) })
         case .transaction(let transaction): return try answer(transaction, from: rows, at: time)
@@ -161,15 +167,17 @@ struct Interpreter: Hashable, Sendable {
         }
     }
 
-    private func keyspace<Base>(_ rows: Base) -> Keyspace<Base> { Keyspace(rows: rows, transfers: transfers, isSecondLevel: isSecondLevel) }
+    private func keyspace<Base>(_ rows: Base) -> Keyspace<Base> {
+        Keyspace(rows: rows, transfers: transfers, isSecondLevel: isSecondLevel, isFourthLevel: isFourthLevel)
+    }
 
-    static func row(of key: Key, in rows: some ReadableRows) throws -> Outcome {
+    static func row(of key: Key, in rows: some ReadableRows, withOrder: Bool = true) throws -> Outcome {
         let state = try rows.state(of: key)
         let value: Bytes? =
             switch try rows.content(of: key, state) {
             case nil: nil
-            case .string(let value): value
-            case .collection(let collection): collection.bytes
+            case .string(let value): value.bytes
+            case .collection(let collection): (withOrder ? collection : collection.summary).bytes
             }
         return .items([.value(value), .integer(Int64(state?.kind?.rawValue ?? 0)), .integer(Int64(clamping: state?.expiresAt ?? 0))])
     }

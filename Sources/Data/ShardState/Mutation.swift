@@ -79,10 +79,10 @@ package enum Mutation: Sendable {
     package var neededLevel: UInt16 {
         switch self {
         case .write(let write): write.code.level
-        case .transaction(let transaction): transaction.commands.reduce(2) { max($0, $1.neededLevel) }
+        case .transaction(let transaction): transaction.neededLevel
         case .transfer(let command): command.neededLevel
         case .openSession, .keepSession, .compareTables: 1
-        case .procedure(let procedure): procedure.position == nil ? 2 : 3
+        case .procedure(let procedure): procedure.changesDatabase ? 4 : procedure.position == nil ? 2 : 3
         case .changeLibraries, .compareRows: 2
         case .removeExpired(_, let skipsUsed): skipsUsed ? 4 : 2
         case .watchAbsent, .twoPhase: 3
@@ -144,12 +144,12 @@ package enum Mutation: Sendable {
     }
 
     /// The keyspace notifications for a key that the mutation has written or removed.
-    package func events(of key: Key, isRemoved: Bool) -> [KeyEvent] {
+    package func events(of key: Key, isRemoved: Bool, at time: UInt64) -> [KeyEvent] {
         switch self {
-        case .write(let write): return isRemoved ? write.operation.events(forRemoved: key) : write.operation.events(for: key)
+        case .write(let write): return write.operation.events(of: key, isRemoved: isRemoved, at: time)
         case .transaction(let transaction):
             let last = transaction.writes.last { $0.keyUses.contains { $0.key == key && $0.access.contains(.write) } }
-            return last.map { Mutation.write($0).events(of: key, isRemoved: isRemoved) } ?? [isRemoved ? .del : .string("set")]
+            return last.map { $0.events(of: key, isRemoved: isRemoved, at: time) } ?? [isRemoved ? .del : .string("set")]
         case .removeExpired: return [isRemoved ? KeyEvent("expired", "x") : .hash("hexpired")]
         // Keys that move to another shard stay as they are for clients. The others change no keys.
         case .transfer, .twoPhase, .procedure, .changeLibraries, .watchAbsent, .step, .resetClock, .cancel, .openSession, .keepSession,

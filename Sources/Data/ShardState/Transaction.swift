@@ -31,6 +31,8 @@ package struct Transaction: Hashable, Sendable {
         Transaction(conditions: conditions, expected: expected, commands: [.query(.preconditions(preconditions))] + commands, reply: reply)
     }
 
+    var neededLevel: UInt16 { commands.reduce(expected.reduce(2) { max($0, $1.neededLevel) }) { max($0, $1.neededLevel) } }
+
     package var writes: [any WriteOperation] { commands.compactMap { $0.write?.operation } }
 
     var keys: CommandKeys {
@@ -79,21 +81,30 @@ package struct ExpectedRow: Hashable, Sendable {
     /// for any number.
     package static let firstProvisionalID: UInt64 = 1 << 61
 
-    package init(key: [UInt8], content: RowContent?, expiresAt: UInt64?) {
+    /// From feature level 4 on, `StringValue.digest` stands for a value of this length. SHA-1 would read all of it after each change.
+    private static let digestedBytesMin: Int = 4096
+    private static let digestTag: UInt8 = 255
+
+    /// `level` is the group's feature level.
+    package init(key: [UInt8], content: RowContent?, expiresAt: UInt64?, atLevel level: UInt16 = 2) {
         self.key = key
-        self.content = content.map(Self.bytes)
+        self.content = content.map { Self.bytes(of: $0, atLevel: level) }
         self.expiresAt = expiresAt
     }
 
+    var neededLevel: UInt16 { content?.last == Self.digestTag ? 4 : 2 }
+
     /// A short value as it is, and a long one as its hash and its length. Of a collection its row is enough, since that has a hash of the elements.
     /// The last byte tells them apart.
-    private static func bytes(of content: RowContent) -> [UInt8] {
+    private static func bytes(of content: RowContent, atLevel level: UInt16) -> [UInt8] {
         switch content {
         case .collection(var collection):
             if collection.id >= firstProvisionalID { collection.id = 0 }
-            return collection.bytes(followedBy: 1 + collection.kind.rawValue)
-        case .string(let value) where value.count <= 64: return value + [0]
-        case .string(let value): return SHA1.hash(value) + withUnsafeBytes(of: UInt64(value.count).littleEndian) { Array($0) } + [1]
+            return collection.summary.bytes(followedBy: 1 + collection.kind.rawValue)
+        case .string(let value) where value.count <= 64: return value.bytes + [0]
+        case .string(let value) where level >= 4 && value.count >= digestedBytesMin:
+            return [value.digest.littleEndian, UInt64(value.count).littleEndian].withUnsafeBytes { Bytes($0) } + [digestTag]
+        case .string(let value): return SHA1.hash(value.bytes) + withUnsafeBytes(of: UInt64(value.count).littleEndian) { Array($0) } + [1]
         }
     }
 
@@ -105,12 +116,12 @@ package struct ExpectedRow: Hashable, Sendable {
 
     func holds(in rows: some ReadableRows) throws -> Bool {
         let state = try rows.state(of: key)
-        var found = try rows.content(of: key, state)
+        var found = try rows.content(of: key, state, reading: content?.last == Self.digestTag ? 0 : .max)
         if case .collection(var collection)? = found, content?.first == UInt8(ascii: "0") {
             collection.id = 0
             found = .collection(collection)
         }
-        return ExpectedRow(key: key, content: found, expiresAt: state?.expiresAt) == self
+        return ExpectedRow(key: key, content: found, expiresAt: state?.expiresAt, atLevel: neededLevel) == self
     }
 }
 

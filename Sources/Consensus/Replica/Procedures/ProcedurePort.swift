@@ -50,7 +50,7 @@ package struct FoundRow: Hashable, Sendable {
         self.expiresAt = expiresAt
     }
 
-    package func value() throws(WrongKind) -> Bytes {
+    package func string() throws(WrongKind) -> StringValue {
         guard case .string(let value) = content else { throw WrongKind() }
         return value
     }
@@ -67,6 +67,7 @@ package struct ProcedureResult: Sendable {
     /// The transaction without the rows that `found` adds.
     let effects: Transaction
     private let found: [KeyRow]
+    private let featureLevel: UInt16
     /// The rows that it changes, as they are afterwards.
     package let written: [KeyRow]
     /// The same with their elements, if the port has them.
@@ -79,10 +80,11 @@ package struct ProcedureResult: Sendable {
     /// `found` are rows that the transaction has to expect besides its own.
     package init(
         transaction: Transaction, found: [KeyRow] = [], written: [KeyRow], changes: StagedChanges? = nil, deletesAll: Bool,
-        isStopped: Bool = false
+        isStopped: Bool = false, featureLevel: UInt16 = 2
     ) {
         effects = transaction
         self.found = found
+        self.featureLevel = featureLevel
         self.written = written
         self.changes = changes
         self.deletesAll = deletesAll
@@ -91,7 +93,7 @@ package struct ProcedureResult: Sendable {
 
     /// What the log gets. It holds the reply. It takes a hash of each long value, which a procedure without an entry is spared.
     package var transaction: Transaction {
-        let expected = found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) }
+        let expected = found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt, atLevel: featureLevel) }
         return Transaction(
             conditions: effects.conditions, expected: effects.expected + expected, commands: effects.commands, reply: effects.reply)
     }

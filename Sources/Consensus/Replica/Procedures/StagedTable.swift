@@ -60,14 +60,21 @@ final class StagedTable: Rows {
         try charge(Self.rowSteps)
         if !showsOnlyBase, let row = memory.rows[key] { return row }
         guard let state = try base.state(of: key), let content = try base.content(of: key, state) else { return nil }
-        if case .string(let value) = content { try charge(value.count / Self.bytesOfStep) }
+        // Pages have their digest at hand, and a change copies few of them.
+        if case .string(.flat(let value)) = content { try charge(value.count / Self.bytesOfStep) }
         return FoundRow(content: content, expiresAt: state.expiresAt)
     }
 
     private func existing(_ key: Key) throws -> FoundRow? { try row(of: key).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 } }
 
-    func value(of key: Key) throws -> Bytes? { try existing(key)?.value() }
-    func length(of key: Key) throws -> Int? { try value(of: key)?.count }
+    func string(of key: Key, reading byteCount: Int) throws -> StringValue? {
+        guard let value = try existing(key)?.string() else { return nil }
+        if value.isPaged { try charge(min(value.count, byteCount) / Self.bytesOfStep) }
+        return value
+    }
+
+    func value(of key: Key) throws -> Bytes? { try string(of: key, reading: .max)?.bytes }
+    func length(of key: Key) throws -> Int? { try string(of: key, reading: 0)?.count }
     func collection(of key: Key) throws -> Collection? { try existing(key)?.collection() }
 
     /// A staged row has no slot yet, and no client can have watched it.
@@ -106,7 +113,12 @@ final class StagedTable: Rows {
     // MARK: Writing
 
     func put(_ key: Key, _ value: Bytes, expiry: Expiry, slot: UInt64) throws {
-        try charge(value.count / Self.bytesOfStep)
+        try put(key, StringValue.flat(value), expiry: expiry, slot: slot)
+    }
+
+    func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws {
+        let keptBytes: Int = try value.isPaged && state(of: key)?.kind == nil ? length(of: key) ?? 0 : 0
+        try charge(max(value.count - keptBytes, 0) / Self.bytesOfStep)
         let expiresAt = try instant(expiry, of: key)
         forget(key)
         memory.rows[key] = FoundRow(content: .string(value), expiresAt: expiresAt)
@@ -118,7 +130,7 @@ final class StagedTable: Rows {
         var stored = collection
         // The row of a hash whose fields expire also holds the key's own expiry, and a script expects the row as it will be stored.
         if collection.kind == .hash, !collection.details.isEmpty {
-            stored = Collection(kind: .hash, bytes: RowContent.collection(collection).row(expiresAt: expiresAt).value) ?? collection
+            stored = Collection(kind: .hash, bytes: RowContent.collection(collection).row(expiresAt: expiresAt).value.bytes) ?? collection
         }
         memory.rows[key] = FoundRow(content: .collection(stored), expiresAt: expiresAt)
     }

@@ -80,7 +80,7 @@ final class RowReader {
                 let isNew: Bool = !backlog.collections.confirm(key, has: id)
                 switch row?.content {
                 case nil: outbox.append(.removed(key: key))
-                case .string(let value): outbox.append(.string(key: key, value: value, expiresAt: row?.expiresAt, modifiedSlot: slot))
+                case .string(let value): outbox.append(.string(key: key, value: value.bytes, expiresAt: row?.expiresAt, modifiedSlot: slot))
                 case .collection(let collection):
                     let part: TransferredRow = .collection(
                         key: key, collection, expiresAt: row?.expiresAt, isNew: isNew, modifiedSlot: slot)

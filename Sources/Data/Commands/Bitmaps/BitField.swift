@@ -9,6 +9,9 @@ struct BitField: Hashable, Sendable {
     var width: UInt8 = 1
     var isSigned: Bool = false
 
+    /// The most bytes that a field touches.
+    static let byteCountMax: Int = 9
+
     /// As in Redis, a field has up to 64 bits with a sign, and 63 without.
     private var hasValidWidth: Bool { 1...(isSigned ? 64 : 63) ~= width }
 
@@ -28,7 +31,7 @@ struct BitField: Hashable, Sendable {
     private var end: Int { Int(offset) + Int(width) }
 
     /// Bits after the value's end are 0.
-    func number(in value: [UInt8]) -> Int64 {
+    func number(in value: StringValue) -> Int64 {
         var bits: UInt64 = 0
         for index in Int(offset) / 8..<byteCountNeeded {
             let part = part(at: index)
@@ -39,14 +42,17 @@ struct BitField: Hashable, Sendable {
     }
 
     /// The value has to hold the whole field.
-    func store(_ number: Int64, in value: inout [UInt8]) {
+    func store(_ number: Int64, in value: inout StringValue) {
+        let start: Int = Int(offset) / 8
+        var bytes: Bytes = value.bytes(in: start..<byteCountNeeded)
         var bits = UInt64(bitPattern: number)
-        for index in (Int(offset) / 8..<byteCountNeeded).reversed() {
-            let part = part(at: index)
-            value[index] &= ~(part.mask << part.shift)
-            value[index] |= (UInt8(truncatingIfNeeded: bits) & part.mask) << part.shift
+        for index in bytes.indices.reversed() {
+            let part = part(at: start + index)
+            bytes[index] &= ~(part.mask << part.shift)
+            bytes[index] |= (UInt8(truncatingIfNeeded: bits) & part.mask) << part.shift
             bits >>= part.width
         }
+        value.write(bytes, at: start)
     }
 
     /// The bits of the field that are in one byte of the value.
@@ -103,7 +109,7 @@ struct BitFieldOperation: Hashable, Sendable {
     }
 
     /// Requires that the value has `byteCountNeeded` bytes.
-    func apply(to value: inout [UInt8]) -> Int64? {
+    func apply(to value: inout StringValue) -> Int64? {
         let previous = field.number(in: value)
         guard action != .get else { return previous }
         guard let stored = action == .set ? field.fitting(number, overflow) : field.fitting(previous, plus: number, overflow) else {

@@ -18,7 +18,7 @@ struct ReadBits: ReadOperation {
     }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
-        let value = try rows.value(of: key) ?? []
+        let value: StringValue = try rows.string(of: key, reading: fields.count * BitField.byteCountMax) ?? .empty
         return .integers(fields.map { $0.number(in: value) })
     }
 }
@@ -45,7 +45,7 @@ struct CountBits: ReadOperation {
     }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
-        let value = try rows.value(of: key) ?? []
+        let value: StringValue = try rows.string(of: key, reading: range.byteCountMax) ?? .empty
         guard !range.isReversed, let bits = range.bits(byteCount: value.count) else { return .integer(0) }
         return .integer(Int64(value.countOfOnes(in: bits)))
     }
@@ -64,7 +64,7 @@ struct FindBit: ReadOperation {
         let key = try $0.key(1)
         let bit = try $0.integer(2)
         guard 0...1 ~= bit else { throw RequestError("ERR The bit argument must be 1 or 0.") }
-        guard $0.count <= 6 else { throw RequestError.syntax }
+        guard $0.count < 6 || $0.count == 6 && ($0.isWord(5, "BIT") || $0.isWord(5, "BYTE")) else { throw RequestError.syntax }
         return .read(FindBit(key: key, isOne: bit == 1, range: try ValueRange($0, from: 3)), .integer)
     }
 
@@ -77,7 +77,7 @@ struct FindBit: ReadOperation {
     }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
-        guard let value = try rows.value(of: key) else { return .integer(isOne ? -1 : 0) }
+        guard let value = try rows.string(of: key, reading: range.byteCountMax) else { return .integer(isOne ? -1 : 0) }
         guard let bits = range.bits(byteCount: value.count) else { return .integer(-1) }
         if let position = value.firstBit(isOne, in: bits) { return .integer(Int64(position)) }
         return .integer(isOne || range.through != nil ? -1 : Int64(bits.upperBound))

@@ -1,7 +1,31 @@
-/// Bits of a value. Bit 0 is the highest bit of the first byte.
+import Rows
+
+/// Bits of a value. Bit 0 is the highest bit of the first byte. Each `range` is not empty, and lies within the value.
+extension StringValue {
+    /// The number of bits that are 1.
+    func countOfOnes(in range: Range<Int>) -> Int { pieces(in: range).reduce(0) { $0 + $1.bytes.countOfOnes(in: $1.bits) } }
+
+    /// The first bit that is 1, or 0.
+    func firstBit(_ isOne: Bool, in range: Range<Int>) -> Int? {
+        for piece in pieces(in: range) { if let bit = piece.bytes.firstBit(isOne, in: piece.bits) { return piece.firstBit + bit } }
+        return nil
+    }
+
+    /// `bits` is a piece's part of the range, counted from the piece's first bit.
+    private func pieces(in range: Range<Int>) -> some Sequence<(firstBit: Int, bytes: Bytes, bits: Range<Int>)> {
+        sequence(state: range.lowerBound) { next -> (firstBit: Int, bytes: Bytes, bits: Range<Int>)? in
+            guard next < range.upperBound else { return nil }
+            let (start, bytes): (Int, Bytes) = piece(at: next / 8)
+            let firstBit: Int = start * 8
+            let bits: Range<Int> = next - firstBit..<min(range.upperBound - firstBit, bytes.count * 8)
+            next += bits.count
+            return (firstBit, bytes, bits)
+        }
+    }
+}
+
 extension [UInt8] {
-    /// The number of bits that are 1. `range` is not empty, and lies within the value.
-    func countOfOnes(in range: Range<Int>) -> Int {
+    fileprivate func countOfOnes(in range: Range<Int>) -> Int {
         let first = range.lowerBound / 8
         let last = (range.upperBound - 1) / 8
         let before = (self[first] >> (8 - range.lowerBound % 8)).nonzeroBitCount
@@ -9,8 +33,7 @@ extension [UInt8] {
         return withUnsafeBytes { UnsafeRawBufferPointer(rebasing: $0[first...last]).countOfOnes } - before - after
     }
 
-    /// The first bit that is 1, or 0. `range` is not empty, and lies within the value.
-    func firstBit(_ isOne: Bool, in range: Range<Int>) -> Int? {
+    fileprivate func firstBit(_ isOne: Bool, in range: Range<Int>) -> Int? {
         let inversion: UInt8 = isOne ? 0 : 0xFF
         var index = range.lowerBound / 8
         // The first byte may hold bits that lie before the range.

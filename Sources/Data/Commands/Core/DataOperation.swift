@@ -98,6 +98,9 @@ package protocol WriteOperation: DataOperation {
 
 /// A write whose changes can be expressed as writes of feature level 2. A procedure logs those instead of the operation.
 package protocol ComputedWrite: WriteOperation {
+    /// Whether a procedure may log the operation itself where that is shorter: it is quick, and all machines get the same result.
+    var mayReplaceEffects: Bool { get }
+
     func effects(on rows: some ReadableRows, in context: OperationContext) throws -> (outcome: Outcome, writes: [any WriteOperation])
 }
 
@@ -151,14 +154,17 @@ package struct OperationContext {
     let valueBytesMax: Int
     /// The entry was proposed below feature level 3, and has to give the result that release 0.2.0 gets (docs/internals/sizes.md).
     let isSecondLevel: Bool
+    /// False where the result has to be that of release 0.3.0: in an entry without the mark of feature level 4 (`SessionCommand`).
+    package var isFourthLevel: Bool
     /// The entry's own limit on the size of its answer; `Int.max` if it has none.
     let answerBytesMax: Int
 
-    package init(slot: UInt64, now: UInt64, valueBytesMax: Int, isSecondLevel: Bool, answerBytesMax: Int) {
+    package init(slot: UInt64, now: UInt64, valueBytesMax: Int, isSecondLevel: Bool, isFourthLevel: Bool = true, answerBytesMax: Int) {
         self.slot = slot
         self.now = now
         self.valueBytesMax = valueBytesMax
         self.isSecondLevel = isSecondLevel
+        self.isFourthLevel = isFourthLevel
         self.answerBytesMax = answerBytesMax
     }
 }
@@ -219,6 +225,12 @@ extension WriteOperation {
         try apply(to: &rows, in: context)
     }
 
+    /// The keyspace notifications of a write at `time`. Fields have another event if their TTL has passed by then.
+    package func events(of key: Key, isRemoved: Bool, at time: UInt64) -> [KeyEvent] {
+        let write: Self = changedHash == nil ? self : anchored(at: time, zeroingPast: true)
+        return isRemoved ? write.events(forRemoved: key) : write.events(for: key)
+    }
+
     package func text(_ quoted: Quoting) -> String {
         let lists = collected()
         return "\(name) \(quoted(lists.keys))" + (lists.strings.isEmpty ? "" : " " + quoted(lists.strings))
@@ -227,6 +239,7 @@ extension WriteOperation {
 
 extension ComputedWrite {
     package var computed: (any ComputedWrite)? { self }
+    package var mayReplaceEffects: Bool { false }
 
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         let (outcome, writes) = try effects(on: rows, in: context)

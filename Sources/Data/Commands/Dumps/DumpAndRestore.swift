@@ -25,7 +25,7 @@ struct Dump: ReadOperation {
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         switch try rows.content(of: key, rows.state(of: key)) {
         case nil: return .value(nil)
-        case .string(let value)?: return .value(value)
+        case .string(let value)?: return .value(value.bytes)
         case .collection(let collection)?:
             guard let flat = try flattened(collection, rows, context) else { return .failed(.answersTooLarge) }
             return .items([.integer(Int64(flat.kind.rawValue))] + flat.parts)
@@ -146,7 +146,7 @@ package struct Restore: WriteOperation {
             else { return try apply(to: &rows, in: context) }
             progress.phase = 1
         }
-        let isDone = try RestoreSteps(collection: collection, key: key, expiry: expiry).proceed(&progress, on: &rows, slot: context.slot)
+        let isDone = try RestoreSteps(collection: collection, key: key, expiry: expiry, context: context).proceed(&progress, on: &rows)
         return isDone ? .set(isApplied: true, previous: nil) : nil
     }
 

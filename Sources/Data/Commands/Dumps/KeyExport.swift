@@ -17,7 +17,7 @@ package struct KeyExport {
         case nil: return false
         case .string(let value):
             file.begin(key, .string, count: 1, expiresAt: state?.expiresAt, firstExpiry: nil)
-            file.write(.string(value))
+            file.write(.string(value.bytes))
         case .collection(let collection):
             var count: UInt64 = collection.kind == .stream ? 0 : collection.count
             if collection.kind == .stream { try forEachPage(of: collection) { _ in count += 1 } }
@@ -34,15 +34,9 @@ package struct KeyExport {
     }
 
     private func forEachPage(of collection: Collection, _ body: ([Element]) throws -> Void) throws {
-        let range: ElementRange =
-            switch collection.kind {
-            case .hash, .set, .sortedSet: MemberSubkey.all
-            case .list: ListPositions.all
-            case .stream: StreamSubkey.entries
-            }
         var page: [Element] = []
         var byteCount: Int = 0
-        try rows.forEachElement(in: range, of: collection) { element in
+        func add(_ element: Element) throws -> Bool {
             page.append(element)
             byteCount += element.subkey.count + element.value.count
             if page.count == Self.entriesMax || byteCount >= RDBPiece.bytesMax {
@@ -51,6 +45,11 @@ package struct KeyExport {
                 byteCount = 0
             }
             return true
+        }
+        switch collection.kind {
+        case .hash, .set, .sortedSet: try rows.forEachMember(of: collection, isOrdered: true, add)
+        case .list: try rows.forEachElement(in: ListPositions.all, of: collection, add)
+        case .stream: try rows.forEachElement(in: StreamSubkey.entries, of: collection, add)
         }
         if !page.isEmpty { try body(page) }
     }

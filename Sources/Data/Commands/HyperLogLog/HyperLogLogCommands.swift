@@ -15,6 +15,7 @@ struct HyperLogLogAdd: ComputedWrite {
     }
 
     var code: OperationCode { .collection(130, level: 3) }
+    var mayReplaceEffects: Bool { true }
     var hasProcedureFallback: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {

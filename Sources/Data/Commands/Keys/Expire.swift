@@ -64,10 +64,10 @@ package struct Expire: WriteOperation {
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         let expiry = timeToLive.expiry(at: rows.time)
         guard let state = try rows.state(of: key), condition.holds(current: state.expiresAt, new: expiry),
-            timeToLive != .unlimited || state.expiresAt != nil, let content = try rows.content(of: key, state)
+            timeToLive != .unlimited || state.expiresAt != nil, let content = try rows.content(of: key, state, reading: 0)
         else { return .integer(0) }
         switch (content, expiry) {
-        case (_, nil): _ = try rows.remove(key)
+        case (_, nil): if try rows.remove(key) { rows.note(expired: ExpiredCounts(keys: 1)) }
         case (.string(let value), let expiry?): try rows.put(key, value, expiry: expiry, slot: context.slot)
         case (.collection(let collection), let expiry?): try rows.put(key, collection, expiry: expiry, slot: context.slot)
         }

@@ -112,7 +112,7 @@ struct GetEncoding: ReadOperation {
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         switch try rows.content(of: key, rows.state(of: key)) {
         case nil: .value(nil)
-        case .string(let value): .value(Bytes(value.prefix(Int(clamping: max(prefixLength, 0)))))
+        case .string(let value): .value(value.bytes(in: 0..<min(Int(clamping: max(prefixLength, 0)), value.count)))
         case .collection(let collection): .type(try encoding(of: collection, in: rows))
         }
     }

@@ -27,6 +27,9 @@ package struct PutRow: WriteOperation {
     /// This many of `strings` are the subkeys of elements that go.
     var removedCount: UInt32 = 0
     /// After those, the subkey and the value of each element that is written. For a string, its value.
+    ///
+    /// A last string without a partner is the collection's order. Entries below feature level 4 ignore it, as release 0.3.0 does. So a
+    /// coordinator need not know the shard's level.
     var strings: [Bytes] = [[]]
 
     /// The writes that turn a key's former row into the staged one. `formerID` is the collection that the key has had, if that is still there.
@@ -38,14 +41,17 @@ package struct PutRow: WriteOperation {
         case nil: return [first]
         case .string(let value):
             first.form = .string
-            first.strings = [value]
+            first.strings = [value.bytes]
             return [first]
         case .collection(let collection):
             first.form = .collection
             first.kind = collection.kind
             first.isNew = collection.id != formerID
             (first.count, first.details) = (collection.count, collection.details.map { Int64(bitPattern: $0) })
-            return first.slices(of: first.isNew ? try elements(of: collection, in: rows) : rows.changedElements(of: collection.id))
+            var slices: [PutRow] = first.slices(
+                of: first.isNew ? try elements(of: collection, in: rows) : rows.changedElements(of: collection.id))
+            if let order = collection.order { slices[slices.count - 1].strings.append(order) }
+            return slices
         }
     }
 
@@ -79,7 +85,8 @@ package struct PutRow: WriteOperation {
     package var code: OperationCode { .collection(form.rawValue, level: 3) }
     package var variants: [PutRow] { Form.allCases.map { PutRow(form: $0) } }
     package var name: String { form == .removed ? "remove key" : form == .string ? "put string" : "put elements" }
-    package var onlyRemoves: Bool { form == .removed || form == .collection && !isNew && strings.count == removedCount }
+    package var onlyRemoves: Bool { form == .removed || form == .collection && !isNew && strings.count <= Int(removedCount) + 1 }
+    private var order: Bytes? { (strings.count - Int(removedCount)).isMultiple(of: 2) ? nil : strings.last }
 
     /// Whether the key or one of its fields has a TTL. Only a hash with such fields has details.
     package var hasExpiry: Bool { expiresAt != 0 || form == .collection && kind == .hash && !details.isEmpty }
@@ -113,6 +120,7 @@ package struct PutRow: WriteOperation {
                 try rows.change(strings[index], to: strings[index + 1], in: &collection)
             }
             (collection.count, collection.details) = (count, details.map { UInt64(bitPattern: $0) })
+            collection.order = context.isFourthLevel ? order : nil
             try rows.put(key, collection, expiry: expiry, slot: context.slot)
         }
         return .done

@@ -68,9 +68,9 @@ struct GetRange: ReadOperation {
     }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
-        guard let value = try rows.value(of: key) else { return .value(nil) }
+        guard let value = try rows.string(of: key, reading: range.byteCountMax) else { return .value(nil) }
         guard !range.isReversed, let positions = range.positions(byteCount: value.count) else { return .value([]) }
-        return .value(Bytes(value[positions]))
+        return .value(value.bytes(in: positions))
     }
 }
 
@@ -113,8 +113,11 @@ struct CompareStrings: ReadOperation {
         guard !isLength || !isMatches else { throw RequestError("ERR If you want both the length and indexes, please just use IDX.") }
         let key = try request.key(1)
         let other = try request.key(2)
-        if isMatches { return .read(Self(key: key, other: other, wanted: .matches, lengthMin: lengthMin), matches(withLengths)) }
-        return .read(Self(key: key, other: other, wanted: isLength ? .length : .text), isLength ? .integer : .valueOrEmpty)
+        let wanted: Wanted = isMatches ? .matches : isLength ? .length : .text
+        let form: ReplyForm = isMatches ? matches(withLengths) : isLength ? .integer : .valueOrEmpty
+        return .read(
+            Self(key: key, other: other, wanted: wanted, lengthMin: isMatches ? lengthMin : 0),
+            form.explaining(.wrongKind, as: "ERR The specified keys must contain string values"))
     }
 
     private static func matches(_ withLengths: Bool) -> ReplyForm {

@@ -95,9 +95,9 @@ package struct Append: WriteOperation {
     }
 
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        var result = try rows.value(of: key) ?? []
+        var result: StringValue = try rows.string(of: key, reading: 0) ?? .empty
         guard result.count + value.count <= min(context.valueBytesMax, Int(resultBytesMax)) else { return .failed(.valueTooLarge) }
-        result.append(contentsOf: value)
+        result.write(value, at: result.count)
         try rows.put(key, result, expiry: .unchanged, slot: context.slot)
         return .integer(Int64(result.count))
     }
@@ -141,9 +141,8 @@ struct SetRange: WriteOperation {
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         let end = Int(offset) + part.count
         guard end <= context.valueBytesMax else { return .failed(.valueTooLarge) }
-        var value = try rows.value(of: key) ?? []
-        value.grow(to: end)
-        value.replaceSubrange(Int(offset)..<end, with: part)
+        var value: StringValue = try rows.string(of: key, reading: part.count) ?? .empty
+        value.write(part, at: Int(offset))
         try rows.put(key, value, expiry: .unchanged, slot: context.slot)
         return .integer(Int64(value.count))
     }
@@ -213,13 +212,6 @@ package struct DeleteIfEqual: WriteOperation {
     package func text(_ quoted: Quoting) -> String { "DELIFEQ \(quoted(key)) \(quoted(expected))" }
 
     package var redisCommand: CommandText { "DELIFEQ \(key: key) \(expected)" }
-}
-
-extension Bytes {
-    /// Appends zeros up to this length. A longer value stays as it is.
-    mutating func grow(to byteCount: Int) {
-        if count < byteCount { append(contentsOf: repeatElement(0, count: byteCount - count)) }
-    }
 }
 
 extension SetStrings: SlicedWrite {

@@ -14,6 +14,13 @@ struct ValueRange: Hashable, Sendable {
         return from < 0 && through < 0 && from > through
     }
 
+    /// The most bytes that the range covers, however long the value is.
+    var byteCountMax: Int {
+        let last: Int64 = through ?? -1
+        guard (from < 0) == (last < 0) else { return .max }
+        return Int(Int32(clamping: max(last - from, 0) / (isInBits ? 8 : 1))) + 2
+    }
+
     /// The positions in a value of `byteCount` bytes, in this range's unit. Nil if there are none.
     func positions(byteCount: Int) -> Range<Int>? {
         let count = Int64(byteCount) * (isInBits ? 8 : 1)

@@ -58,7 +58,7 @@ package final class BackupRows {
         try forEachKey(where: { key in ranges.contains { $0.contains(key) } }) { key, rows in
             guard let state = try rows.state(of: key), let content = try rows.content(of: key, state) else { return }
             switch content {
-            case .string(let value): try body(key, .string(key: key, value: value, expiresAt: state.expiresAt))
+            case .string(let value): try body(key, .string(key: key, value: value.bytes, expiresAt: state.expiresAt))
             case .collection(let collection):
                 try body(key, .collection(key: key, collection, expiresAt: state.expiresAt, isNew: true))
                 var range: ElementRange = .all

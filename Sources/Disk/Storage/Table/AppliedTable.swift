@@ -108,6 +108,7 @@ struct AppliedTable: ~Copyable {
         try stored(path) { () throws(SQLiteError) in try rows.fitCaches(byteCount: byteCount) }
         // The last batch stays in memory until the next one is taken, though the file has it.
         if isIdle, !isDirty, !isBatchUnderWay, !isPaused { _ = rows.takeBatch() }
+        if isIdle { rowsHashes.trim(isIdle: true) }
     }
 
     /// `written` is the state of the file, unless a snapshot has replaced the table since.
@@ -192,9 +193,9 @@ struct AppliedTable: ~Copyable {
         let time: ReadTime = inShardTime(point.time)
         if case .get(let key) = query {
             guard machine.transfers.serves(key) else { return .failed(.keysElsewhere) }
-            // A long value is not copied, so its length does not count.
-            guard let row = rows.settledRow(of: key, until: time.time) else { return nil }
-            return row?.kind == nil ? .value(row?.value) : .failed(.wrongKind)
+            // Only a paged value is copied, so the length does not count.
+            guard let row = rows.settledRow(of: key, until: time.time), row?.value.isPaged != true else { return nil }
+            return row?.kind == nil ? .value(row?.value.bytes) : .failed(.wrongKind)
         }
         guard case .read(let read) = query, read.isLinear, read.byteCount <= Self.briefQueryBytesMax else { return nil }
         return Self.briefAnswer(query, at: time.time, machine, &rows)
@@ -247,6 +248,7 @@ struct AppliedTable: ~Copyable {
             state.stamp = slotted.entry.stamp
             state.time = rows.time
             rowsHashes.append(rows.memory.hash, at: slotted.slot)
+            recordUnhashedRows()
             if slotted.slot.rawValue.isMultiple(of: hashEvery) { hashes.append(keepHash(at: slotted.slot)) }
             rows.effort.addWrite()
             schedule.applied(byteCount: slotted.entry.byteCount)
@@ -338,6 +340,8 @@ struct AppliedTable: ~Copyable {
         }
     }
 
+    mutating func takeExpiredCounts() -> ExpiredCounts? { rows.expired.isEmpty ? nil : exchange(&rows.expired, with: ExpiredCounts()) }
+
     mutating func earlierExpiry() -> TableExpiry? { expiry.earlierExpiry(&rows, machine) }
 
     mutating func takeTimeChange() -> TableExpiry? { expiry.timeChange(&rows, machine) }
@@ -378,7 +382,18 @@ struct AppliedTable: ~Copyable {
         }
     }
 
+    private mutating func recordUnhashedRows() {
+        if rows.memory.unhashed.hasChanges { rowsHashes.amend(rows.memory.hash, rows.memory.unhashed.takeChanges()) }
+    }
+
+    private mutating func completeHash() {
+        rows.completeHash()
+        recordUnhashedRows()
+        rowsHashes.trim(isIdle: false)
+    }
+
     private mutating func keepHash(at slot: Slot) -> TableHash {
+        completeHash()
         // The hash covers all rows and the rest of the state machine.
         let value = RowChecksum.of(machine, over: rows.memory.hash)
         let hash = TableHash(slot: slot, value: value, isCopy: state.isCopy)
@@ -408,14 +423,19 @@ struct AppliedTable: ~Copyable {
     // MARK: Writing
 
     /// It is time to write what has been applied since the last batch: `schedule` says so, or memory is full, or a flush waits for it.
-    var isBatchDue: Bool { (isFull || !flushes.isEmpty || schedule.isDue) && isDirty && !isBatchUnderWay && !isPaused }
+    var isBatchDue: Bool {
+        (isFull || !flushes.isEmpty || schedule.isDue(pagedBytes: rows.memory.changes.pagedBytes)) && isDirty && !isBatchUnderWay
+            && !isPaused
+    }
 
     mutating func dueBatch() -> TableBatch? { isBatchDue ? takeBatch() : nil }
 
     /// A table's last batch may be taken while another is being written.
     mutating func takeBatch() -> TableBatch {
+        completeHash()
         state.keyCount = rows.count
         state.others = rows.others
+        state.ttlCounts = rows.ttlCounts
         state.largestID = rows.largestID
         state.rowsHash = rows.memory.hash
         isBatchUnderWay = true

@@ -28,6 +28,8 @@ struct BatchSchedule {
 
     static let intervalsMax = 50
     private static let startIntervalsMax = 20
+    private static let pagedBytesOfInterval: Int = 512 << 10
+    private static let pagedIntervalsMax: Int = 20
     /// A batch with at most this many entries is written at the next interval, even if more arrive.
     private static let smallBatchEntriesMax = 16
     /// A table counts as large if its keys exceed this number of full batches.
@@ -69,8 +71,12 @@ struct BatchSchedule {
         return keyCount > UInt64(Self.largeTableBatches * most) ? max(1, most / 4) : most
     }
 
-    /// Enough intervals have passed for the next batch.
-    var isDue: Bool { intervals >= (isQuiet || entryCount <= Self.smallBatchEntriesMax ? 1 : currentShare) }
+    /// Enough intervals have passed for the next batch. A paged string is written whole, however little of it has changed. So the batch waits
+    /// for further changes.
+    func isDue(pagedBytes: Int) -> Bool {
+        intervals >= (isQuiet || entryCount <= Self.smallBatchEntriesMax ? 1 : currentShare)
+            && intervals >= min(pagedBytes / Self.pagedBytesOfInterval, Self.pagedIntervalsMax)
+    }
 
     mutating func batchTaken() {
         share = Self.intervalsMax

@@ -21,13 +21,16 @@ struct BriefRows: ReadableRows {
     var largestID: UInt64 { rows.pointee.largestID }
     var nextCollection: UInt64 { rows.pointee.nextCollection }
 
-    func value(of key: Key) throws -> Bytes? {
-        guard let value = try string(of: key) else { return nil }
-        try spend(value.count)
-        return value
+    func value(of key: Key) throws -> Bytes? { try string(of: key, reading: .max)?.bytes }
+
+    func string(of key: Key, reading byteCount: Int) throws -> StringValue? {
+        guard let row = try row(of: key) else { return nil }
+        guard row.kind == nil else { throw WrongKind() }
+        try spend(min(row.value.count, byteCount))
+        return row.value
     }
 
-    func length(of key: Key) throws -> Int? { try string(of: key)?.count }
+    func length(of key: Key) throws -> Int? { try string(of: key, reading: 0)?.count }
 
     func state(of key: Key) throws -> KeyState? { try row(of: key)?.state }
 
@@ -37,7 +40,7 @@ struct BriefRows: ReadableRows {
         guard let row = try row(of: key) else { return nil }
         guard let kind = row.kind else { throw WrongKind() }
         // The table's thread reports a damaged row.
-        guard let collection = Collection(kind: kind, bytes: row.value) else { throw NotBrief() }
+        guard let collection = Collection(kind: kind, bytes: row.value.bytes) else { throw NotBrief() }
         return collection
     }
 
@@ -53,12 +56,6 @@ struct BriefRows: ReadableRows {
         guard let found = rows.pointee.lend({ $0.heldElements(in: range, of: collection, limit: limit) }) else { throw NotBrief() }
         try spend(found.reduce(Self.lookUpBytes) { $0 + Self.lookUpBytes + $1.subkey.count + $1.value.count })
         return found
-    }
-
-    private func string(of key: Key) throws -> Bytes? {
-        guard let row = try row(of: key) else { return nil }
-        guard row.kind == nil else { throw WrongKind() }
-        return row.value
     }
 
     private func row(of key: Key) throws -> HeldRow? {

@@ -5,7 +5,7 @@ import Rows
 final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
     struct Header {
         /// A long value is shared with the writes and replies that have it.
-        fileprivate var longValue: [UInt8]?
+        fileprivate var longValue: StringValue?
         fileprivate(set) var id: UInt64 = 0
         fileprivate var createdSlot: UInt64 = 0
         fileprivate var modifiedSlot: UInt64 = 0
@@ -34,7 +34,7 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
     }
 
     private static func shortCount(of row: HeldRow?) -> Int {
-        row.map { $0.value.count <= ReadPoint.lentBytesMax ? $0.value.count : 0 } ?? 0
+        if case .flat(let value)? = row?.value, value.count <= ReadPoint.lentBytesMax { value.count } else { 0 }
     }
 
     var byteCount: Int { Self.overheadBytes + Int(header.keyCount + header.shortCount) + (header.longValue?.count ?? 0) }
@@ -61,19 +61,22 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
             header.pointee.modifiedSlot = row.modifiedSlot
             header.pointee.checksum = row.checksum
             header.pointee.expiresAt = row.expiresAt
-            guard row.value.count == header.pointee.shortCount else { return header.pointee.longValue = row.value }
-            (bytes + Int(header.pointee.keyCount)).update(from: row.value, count: row.value.count)
+            guard case .flat(let value) = row.value, value.count == header.pointee.shortCount else {
+                return header.pointee.longValue = row.value
+            }
+            (bytes + Int(header.pointee.keyCount)).update(from: value, count: value.count)
         }
     }
 
     var hasLongValue: Bool { header.longValue != nil }
+    var isPaged: Bool { header.longValue?.isPaged ?? false }
 
     /// Requires a row without a long value.
     func withShortValue<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         withUnsafeMutablePointerToElements { body(UnsafeRawBufferPointer(start: $0 + Int(header.keyCount), count: Int(header.shortCount))) }
     }
 
-    private var value: [UInt8] { header.longValue ?? withShortValue { [UInt8]($0) } }
+    private var value: StringValue { header.longValue ?? .flat(withShortValue { [UInt8]($0) }) }
 
     var row: HeldRow? {
         guard header.hasRow else { return nil }
@@ -87,6 +90,6 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
         guard header.hasRow else { return nil }
         return StoredRow(
             id: header.id, createdSlot: header.createdSlot, modifiedSlot: header.modifiedSlot, expiresAt: header.expiresAt,
-            checksum: header.checksum, kind: header.kind, header: header.kind == nil ? [] : value)
+            checksum: header.checksum, kind: header.kind, header: header.kind == nil ? [] : value.bytes)
     }
 }

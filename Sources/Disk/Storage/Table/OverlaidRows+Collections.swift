@@ -13,7 +13,7 @@ extension OverlaidRows {
         if let known = held(key) {
             guard let row = existing(known, of: key.bytes) else { return nil }
             guard let kind = row.kind else { throw WrongKind() }
-            guard let collection = Collection(kind: kind, bytes: row.value) else {
+            guard let collection = Collection(kind: kind, bytes: row.value.bytes) else {
                 throw SQLiteError.damagedRow(id: row.id, of: "key_values")
             }
             return collection
@@ -174,6 +174,9 @@ extension StoredRow {
     /// The column may hold the expiry time of a hash's field.
     var keyExpiresAt: UInt64? { RowContent.keyExpiry(expiresAt, kind, header) }
 
+    /// Most rows have no TTL, and are spared the call into another module.
+    var ttl: RowTTL? { expiresAt == nil ? nil : RowTTL(expiresAt, kind, header) }
+
     /// Only for a row of a collection.
     var collection: Collection {
         get throws(SQLiteError) {
@@ -184,7 +187,7 @@ extension StoredRow {
 }
 
 extension HeldRow {
-    var keyExpiresAt: UInt64? { RowContent.keyExpiry(expiresAt, kind, value) }
+    var keyExpiresAt: UInt64? { kind == nil ? expiresAt : RowContent.keyExpiry(expiresAt, kind, value.bytes) }
     var state: KeyState { KeyState(modifiedSlot: modifiedSlot, expiresAt: keyExpiresAt, kind: kind) }
 }
 

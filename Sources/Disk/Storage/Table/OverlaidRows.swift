@@ -1,4 +1,6 @@
 import Commands
+import Hashing
+import Invariants
 import Replica
 import Rows
 import SQLite
@@ -14,9 +16,12 @@ struct OverlaidRows: Rows {
     struct Memory: Sendable {
         fileprivate(set) var count: UInt64
         fileprivate(set) var others: OtherDatabases
+        fileprivate(set) var ttlCounts: TTLCounts
         fileprivate(set) var largestID: UInt64
-        /// The sum of all rows' checksums.
+        /// The sum of all rows' checksums, without those of `unhashed`.
         fileprivate(set) var hash: UInt64
+        /// All of them are among `changes`.
+        var unhashed: UnhashedRows = UnhashedRows()
         var changes: RowChanges
         /// Newest first. All but the newest are in the file, and have kept only their elements.
         fileprivate(set) var batches: [RowChanges] = []
@@ -34,6 +39,7 @@ struct OverlaidRows: Rows {
             flushed = machine.deferred.flushedRows
             count = state.keyCount
             others = state.others
+            ttlCounts = state.ttlCounts ?? TTLCounts()
             largestID = state.largestID
             changes = RowChanges(after: state.largestID)
             made = MadeKeys(after: state.largestID)
@@ -51,6 +57,8 @@ struct OverlaidRows: Rows {
     /// Set while queries and jobs read. Only they fill `elementCache`: the elements that a write reads are mostly those that it replaces.
     var isAnswering: Bool = false
     let effort: TableEffort = TableEffort()
+    /// Since the table has last taken them.
+    var expired: ExpiredCounts = ExpiredCounts()
     /// What has been written or removed since the last `takeChanges`, while changes are tracked.
     private var noted: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
     private var isFlushNoted = false
@@ -87,12 +95,15 @@ struct OverlaidRows: Rows {
 
     var count: UInt64 { memory.count }
     var others: OtherDatabases { memory.others }
+    var ttlCounts: TTLCounts { memory.ttlCounts }
     var largestID: UInt64 { memory.largestID }
     var time: UInt64 { memory.time }
 
     mutating func advance(to time: UInt64) { memory.time = max(memory.time, time) }
 
     mutating func forgetTime() { memory.time = 0 }
+
+    mutating func note(expired: ExpiredCounts) { self.expired.add(expired) }
 
     mutating func hide(_ flushed: FlushedRows) { memory.flushed = flushed }
 
@@ -126,11 +137,24 @@ struct OverlaidRows: Rows {
             notedElements = []
         }
         let changes = noted.map { key, isRemoved, isNew in
-            let all = mutation.events(of: key, isRemoved: isRemoved)
+            let all = mutation.events(of: key, isRemoved: isRemoved, at: time)
             let events = key == notified ? all.filter { $0 == .del } : all
             return KeyChange(key: key, events: isNew && !events.isEmpty ? [.new] + events : events)
         }
         return KeyChanges(changes, isFlushed: isFlushNoted, elements: notedElements, cause: KeyChanges.Cause(mutation))
+    }
+
+    /// Computes the checksums that were put off.
+    mutating func completeHash() {
+        for unhashed in memory.unhashed.removeAll() {
+            let key: HashedKey = HashedKey(unhashed.key)
+            guard let change = memory.changes[key], var row = change.row else { preconditionFailure("no batch takes an unhashed row") }
+            invariant(row.checksum == 0, "a row counts once in the hash")
+            row.checksum = unhashed.checksum
+            memory.hash &+= row.checksum
+            memory.changes.put(row, at: key, writtenID: change.writtenID, isNew: false)
+            cache.put(row, at: key)
+        }
     }
 
     /// Returns what has changed since the last batch. By now that one has been written, or it is dropped with the table.
@@ -175,10 +199,11 @@ struct OverlaidRows: Rows {
 
     private func batched(_ key: HashedKey) -> RowChange? { memory.changes.clearsAllRows ? nil : memory.batches.first?[key] }
 
-    /// Whether memory has the key's string, or knows that the key does not exist.
+    /// Whether memory has the key's string in one piece, or knows that the key does not exist.
     func holdsString(of key: [UInt8]) -> Bool {
         let key = HashedKey(key)
-        return cache[key].map { $0.header.kind == nil } ?? held(key).map { $0?.kind == nil } ?? false
+        return cache[key].map { $0.header.kind == nil && !$0.isPaged } ?? held(key).map { $0?.kind == nil && $0?.value.isPaged != true }
+            ?? false
     }
 
     /// Nil if the key has expired, has been flushed, or has no row.
@@ -204,11 +229,22 @@ struct OverlaidRows: Rows {
 
     func value(of key: [UInt8]) throws -> [UInt8]? {
         let key: HashedKey = HashedKey(key)
+        guard var row = try stringRow(of: key) else { return nil }
+        if case .flat(let bytes) = row.value { return bytes }
+        // Until the next change, all readers of the whole string share one copy.
+        row.value = .flat(row.value.bytes)
+        cache.put(row, at: key)
+        return row.value.bytes
+    }
+
+    func string(of key: Key, reading byteCount: Int) throws -> StringValue? { try stringRow(of: HashedKey(key))?.value }
+
+    private func stringRow(of key: HashedKey) throws -> HeldRow? {
         let known: HeldRow?? = held(key)
         if known == nil { try effort.read(Work.lookUp) }
         guard let row = existing(try known ?? wholeRow(of: key), of: key.bytes) else { return nil }
         guard row.kind == nil else { throw WrongKind() }
-        return row.value
+        return row
     }
 
     /// For a key that memory does not know.
@@ -236,7 +272,7 @@ struct OverlaidRows: Rows {
     private static let shortValueBytesMax: Int = 1024
 
     func length(of key: [UInt8]) throws -> Int? {
-        if held(HashedKey(key)) != nil || !memory.flushed.isEmpty { return try value(of: key)?.count }
+        if held(HashedKey(key)) != nil || !memory.flushed.isEmpty { return try string(of: key, reading: 0)?.count }
         guard !memory.hidesFile, let (length, isString) = try stored.opened().length(of: key, at: memory.time) else { return nil }
         let isKept = isAnswering && length <= Self.shortValueBytesMax
         return isString && !isKept ? length : try value(of: key)?.count
@@ -257,6 +293,8 @@ struct OverlaidRows: Rows {
         try put(key, .string(value), expiry, slot)
     }
 
+    mutating func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws { try put(key, .string(value), expiry, slot) }
+
     /// Looks for the old row first, since its checksum has to leave the hash.
     mutating func put(_ key: [UInt8], _ content: RowContent, _ expiry: Expiry, _ slot: UInt64) throws {
         let kind = content.kind
@@ -269,20 +307,25 @@ struct OverlaidRows: Rows {
         }
         let id = found?.id ?? memory.largestID + 1
         let createdSlot = found?.createdSlot ?? slot
+        let oldTTL: RowTTL? = found?.ttl
         let keyExpiresAt: UInt64? =
             switch expiry {
             case .never: nil
-            case .unchanged: found?.keyExpiresAt
+            case .unchanged: oldTTL?.keyExpiresAt
             case .at(let instant): instant
             }
         let (value, expiresAt) = content.row(expiresAt: keyExpiresAt)
-        let checksum = RowChecksum.of(
-            id: id, key: key, value: value, kind: kind.number, createdSlot: createdSlot, modifiedSlot: slot, expiresAt: expiresAt)
+        let seed: UInt64 = RowChecksum.seed(
+            id: id, key: key, kind: kind.number, createdSlot: createdSlot, modifiedSlot: slot, expiresAt: expiresAt)
+        let checksum: UInt64 = checksum(of: value, seed: seed, at: hashed, id: id)
         let row = HeldRow(
             id: id, value: value, kind: kind, createdSlot: createdSlot, modifiedSlot: slot, expiresAt: expiresAt, checksum: checksum)
         if let expiresAt {
+            memory.ttlCounts.replace(oldTTL, with: RowTTL(of: content, keyExpiresAt: keyExpiresAt), of: key)
             chargeExpiry(ExpiryWork.of(key))
             memory.expiring?.insert(ExpiringRow(place: ExpiringRow.Place(expiresAt: expiresAt, id: id), key: key, isHash: kind == .hash))
+        } else if let oldTTL {
+            memory.ttlCounts.replace(oldTTL, with: nil, of: key)
         }
         memory.changes.put(row, at: hashed, writtenID: writtenID, isNew: found == nil)
         cache.put(row, at: hashed)
@@ -293,6 +336,18 @@ struct OverlaidRows: Rows {
             // The addition wraps, so that a count that a disk has changed does not end the process here.
             memory.count &+= 1
             memory.others.add(1, of: key)
+        }
+    }
+
+    /// 0 if the checksum is put off. That pays only for a string that changes more than once in a batch.
+    private mutating func checksum(of value: StringValue, seed: UInt64, at key: HashedKey, id: UInt64) -> UInt64 {
+        memory.unhashed.remove(id: id)
+        switch value {
+        case .flat(let bytes): return Checksum.of(bytes, seed: seed)
+        case .paged(let string):
+            guard memory.changes[key] != nil else { return string.checksum(seed: seed) }
+            memory.unhashed.put(UnhashedRows.Row(key: key.bytes, seed: seed, string: string), id: id)
+            return 0
         }
     }
 
@@ -314,8 +369,12 @@ struct OverlaidRows: Rows {
         memory.changes.remove(key, writtenID: writtenID)
         cache.put(nil, at: key)
         memory.hash &-= row.checksum
+        memory.unhashed.remove(id: row.id)
         memory.count &-= 1
         memory.others.add(-1, of: key.bytes)
+        guard let ttl = row.ttl else { return }
+        memory.ttlCounts.replace(ttl, with: nil, of: key.bytes)
+        if isDue(ttl.keyExpiresAt, at: time) { expired.keys += 1 }
     }
 
     mutating func removeAll() {
@@ -329,8 +388,10 @@ struct OverlaidRows: Rows {
         elementCache.removeAll()
         memory.hidesFile = true
         memory.hash = 0
+        memory.unhashed.removeAll()
         memory.count = 0
         memory.others = OtherDatabases()
+        memory.ttlCounts = TTLCounts()
         if memory.expiring != nil { memory.expiring = .ofNone }
     }
 
@@ -409,7 +470,7 @@ struct OverlaidRows: Rows {
 extension HeldRow {
     fileprivate init(collection row: StoredRow) {
         self.init(
-            id: row.id, value: row.header, kind: row.kind, createdSlot: row.createdSlot, modifiedSlot: row.modifiedSlot,
+            id: row.id, value: .flat(row.header), kind: row.kind, createdSlot: row.createdSlot, modifiedSlot: row.modifiedSlot,
             expiresAt: row.expiresAt, checksum: row.checksum)
     }
 }
@@ -418,6 +479,6 @@ extension StoredRow {
     fileprivate init(_ row: HeldRow) {
         self.init(
             id: row.id, createdSlot: row.createdSlot, modifiedSlot: row.modifiedSlot, expiresAt: row.expiresAt, checksum: row.checksum,
-            kind: row.kind, header: row.kind == nil ? [] : row.value)
+            kind: row.kind, header: row.kind == nil ? [] : row.value.bytes)
     }
 }

@@ -1,3 +1,5 @@
+import Rows
+
 /// The current rows of the keys that were used lately. The cache is write-through, so a cache hit needs no other look-up. A hit reads one bucket
 /// and one allocation: waiting for memory is the largest part of a pipelined read.
 ///

@@ -5,14 +5,17 @@ import Synchronization
 struct HeldRow: Sendable {
     let id: UInt64
     /// For a collection, its encoded header.
-    let value: [UInt8]
+    var value: StringValue
     /// Nil for a string.
     let kind: Collection.Kind?
     let createdSlot: UInt64
     let modifiedSlot: UInt64
     /// In milliseconds since 1970; nil if the key does not expire.
     let expiresAt: UInt64?
-    let checksum: UInt64
+    /// 0 while the row is among the `UnhashedRows`.
+    var checksum: UInt64
+
+    fileprivate var pagedBytes: Int { if case .paged(let string) = value { string.count } else { 0 } }
 }
 
 /// The latest change to one key.
@@ -33,6 +36,8 @@ struct RowChanges: Sendable {
     /// What the maps and the allocator take for a row or an element.
     private static let entryBytes: Int = 96
     private var rowBytes = 0
+    /// The part of `valueBytes` that is in paged strings.
+    private(set) var pagedBytes: Int = 0
     private var elementBytes = 0
     /// By collection.
     private(set) var elements: [UInt64: SortedMap] = [:]
@@ -59,6 +64,7 @@ struct RowChanges: Sendable {
     mutating func put(_ row: HeldRow, at key: HashedKey, writtenID: UInt64?, isNew: Bool) {
         let earlier = byKey.update(RowChange(row: row, writtenID: writtenID), for: key)
         rowBytes += row.value.count - (earlier?.row?.value.count ?? 0) + (earlier == nil ? Self.entryBytes : 0)
+        pagedBytes += row.pagedBytes - (earlier?.row?.pagedBytes ?? 0)
         if row.expiresAt != nil { hasExpiring = true }
         if isNew { made.append((row.id, key.bytes)) }
     }
@@ -66,6 +72,7 @@ struct RowChanges: Sendable {
     mutating func remove(_ key: HashedKey, writtenID: UInt64?) {
         let earlier = byKey.update(RowChange(row: nil, writtenID: writtenID), for: key)
         rowBytes += earlier.map { -($0.row?.value.count ?? 0) } ?? Self.entryBytes
+        pagedBytes -= earlier?.row?.pagedBytes ?? 0
     }
 
     /// The file has the rows now. The elements stay.
@@ -74,6 +81,7 @@ struct RowChanges: Sendable {
         made = []
         dropped = []
         rowBytes = 0
+        pagedBytes = 0
     }
 
     /// An element without a value is gone.

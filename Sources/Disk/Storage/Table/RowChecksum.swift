@@ -19,12 +19,18 @@ package enum RowChecksum {
         id: UInt64, key: [UInt8], value: UnsafeRawBufferPointer, kind: Int64, createdSlot: UInt64, modifiedSlot: UInt64,
         expiresAt: UInt64?
     ) -> UInt64 {
+        Checksum.of(
+            value, seed: seed(id: id, key: key, kind: kind, createdSlot: createdSlot, modifiedSlot: modifiedSlot, expiresAt: expiresAt))
+    }
+
+    /// What a row's checksum has before its value.
+    static func seed(id: UInt64, key: Key, kind: Int64, createdSlot: UInt64, modifiedSlot: UInt64, expiresAt: UInt64?) -> UInt64 {
         var state = Checksum.combine(id, UInt64(bitPattern: kind))
         state = Checksum.combine(state, createdSlot)
         state = Checksum.combine(state, modifiedSlot)
         // Rows that do not expire keep the checksum that the first release gave them.
         if let expiresAt { state = Checksum.combine(state, expiresAt) }
-        return Checksum.of(value, seed: Checksum.of(key, seed: state))
+        return Checksum.of(key, seed: state)
     }
 
     package static func of(_ record: SessionRecord) -> UInt64 {

@@ -63,7 +63,8 @@ struct RowWriter: ~Copyable {
     }
 
     private static func isWritten(_ row: HeldRow, by statement: borrowing Statement) throws(SQLiteError) -> Bool {
-        try row.value.span.withUnsafeBytes { (value) throws(SQLiteError) in
+        let bytes: Bytes = row.value.bytes
+        return try bytes.span.withUnsafeBytes { (value) throws(SQLiteError) in
             try statement.bind(value, at: 2)
             try statement.bind(row.modifiedSlot, at: 3)
             try statement.bind(row.checksum, at: 4)

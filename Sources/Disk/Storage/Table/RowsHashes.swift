@@ -7,7 +7,9 @@ struct RowsHashes: Sendable {
     /// This takes 256 KB for each busy replica, and covers about two seconds of its writes.
     static let countMax = 32_768
 
+    /// Without the checksums that `unhashed` adds.
     private var values: Deque<UInt64>
+    private var unhashed: UnhashedHistory = UnhashedHistory()
     private var last: Slot
 
     init(_ hash: UInt64, at slot: Slot) {
@@ -23,8 +25,17 @@ struct RowsHashes: Sendable {
         last = slot
     }
 
+    /// Says which checksums the hash of the last slot lacks. Call it again when some of them have been added to `hash`.
+    mutating func amend(_ hash: UInt64, _ changes: [UnhashedRows.Change]) {
+        values[values.count - 1] = hash
+        unhashed.record(changes, at: last)
+    }
+
+    /// Frees the strings that only forgotten slots need. An idle table frees all: it is asked only for its last slot.
+    mutating func trim(isIdle: Bool) { unhashed.forget(before: isIdle ? last : Slot(last.rawValue + 1 - UInt64(values.count))) }
+
     func value(at slot: Slot) -> UInt64? {
         guard slot <= last, slot.distance(to: last) < values.count else { return nil }
-        return values[values.count - 1 - slot.distance(to: last)]
+        return unhashed.sum(at: slot).map { $0 &+ values[values.count - 1 - slot.distance(to: last)] }
     }
 }

@@ -165,7 +165,7 @@ final class RowReader {
                     createdSlot: selectValue.unsigned(1), modifiedSlot: selectValue.unsigned(4), expiresAt: expiresAt)
                 guard checksum == selectValue.unsigned(2) else { throw .damagedRow(id: selectValue.unsigned(0), of: "key_values") }
                 return HeldRow(
-                    id: selectValue.unsigned(0), value: [UInt8](value), kind: Collection.Kind(column: selectValue.integer(3)),
+                    id: selectValue.unsigned(0), value: .flat([UInt8](value)), kind: Collection.Kind(column: selectValue.integer(3)),
                     createdSlot: selectValue.unsigned(1), modifiedSlot: selectValue.unsigned(4), expiresAt: expiresAt, checksum: checksum)
             }
         }
@@ -263,7 +263,7 @@ extension StoredRows {
 
 extension Collection.Kind {
     /// Nil for a string.
-    fileprivate init?(column: Int64) { self.init(rawValue: UInt8(truncatingIfNeeded: column)) }
+    init?(column: Int64) { self.init(rawValue: UInt8(truncatingIfNeeded: column)) }
 }
 
 extension ExpiringRow {

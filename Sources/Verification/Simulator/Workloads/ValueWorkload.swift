@@ -1,5 +1,7 @@
+import Gateway
 import RESP
 import Replica
+import Rows
 import Sharding
 
 /// Writes keys of every kind into every family and several databases, copies some, and never changes them. They stay readable through every
@@ -10,8 +12,9 @@ final class ValueWorkload: NodeWorkload {
         let database: Int
         /// The command without its key.
         let read: [String]
-        /// Sorted.
         let expected: [String]
+        /// Whether the read has to give `expected` in this order.
+        var isOrdered: Bool = false
 
         var readCommand: [String] { [read[0], key] + read.dropFirst() }
     }
@@ -53,7 +56,7 @@ final class ValueWorkload: NodeWorkload {
         let search = ["GEOSEARCH", "FROMLONLAT", "10", "50", "BYRADIUS", "9", "KM"]
         let kinds: [(write: [String], read: [String], expected: [String])] = [
             (["SET", tag], ["GET"], [tag]), (["SETBIT", "70", "1"], ["BITCOUNT"], ["1"]),
-            (["HSET", "f", tag, "g", "2"], ["HGETALL"], ["f", tag, "g", "2"]), (["SADD", tag, "m"], ["SMEMBERS"], [tag, "m"]),
+            (["HSET", "g", tag, "f", "2"], ["HGETALL"], ["g", tag, "f", "2"]), (["SADD", tag, "m"], ["SMEMBERS"], [tag, "m"]),
             (["ZADD", "1.5", tag], ["ZRANGE", "0", "-1", "WITHSCORES"], [tag, "1.5"]),
             (["RPUSH", tag, "e"], ["LRANGE", "0", "-1"], [tag, "e"]),
             (["XADD", "7-1", "f", tag], ["XRANGE", "-", "+"], ["7-1", "f", tag]), (["PFADD", "one", "two"], ["PFCOUNT"], ["2"]),
@@ -64,7 +67,29 @@ final class ValueWorkload: NodeWorkload {
         attempted.insert("\(database) \(key)")
         let request = Request([kind.write[0], key] + kind.write.dropFirst(), space.run.way(program))
         guard try ClientConnection(program, database: database).send(request).isDone else { return }
-        values.append(Value(key: key, database: database, read: kind.read, expected: kind.expected.sorted()))
+        // Below feature level 4, hashes and sets get no order.
+        let isOrdered: Bool = program.simulation.formerLevel == nil && kind.read != search
+        let value: Value = Value(key: key, database: database, read: kind.read, expected: kind.expected, isOrdered: isOrdered)
+        if kind.write[0] == "SETBIT", try !moveBit(of: value, program) { return }
+        values.append(value)
+    }
+
+    /// Moves a bitmap's only bit about, so far that the string gets pages. Returns false if the bit's position is unknown.
+    private func moveBit(of value: Value, _ program: Program) throws -> Bool {
+        let length: Int = StringValue.longBytesMin
+        guard min(program.simulation.cluster.settings.valueBytesMax, program.simulation.limits.gateway.commandBytesMax) > 4 * length else {
+            return true
+        }
+        let connection: ClientConnection = ClientConnection(program, database: value.database)
+        var position: Int = 70
+        for next in [8 * length] + (0..<4).map({ _ in program.random.below(9 * length) }) {
+            let command: [String] = ["BITFIELD", value.key, "SET", "u1", "\(position)", "0", "SET", "u1", "\(next)", "1"]
+            let response: Response = try connection.send(Request(command, space.run.way(program)))
+            guard response.isDone else { return false }
+            try program.expect(response.value.words == ["1", "0"], "reachability: \(command) is answered \(response.value.words)")
+            position = next
+        }
+        return true
     }
 
     /// The database and the name of each key that may exist.
@@ -73,7 +98,7 @@ final class ValueWorkload: NodeWorkload {
     private func copy(_ value: Value, _ program: Program, _ connection: ClientConnection) throws {
         let key = value.key.prefix(2) + space.run.newTag("copy")
         let spare = value.key.prefix(2) + space.run.newTag("spare")
-        let copy = Value(key: String(key), database: value.database, read: value.read, expected: value.expected)
+        let copy = Value(key: String(key), database: value.database, read: value.read, expected: value.expected, isOrdered: value.isOrdered)
         attempted.insert("\(copy.database) \(copy.key)")
         let commands = [["COPY", value.key, String(spare)], ["RENAME", String(spare), copy.key]]
         var request = Request(space.run.way(program, commandCount: 2), keys: [value.key], commands)
@@ -106,7 +131,7 @@ final class ValueWorkload: NodeWorkload {
     private func check(_ response: Response, _ value: Value, _ program: Program) throws {
         guard response.isDone else { return }
         try program.expect(
-            response.value.words.sorted() == value.expected,
+            value.isOrdered ? response.value.words == value.expected : response.value.words.sorted() == value.expected.sorted(),
             "reachability: \(value.key) of database \(value.database) was written as \(value.expected), and is read as \(response.value.words)"
         )
     }

@@ -33,7 +33,7 @@ private struct IncrementProcedure: QuickProcedurePort {
     }
 
     static func result(_ key: Key, _ row: FoundRow?) -> ProcedureResult {
-        let number = (Int64(String(decoding: (try? row?.value()) ?? [], as: UTF8.self)) ?? 0) + 1
+        let number = (Int64(String(decoding: (try? row?.string().bytes) ?? [], as: UTF8.self)) ?? 0) + 1
         let text = [UInt8](String(number).utf8)
         let transaction = Transaction(
             conditions: [], expected: [ExpectedRow(key: key, content: row?.content, expiresAt: row?.expiresAt)],

@@ -1,0 +1,131 @@
+import Hashing
+
+/// A long string in pages. Copies share their pages, so a change copies one page and two short lists, whoever else holds the string.
+package struct PagedString: Sendable {
+    /// What a string had where a later one differs.
+    package struct Undo: Sendable {
+        fileprivate let count: Int
+        fileprivate var offsets: [Int] = []
+        /// One block for each offset. Only the last one may be short.
+        fileprivate var blocks: Bytes = []
+
+        package var byteCount: Int { 8 * offsets.count + blocks.count }
+
+        /// Turns the later string into the earlier one.
+        package func apply(to bytes: inout Bytes) {
+            bytes.grow(to: count)
+            bytes.removeLast(bytes.count - count)
+            for (index, offset) in offsets.enumerated() {
+                let block: ArraySlice<UInt8> = blocks[(index * PagedString.blockBytes)...].prefix(PagedString.blockBytes)
+                bytes.replaceSubrange(offset..<offset + block.count, with: block)
+            }
+        }
+    }
+
+    /// A multiple of `blockBytes`.
+    private static let pageBytes: Int = 4096
+    private static let groupPages: Int = 64
+    /// The unit of the digest, and so part of the log's format.
+    private static let blockBytes: Int = 128
+
+    /// All groups and pages but the last are full.
+    private var groups: [[Bytes]] = []
+    package private(set) var count: Int = 0
+    /// `StringValue.digest`, which each change keeps current.
+    private(set) var digest: UInt64 = 0
+
+    init(_ bytes: Bytes) { write(bytes, at: 0) }
+
+    /// The sum of the blocks' checksums, each seeded with its position. `offset` is the position of `bytes`, at the start of a block.
+    static func digest(of bytes: ArraySlice<UInt8>, at offset: Int) -> UInt64 {
+        bytes.withUnsafeBytes { bytes in
+            stride(from: 0, to: bytes.count, by: blockBytes).reduce(0) { sum, start in
+                sum &+ Checksum.of(block(of: bytes, at: start), seed: Checksum.combine(0, UInt64(offset + start)))
+            }
+        }
+    }
+
+    /// The page that holds this position, and where the page starts.
+    func page(at offset: Int) -> (start: Int, bytes: Bytes) {
+        let number: Int = offset / Self.pageBytes
+        return (number * Self.pageBytes, groups[number / Self.groupPages][number % Self.groupPages])
+    }
+
+    /// The same as `Checksum.of` for all bytes.
+    package func checksum(seed: UInt64) -> UInt64 {
+        var sum: (state: UInt64, tail: UInt64) = (Checksum.begin(seed: seed), 0)
+        for page in groups.joined() { sum = page.withUnsafeBytes { Checksum.words(of: $0, sum.state) } }
+        return Checksum.finish(sum.state, sum.tail, UInt64(count))
+    }
+
+    /// Overwrites or appends. Requires that `offset` is at most `count`.
+    mutating func write(_ bytes: Bytes, at offset: Int) {
+        var rest: ArraySlice<UInt8> = bytes[...]
+        while !rest.isEmpty {
+            let position: Int = offset + rest.startIndex
+            let part: ArraySlice<UInt8> = rest.prefix(Self.pageBytes - position % Self.pageBytes)
+            write(part, inPage: position / Self.pageBytes, at: position % Self.pageBytes)
+            rest = rest.dropFirst(part.count)
+        }
+        count = max(count, offset + bytes.count)
+    }
+
+    /// It skips the pages that both strings share.
+    package func undo(from later: PagedString) -> Undo {
+        var undo: Undo = Undo(count: count)
+        for (group, pages) in groups.enumerated() {
+            let laterPages: [Bytes] = group < later.groups.count ? later.groups[group] : []
+            guard !pages.sharesStorage(with: laterPages) else { continue }
+            for index in pages.indices where index >= laterPages.count || !pages[index].sharesStorage(with: laterPages[index]) {
+                let offset: Int = (group * Self.groupPages + index) * Self.pageBytes
+                Self.addBlocks(of: pages[index], at: offset, unlike: index < laterPages.count ? laterPages[index] : [], to: &undo)
+            }
+        }
+        return undo
+    }
+
+    private mutating func write(_ part: ArraySlice<UInt8>, inPage number: Int, at start: Int) {
+        let (group, index): (Int, Int) = number.quotientAndRemainder(dividingBy: Self.groupPages)
+        if group == groups.count { groups.append([]) }
+        if index == groups[group].count { groups[group].append([]) }
+        var page: Bytes = exchange(&groups[group][index], with: [])
+        let end: Int = start + part.count
+        let first: Int = start / Self.blockBytes * Self.blockBytes
+        let blocks: Range<Int> = first..<(end + Self.blockBytes - 1) / Self.blockBytes * Self.blockBytes
+        digest &-= Self.digest(of: page[blocks.clamped(to: page.indices)], at: number * Self.pageBytes + first)
+        // An array that grows by itself may take twice the room.
+        page.reserveCapacity(Self.pageBytes)
+        page.replaceSubrange(start..<min(end, page.count), with: part)
+        digest &+= Self.digest(of: page[blocks.clamped(to: page.indices)], at: number * Self.pageBytes + first)
+        groups[group][index] = page
+    }
+
+    private static func addBlocks(of page: Bytes, at offset: Int, unlike later: Bytes, to undo: inout Undo) {
+        page.withUnsafeBytes { page in
+            later.withUnsafeBytes { later in
+                for start in stride(from: 0, to: page.count, by: blockBytes) where !haveSameBlock(page, later, at: start) {
+                    undo.offsets.append(offset + start)
+                    undo.blocks += block(of: page, at: start)
+                }
+            }
+        }
+    }
+
+    /// False for a short block.
+    private static func haveSameBlock(_ one: UnsafeRawBufferPointer, _ other: UnsafeRawBufferPointer, at start: Int) -> Bool {
+        start + blockBytes <= min(one.count, other.count)
+            && stride(from: start, to: start + blockBytes, by: 8).allSatisfy {
+                one.loadUnaligned(fromByteOffset: $0, as: UInt64.self) == other.loadUnaligned(fromByteOffset: $0, as: UInt64.self)
+            }
+    }
+
+    private static func block(of bytes: UnsafeRawBufferPointer, at start: Int) -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(rebasing: bytes[start..<min(start + blockBytes, bytes.count)])
+    }
+}
+
+extension Array {
+    fileprivate func sharesStorage(with other: Self) -> Bool {
+        withUnsafeBufferPointer { own in other.withUnsafeBufferPointer { $0.baseAddress == own.baseAddress } }
+    }
+}

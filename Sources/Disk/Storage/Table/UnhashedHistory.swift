@@ -1,0 +1,86 @@
+import DequeModule
+import Hashing
+import Paxos
+import Rows
+
+/// What the `UnhashedRows` were at recent slots. Their checksums are computed only if a peer asks for the hash at such a slot.
+struct UnhashedHistory: Sendable {
+    private enum Content: Sendable {
+        case whole(PagedString)
+        /// Relative to the next version of the same row.
+        case undo(PagedString.Undo)
+
+        var byteCount: Int {
+            switch self {
+            case .whole(let string): string.count
+            case .undo(let undo): undo.byteCount + UnhashedHistory.versionBytes
+            }
+        }
+    }
+
+    private struct Version: Sendable {
+        let id: UInt64
+        let seed: UInt64
+        let slots: Range<Slot>
+        var content: Content
+    }
+
+    /// Most of it is in strings that the cache has too. Beyond it, the oldest slots are forgotten.
+    private static let bytesMax: Int = 64 << 20
+    /// What the list and the allocator take for a version.
+    private static let versionBytes: Int = 160
+
+    private var current: [UInt64: (row: UnhashedRows.Row, since: Slot)] = [:]
+    /// In the order in which they ended. Only the last version of each row is whole.
+    private var past: Deque<Version> = []
+    /// For each row of `past`: the index of its last version, plus `forgottenCount`.
+    private var lastVersions: [UInt64: Int] = [:]
+    private var forgottenCount: Int = 0
+    private var byteCount: Int = 0
+    private var firstKnown: Slot = .none
+
+    /// The changes hold from `slot` on, which never goes back.
+    mutating func record(_ changes: [UnhashedRows.Change], at slot: Slot) {
+        for (id, row) in changes {
+            guard let ended = exchange(&current[id], with: row.map { ($0, slot) }), ended.since < slot else { continue }
+            if let number = lastVersions.updateValue(forgottenCount + past.count, forKey: id) {
+                shrink(versionAt: number - forgottenCount, before: ended.row.string)
+            }
+            past.append(Version(id: id, seed: ended.row.seed, slots: ended.since..<slot, content: .whole(ended.row.string)))
+            byteCount += ended.row.string.count
+        }
+        while byteCount > Self.bytesMax { forgetFirst() }
+    }
+
+    mutating func forget(before slot: Slot) { while !past.isEmpty, past[0].slots.upperBound <= slot { forgetFirst() } }
+
+    /// The sum of the checksums that were put off at this slot. Nil if it is forgotten.
+    func sum(at slot: Slot) -> UInt64? {
+        guard slot >= firstKnown else { return nil }
+        var sum: UInt64 = current.values.reduce(0) { $1.since <= slot ? $0 &+ $1.row.checksum : $0 }
+        let wanted: Set<UInt64> = Set(past.lazy.filter { $0.slots.contains(slot) }.map(\.id))
+        var strings: [UInt64: Bytes] = [:]
+        for version in past.reversed() where version.slots.upperBound > slot && wanted.contains(version.id) {
+            switch version.content {
+            case .whole(let string): strings[version.id] = StringValue.paged(string).bytes
+            case .undo(let undo): undo.apply(to: &strings[version.id, default: []])
+            }
+            if version.slots.contains(slot) { sum &+= Checksum.of(strings[version.id, default: []], seed: version.seed) }
+        }
+        return sum
+    }
+
+    private mutating func shrink(versionAt index: Int, before next: PagedString) {
+        guard case .whole(let string) = past[index].content else { return }
+        past[index].content = .undo(string.undo(from: next))
+        byteCount += past[index].content.byteCount - string.count
+    }
+
+    private mutating func forgetFirst() {
+        let version: Version = past.removeFirst()
+        if case .whole = version.content { lastVersions[version.id] = nil }
+        forgottenCount += 1
+        byteCount -= version.content.byteCount
+        firstKnown = version.slots.upperBound
+    }
+}

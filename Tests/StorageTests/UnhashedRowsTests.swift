@@ -1,0 +1,83 @@
+import Commands
+import Paxos
+import Randomness
+import Replica
+import Rows
+import ShardState
+import Storage
+import Testing
+
+@Suite("Checksums that are put off change no hash")
+struct UnhashedRowsTests {
+    private static let reads = [
+        "GETRANGE a 4000 4200", "STRLEN a", "BITCOUNT a 32761 70001 BIT", "BITPOS a 1 4000", "BITPOS b 0 32765 -1 BIT",
+        "BITFIELD_RO a GET i64 32765", "BITCOUNT b", "GET b",
+    ]
+
+    private func request(_ random: inout SplitMix64) -> String {
+        let (key, other) = Bool.random(using: &random) ? ("a", "b") : ("b", "a")
+        let offset = Int.random(in: 0..<24_000, using: &random)
+        let small = [
+            "SETBIT \(key) \(140_000 + offset) 1", "SETRANGE \(key) \(offset) text", "APPEND \(key) tail",
+            "BITFIELD \(key) INCRBY i64 32765 -\(offset)", "SET c \(offset)",
+        ]
+        let whole = [
+            "DEL \(key)", "COPY \(key) \(other) REPLACE", "RENAME \(key) \(other)", "SET \(key) short", "EXPIRE \(key) 9", "FLUSHALL",
+            "GETEX \(key) PERSIST", "BITOP OR d a b",
+        ]
+        let choice = Int.random(in: 0..<6, using: &random) == 0 ? whole : small
+        return choice[Int.random(in: choice.indices, using: &random)]
+    }
+
+    private func hash(of rows: MemoryRows) -> UInt64 {
+        rows.rows.reduce(0) { sum, row in
+            sum
+                &+ RowChecksum.of(
+                    id: row.id, key: row.key, value: row.value, kind: 0, createdSlot: row.createdSlot, modifiedSlot: row.modifiedSlot,
+                    expiresAt: row.expiresAt)
+        }
+    }
+
+    /// The writes surround slot 1,024, where the whole table is hashed. Each snapshot takes a batch.
+    @Test(arguments: [1, 2] as [UInt64]) func eachSlotHasTheHashOfTheReferenceTable(seed: UInt64) throws {
+        var random = SplitMix64(seed: seed)
+        let (replicas, recorder) = (Replicas(), Recorder())
+        let replica = try replicas.open(recorder)
+        var reference = ReferenceTable()
+        var expected: [UInt64] = []
+        var tableHash: UInt64 = 0
+        func apply(_ entries: [SlottedEntry]) throws {
+            let last = try #require(entries.last).slot
+            replica.ledger.commit(LedgerWrite(number: last.rawValue, entries: entries, chosenUpTo: last))
+            replica.table.apply(entries)
+            for slotted in entries {
+                guard case .command(let bytes) = slotted.entry.content else { continue }
+                _ = try reference.apply(try SessionCommand(bytes: bytes), slot: slotted.slot.rawValue, stamp: slotted.entry.stamp.rawValue)
+                expected.append(hash(of: reference.rows))
+                if slotted.slot == Slot(1024) { tableHash = RowChecksum.of(reference.machine, over: hash(of: reference.rows)) }
+            }
+        }
+        func compareReads(at replica: OpenReplica) throws {
+            for line in Self.reads {
+                replica.table.read([.request(line)], at: ReadTime(time: 0))
+                #expect(try recorder.seen.answers.last == reference.answer(.request(line)), "\(line)")
+            }
+        }
+        try apply([opening] + (2..<900).map { entry($0, .request("SET c 1"), answeredBelow: $0) })
+        for start in stride(from: UInt64(900), to: 1100, by: 20) {
+            try apply((start..<start + 20).map { entry($0, .request(request(&random)), answeredBelow: $0) })
+            try compareReads(at: replica)
+            if start.isMultiple(of: 80) { replica.snapshots.offer(atLeast: Slot(start), isFresh: true) }
+        }
+        for slot in UInt64(900)..<1100 { replica.table.hashRows(at: Slot(slot)) }
+        #expect(recorder.seen.rowsHashes.map { $0?.value } == Array(expected.suffix(200)))
+        #expect(recorder.seen.hashes.last?.value == tableHash)
+        replica.close()
+        let again = try replicas.open(recorder)
+        defer { again.close() }
+        try compareReads(at: again)
+        again.table.hashRows(at: Slot(1099))
+        #expect(recorder.seen.rowsHashes.last??.value == expected.last)
+        #expect(recorder.seen.failures.isEmpty)
+    }
+}
