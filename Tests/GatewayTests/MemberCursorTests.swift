@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct MemberCursorTests {
     private let client: TestClient
-    private let names = (0..<100).map { "m\($0)" }
+    private let names = (0..<513).map { "m\($0)" }
 
     init() throws {
         client = try TestClient()

@@ -11,6 +11,7 @@ import Testing
     /// A shard that starts again from its records after every entry.
     private struct Shard {
         var workMax: UInt16?
+        var isFourthLevel = false
         var machine = StateMachine()
         var rows = MemoryRows()
         var outcomes: [UInt64: Outcome] = [:]
@@ -24,7 +25,7 @@ import Testing
         mutating func apply(_ mutation: Mutation, slot: UInt64) throws {
             var command = SessionCommand(
                 session: SessionID(node: 1, random: 1), sequence: slot, answeredBelow: slot, mutation: mutation, time: 1000 + slot,
-                answerBytesMax: 1 << 20, workMax: slot > 1 ? workMax : nil)
+                answerBytesMax: 1 << 20, workMax: slot > 1 ? workMax : nil, isFourthLevel: isFourthLevel)
             if case .step = mutation { command = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation) }
             var finished: [UInt64: Outcome] = [:]
             let outcome = try machine.apply(command, slot: slot, stamp: 0, to: &rows) { turn, _ in
@@ -49,7 +50,7 @@ import Testing
             "RPUSH \(l) " + many { "\($0 % 7)" }, "LPUSH \(l) " + many { "\($0 % 7)" }, "LTRIM \(l) \(number()) \(-1 - number())",
             "LREM \(l) \(number(20) - 10) \(number(7))", "LINSERT \(l) \(pick("BEFORE", "AFTER")) \(number(8)) new",
             "LSET \(l) \(number(80) - 40) 7", "\(pick("LPOP", "RPOP")) \(l) \(number())", "LMPOP 2 l1 l2 LEFT COUNT \(1 + number())",
-            "SADD \(s) " + many { "\($0)" }, "SADD \(s) " + many { "\($0)" }, "SREM \(s) " + many { "\($0)" },
+            "SADD \(s) " + many { "\($0)" }, "SADD \(s) " + many { $0 < 3 ? "-0\($0)" : "\($0)" }, "SREM \(s) " + many { "\($0)" },
             "\(pick("SUNIONSTORE", "SINTERSTORE", "SDIFFSTORE")) \(pick(s, s, any)) \(pick("s1 s2", "s2 s1", "s1", "s1 " + any))",
             "ZADD \(z) \(pick("", "", "GT CH", "NX")) " + many { "\($0 % 9) \($0)" }, "ZADD \(z) " + many { "\($0) \($0)" },
             "ZREM \(z) " + many { "\($0)" }, "ZREMRANGEBYSCORE \(z) \(number(9)) \(number())",
@@ -78,6 +79,9 @@ import Testing
                 + pick("x1 x2 > >", "x1 x2 > >", "\(x) 0", "\(x) 0", "x1 x2 0 >"),
             "MULTI;" + (0..<30).map { "XADD \(x) 9000-\($0) f v;" }.joined() + "XGROUP CREATE \(x) g 0;EXEC",
             "XCLAIM \(x) g d \(number(3)) " + many { "9000-\($0)" } + pick("", " FORCE", " FORCE JUSTID"),
+            pick("XDELEX \(x)", "XACKDEL \(x) g") + pick(" ", " DELREF ", " ACKED ") + "IDS 12"
+                + (0..<12).map { _ in " 9000-\(number(30))" }.joined(),
+            "XTRIM \(x) \(pick("MAXLEN 5", "MINID 9000-20", "MAXLEN ~ 2 LIMIT 15")) \(pick("DELREF", "ACKED"))",
             "MULTI;SADD \(s) " + many { "\($0)" } + ";SCARD \(s);COPY \(z) other REPLACE;LTRIM \(l) 20 -1;LLEN \(l);EXEC")
     }
 
@@ -202,10 +206,11 @@ import Testing
         #expect(shard.outcomes[slot] == .integer(1) && shard.rows.state(of: Array("h".utf8))?.expiresAt == 9000)
     }
 
-    @Test(arguments: 1...12 as ClosedRange<UInt64>) func stepsChangeNoOutcome(seed: UInt64) throws {
+    @Test(arguments: 1...15 as ClosedRange<UInt64>) func stepsChangeNoOutcome(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let (client, workMax) = (try TestClient(), [20, 60, 200][Int(seed % 3)] as UInt16)
         var (whole, stepped) = (Shard(workMax: nil), Shard(workMax: workMax))
+        (whole.isFourthLevel, stepped.isFourthLevel) = (seed > 12, seed > 12)
         var (slot, stepCount, lines): (UInt64, Int, [UInt64: String]) = (1, 0, [:])
         try whole.apply(.openSession(timeToLive: .max), slot: slot)
         try stepped.apply(.openSession(timeToLive: .max), slot: slot)

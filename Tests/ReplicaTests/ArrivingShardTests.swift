@@ -299,7 +299,7 @@ import Testing
         try handOver(from: "m", low, middle)()
         let cursor = try #require(ScanCursor(ordinal: 1, after: 0)).rawValue
         #expect(
-            try reply(to: isScan ? .scan(cursor: cursor, count: 9, pattern: nil, isLocal: true) : .localQuery(.get(key: bytes("m")))) == nil
+            try reply(to: isScan ? .scan(cursor: cursor, count: 1, pattern: nil, isLocal: true) : .localQuery(.get(key: bytes("m")))) == nil
         )
         middle.local = nil
         try run()

@@ -164,6 +164,19 @@ import Testing
         for command in commands { #expect(reply(to: .command(command)) == .failed(.crossShard(text)), "\(command)") }
     }
 
+    @Test func aPageGoesOnInTheNextShard() {
+        func page(_ count: Int) -> ServiceReply? { reply(to: .scan(cursor: 0, count: count, pattern: nil, isLocal: false)) }
+        first.answer = { _ in .outcome(.page(next: 0, keys: [[1]])) }
+        second.answer = { _ in .outcome(.page(next: 0, keys: [[2]])) }
+        #expect(page(1) == .outcome(.page(next: 1 << 48, keys: [[1]])) && second.asked.isEmpty)
+        #expect(page(10) == .outcome(.page(next: 0, keys: [[1], [2]])))
+        #expect(second.asked.first == .query(.scan(after: 0, count: 9, pattern: nil)))
+        second.answer = { _ in .failed(.unavailable("down")) }
+        #expect(page(10) == .outcome(.page(next: 1 << 48, keys: [[1]])))
+        first.answer = { _ in .outcome(.page(next: 0, keys: [])) }
+        #expect(page(10) == .failed(.unavailable("down")))
+    }
+
     @Test func aScanGoesThroughEveryShardOnce() {
         func answer(_ prefix: String) -> (Command) -> ServiceReply {
             { command in

@@ -159,7 +159,9 @@ final class Replica {
         var command = command
         if call == nil {
             guard expiry.addTime(to: &command, at: status.level) else { return refuse(.notLeader(nil)) }
-            if status.level >= .v3, SessionCommand.needsLimits(command) { limits.add(to: &command, of: origin, in: group.configuration) }
+            if status.level >= .v3, SessionCommand.needsLimits(command) {
+                limits.add(to: &command, of: origin, in: group.configuration, at: status.level)
+            }
         }
         sessions.proposed(sequence, of: session, isLogged: call == nil)
         proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command, call: call))
@@ -453,7 +455,7 @@ final class Replica {
             case .late: onAnswer(.applied(command, isLeader: isLeader))
             case .entry where command.session == .none:
                 // A leader's own entry has advanced the log's time.
-                if command.outcome != .done { expiry.removalApplied(command.outcome) }
+                if command.outcome != .done { expiry.removalApplied() }
                 retryPostponed()
                 timing.requestIteration()
             case .entry:

@@ -6,10 +6,10 @@ import ShardState
 /// The sizes of what enters a log (docs/internals/sizes.md).
 extension ShardLimits {
     /// Writes the limits of its answer and its work into the command. A node with a table gets the answer from there, so no message has to carry it.
-    func add(to command: inout [UInt8], of origin: NodeID, in configuration: Configuration?) {
+    func add(to command: inout [UInt8], of origin: NodeID, in configuration: Configuration?, at level: FeatureLevel) {
         let hasTable = configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
         let bytesMax = hasTable ? Outcome.bytesMax + Outcome.excessBytes : remoteOutcomeBytesMax
-        SessionCommand.add(answerBytesMax: UInt32(clamping: bytesMax), workMax: entryWorkMax, to: &command)
+        SessionCommand.add(answerBytesMax: UInt32(clamping: bytesMax), workMax: entryWorkMax, isFourthLevel: level >= .v4, to: &command)
     }
 
     /// Whether a command of this size can be sent and replicated. An entry that no message can carry would stop its shard.

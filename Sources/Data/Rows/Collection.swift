@@ -1,3 +1,5 @@
+import Hashing
+
 /// What a key's row says of a hash, set, sorted set, list or stream. Each element has a row of its own.
 package struct Collection: Hashable, Sendable {
     /// The numbers are part of the disk format.
@@ -21,10 +23,19 @@ package struct Collection: Hashable, Sendable {
     package var hash: UInt64 = 0
     /// Further numbers, by kind.
     package var details: [UInt64] = []
+    /// The order of a small hash or set, as text (`MemberOrder`). It needs feature level 4.
+    package var order: Bytes?
 
     package init(kind: Kind, id: UInt64) {
         self.kind = kind
         self.id = id
+    }
+
+    /// The same with the order counted into `hash`. It identifies the collection as well, is short, and every release can read it.
+    package var summary: Collection {
+        var summary: Collection = self
+        if let order = summary.order.take() { summary.hash &+= Checksum.of(order) }
+        return summary
     }
 }
 
@@ -57,12 +68,15 @@ package enum KeyKind: UInt8, Hashable, Sendable, CaseIterable {
     }
 }
 
-/// The row's value is text, so that SQL can read it: the numbers above in their order, with spaces between them.
+/// The row's value is text, so that SQL can read it: the numbers above in their order, with spaces between them. `order` follows in double
+/// quotes. The views put commas for the spaces, and read the result as JSON.
 extension Collection {
     package var bytes: [UInt8] { bytes(followedBy: nil) }
 
     package func bytes(followedBy last: UInt8?) -> [UInt8] {
-        [UInt8](numberCount: 3 + details.count, followedBy: last) { $0 == 0 ? id : $0 == 1 ? count : $0 == 2 ? hash : details[$0 - 3] }
+        [UInt8](numberCount: 3 + details.count, quoting: order, followedBy: last) {
+            $0 == 0 ? id : $0 == 1 ? count : $0 == 2 ? hash : details[$0 - 3]
+        }
     }
 
     /// Nil for what `bytes` never returns.
@@ -70,7 +84,7 @@ extension Collection {
         self.init(kind: kind, id: 0)
         // Each command on a collection comes here, and most collections need no array of details.
         var index = 0
-        let isText = bytes.forEachNumber { number in
+        let end: Int = bytes.forEachNumber { number in
             switch index {
             case 0: id = number
             case 1: count = number
@@ -81,23 +95,38 @@ extension Collection {
             }
             index += 1
         }
-        guard isText, index >= 3 else { return nil }
+        guard index >= 3 else { return nil }
+        guard end < bytes.count else { return }
+        guard end + 1 < bytes.count, bytes[end - 1] == UInt8(ascii: " "), bytes[end] == Bytes.quote, bytes.last == Bytes.quote else {
+            return nil
+        }
+        order = bytes.withUnsafeBytes { Bytes(UnsafeRawBufferPointer(rebasing: $0[(end + 1)..<($0.count - 1)])) }
     }
 }
 
 /// Numbers as text, with a space between two.
 extension [UInt8] {
-    package init(numbers: [UInt64]) { self.init(numberCount: numbers.count, followedBy: nil) { numbers[$0] } }
+    fileprivate static var quote: UInt8 { UInt8(ascii: "\"") }
+
+    package init(numbers: [UInt64]) { self.init(numberCount: numbers.count, quoting: nil, followedBy: nil) { numbers[$0] } }
 
     /// Each write to a collection comes here. So the text is written on the stack, from its end, and allocated once.
-    @inline(__always) init(numberCount: Int, followedBy last: UInt8?, _ number: (Int) -> UInt64) {
-        self = withUnsafeTemporaryAllocation(byteCount: 21 * numberCount + 1, alignment: 1) { text in
+    @inline(__always) init(numberCount: Int, quoting quoted: Bytes?, followedBy last: UInt8?, _ number: (Int) -> UInt64) {
+        self = withUnsafeTemporaryAllocation(byteCount: 21 * numberCount + (quoted?.count ?? 0) + 4, alignment: 1) { text in
             var start: Int = text.count
             func prepend(_ byte: UInt8) {
                 start -= 1
                 text[start] = byte
             }
             if let last { prepend(last) }
+            if let quoted {
+                prepend(Self.quote)
+                start -= quoted.count
+                let gap: UnsafeMutableRawBufferPointer = UnsafeMutableRawBufferPointer(rebasing: text[start...])
+                quoted.withUnsafeBytes { gap.copyMemory(from: $0) }
+                prepend(Self.quote)
+                prepend(UInt8(ascii: " "))
+            }
             for index in (0..<numberCount).reversed() {
                 var rest: UInt64 = number(index)
                 repeat {
@@ -110,20 +139,21 @@ extension [UInt8] {
         }
     }
 
-    /// False for what is no such text.
-    @inline(__always) fileprivate func forEachNumber(_ body: (UInt64) -> Void) -> Bool {
+    /// Returns the offset of the first byte that is neither a digit nor a space, or `count`.
+    @inline(__always) fileprivate func forEachNumber(_ body: (UInt64) -> Void) -> Int {
         var number: UInt64 = 0
-        for byte in self {
+        for offset in indices {
+            let byte: UInt8 = self[offset]
             if byte == UInt8(ascii: " ") {
                 body(number)
                 number = 0
             } else {
-                guard UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte else { return false }
+                guard UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte else { return offset }
                 number = number &* 10 &+ UInt64(byte - UInt8(ascii: "0"))
             }
         }
         body(number)
-        return true
+        return count
     }
 }
 
@@ -132,7 +162,7 @@ extension [UInt64] {
     package init?(text: [UInt8]) {
         self = []
         reserveCapacity(8)
-        guard text.forEachNumber({ append($0) }) else { return nil }
+        guard text.forEachNumber({ append($0) }) == text.count else { return nil }
     }
 }
 

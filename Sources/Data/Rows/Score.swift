@@ -29,7 +29,7 @@ package struct Score: Hashable, Sendable {
     package var text: [UInt8] {
         // Most scores are whole and not negative, and need no `String`.
         guard number.sign == .plus, number < 0x1p63, let whole = UInt64(exactly: number) else { return [UInt8](description.utf8) }
-        return [UInt8](numberCount: 1, followedBy: nil) { _ in whole }
+        return [UInt8](numberCount: 1, quoting: nil, followedBy: nil) { _ in whole }
     }
 }
 

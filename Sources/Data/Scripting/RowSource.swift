@@ -53,7 +53,6 @@ extension RowSource {
 struct RowsUnavailable: Error {}
 
 extension QuickRows: RowSource {
-    var featureLevel: UInt16 { FeatureLevel.v3.rawValue }
     var isRemote: Bool { false }
 
     func find(_ keys: [Key]) throws -> [FoundRow?] { try keys.map(row) }

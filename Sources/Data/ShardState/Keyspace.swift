@@ -6,6 +6,7 @@ struct Keyspace<Base: ReadableRows> {
     let rows: Base
     let transfers: KeyTransfers
     let isSecondLevel: Bool
+    let isFourthLevel: Bool
 
     func size(of database: Database) -> Int64 { transfers.size(of: database, rowCount: rows.size(of: database)) }
 
@@ -32,14 +33,35 @@ struct Keyspace<Base: ReadableRows> {
     /// A row that exists during the whole scan is returned exactly once, because ids neither change nor come back.
     func page(after: UInt64, count: Int, pattern: Bytes?, _ kind: KeyKind?, in database: Database?) throws -> Outcome {
         let limit = min(max(count, 1), scanCountMax)
-        let found = try rows.keys(after: after, limit: limit)
-        let isLast = found.count < limit || found.last.map { $0.id >= rows.largestID } ?? true
-        let next = isLast ? 0 : found.last?.id ?? 0
-        var keys = transfers.servesAll ? found.map(\.key) : found.map(\.key).filter(transfers.shows)
-        if let database, rows.size(of: database) != rows.count { keys = keys.filter { Database(of: $0) == database } }
+        var (keys, next): ([Key], UInt64) = try shownKeys(after: after, limit: limit, in: database)
         if let glob = pattern.map({ Glob($0) }) { keys = keys.filter { glob.matches(name(of: $0, in: database)) } }
         if let kind { keys = try keys.filter { try rows.state(of: $0).map { KeyKind($0.kind) == kind } ?? false } }
         return .page(next: next, keys: keys.map { name(of: $0, in: database) })
+    }
+
+    /// From feature level 4 on, the rows of other databases and of other shards do not count towards a client's limit.
+    private func shownKeys(after: UInt64, limit: Int, in database: Database?) throws -> ([Key], next: UInt64) {
+        let size: UInt64 = database.map(rows.size) ?? rows.count
+        let hasOthers: Bool = size != rows.count
+        let fills: Bool = isFourthLevel && database != nil
+        if fills, size == 0 { return ([], 0) }
+        let rowsMax: Int = fills ? scanCountMax : limit
+        var keys: [Key] = []
+        var position: UInt64 = after
+        var readCount: Int = 0
+        while keys.count < limit, readCount < rowsMax {
+            let wanted: Int = min(max(limit, readCount), rowsMax - readCount)
+            let found: [(id: UInt64, key: Key)] = try rows.keys(after: position, limit: wanted)
+            for row in found where keys.count < limit {
+                position = row.id
+                if transfers.servesAll || transfers.shows(row.key), !hasOthers || Database(of: row.key) == database { keys.append(row.key) }
+            }
+            if position >= rows.largestID || found.count < wanted && position >= found.last?.id ?? 0 { return (keys, 0) }
+            // The page has the whole database, unless it lists a key that its own transaction has deleted.
+            if fills, keys.count == size, try keys.allSatisfy({ try rows.state(of: $0) != nil }) { return (keys, 0) }
+            readCount += wanted
+        }
+        return (keys, position)
     }
 
     /// Release 0.2.0 shows the keys of the first database as they are stored. Its replicas keep such outcomes, so its entries have to give the same.

@@ -256,8 +256,8 @@ package struct StateMachine: Hashable, Sendable {
     }
 
     /// A script carries out its writes through this.
-    package func perform(_ write: AnyWrite, slot: UInt64, on rows: inout some Rows) throws -> Outcome {
-        try interpreter.perform(write, slot: slot, on: &rows)
+    package func perform(_ write: AnyWrite, slot: UInt64, on rows: inout some Rows, isFourthLevel: Bool = true) throws -> Outcome {
+        try interpreter.perform(write, slot: slot, on: &rows, isFourthLevel: isFourthLevel)
     }
 
     /// The shard's time at `groupTime`. Nil unless a `GET` of the key may go straight to the rows. It is mutating so that the caller does not

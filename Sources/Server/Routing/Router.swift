@@ -31,6 +31,11 @@ package struct RouterClock {
 package protocol NodeDescriber: AnyObject {
     func statusJSON(completion: @escaping (String) -> Void)
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void)
+    func resetStatistics()
+}
+
+extension NodeDescriber {
+    package func resetStatistics() {}
 }
 
 /// Routes every command of this node's clients to the shard that owns its keys. If the keys belong to several shards, its `Coordinator`
@@ -135,12 +140,14 @@ package final class Router: CommandService {
             coordinate(.mutation(.procedure(procedure)), connection, completion) { completion(.failed(.needsOtherShardBelowLevel)) }
         case .localQuery(let query): return route(.query(query), isLocal: true, connection, completion: completion)
         case .scan(let cursor, let count, let pattern, let isLocal, let kind, let database):
-            scan(from: ScanCursor(rawValue: cursor), isLocal: isLocal, connection, completion: completion) {
-                .scan(after: $0, count: count, pattern: pattern, kind: kind, in: database)
+            func read(_ step: ScanStep, count: Int, completion: @escaping (ServiceReply) -> Void) {
+                let query: Query = .scan(after: step.after, count: count, pattern: pattern, kind: kind, in: database)
+                execute(.query(query), at: step.ordinal, isLocal: isLocal, connection: connection, completion: completion)
             }
+            ScanPage(count: count, cluster: { self.cluster }, read: read, completion: completion).fill(from: cursor)
         case .count(let isLocal, let database):
             counts(isLocal: isLocal, in: database, connection, failure: completion) { completion(.outcome(.integer($0.reduce(0, &+)))) }
-        case .databaseSizes: databaseSizes(completion: completion)
+        case .keyCounts: keyCounts(completion: completion)
         case .randomKey(let isLocal, let database): randomKey(isLocal: isLocal, in: database, completion: completion)
         }
         return nil
@@ -207,6 +214,8 @@ package final class Router: CommandService {
     package func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {
         describer.info(completion: completion)
     }
+
+    package func resetStatistics() { describer.resetStatistics() }
 
     private func route(_ command: Command, isLocal: Bool, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) -> Int?
     {
@@ -363,16 +372,16 @@ extension Router {
     private typealias Completion = (ServiceReply) -> Void
 
     /// Reads this datacenter's replicas.
-    private func databaseSizes(completion: @escaping Completion) {
+    private func keyCounts(completion: @escaping Completion) {
         gather(shardCount) {
-            lanes[$0].execute(.query(.databaseSizes), isLocal: true, completion: $1)
+            lanes[$0].execute(.query(.keyCounts), isLocal: true, completion: $1)
         } then: { replies in
-            var sizes = [Int64](repeating: 0, count: Database.count)
+            var sum: KeyCounts = KeyCounts()
             for reply in replies {
-                guard case .outcome(.integers(let numbers)) = reply, numbers.count == sizes.count else { return completion(reply) }
-                for (index, number) in numbers.enumerated() { sizes[index] &+= number ?? 0 }
+                guard case .outcome(let outcome) = reply, let counts = KeyCounts(outcome) else { return completion(reply) }
+                sum.add(counts)
             }
-            completion(.outcome(.integers(sizes)))
+            completion(.outcome(sum.outcome))
         }
     }
 
@@ -429,22 +438,6 @@ extension Router {
         return counts.firstIndex { count in
             rest -= count
             return rest < 0
-        }
-    }
-
-    /// Reads one page from one shard. Shards follow each other in the order of their ranges. A cursor that no `SCAN` returned ends the
-    /// scan, as in Redis.
-    private func scan(
-        from cursor: ScanCursor, isLocal: Bool, _ connection: ConnectionID, completion: @escaping Completion,
-        page: (_ after: UInt64) -> Query
-    ) {
-        guard let step = ScanStep(at: cursor, in: cluster) else { return completion(.outcome(.page(next: 0, keys: []))) }
-        execute(.query(page(step.after)), at: step.ordinal, isLocal: isLocal, connection: connection) { reply in
-            guard case .outcome(.page(let next, let keys)) = reply else { return completion(reply) }
-            guard let following = step.cursor(next: next) else {
-                return completion(.failed(.unavailable("row ids above \(ScanCursor.rowMax) can't be scanned")))
-            }
-            completion(.outcome(.page(next: following, keys: keys)))
         }
     }
 }

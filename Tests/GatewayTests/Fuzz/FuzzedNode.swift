@@ -101,7 +101,9 @@ final class EncodingService: CommandService {
     func entry(for mutation: Mutation) -> [UInt8] {
         let slot = table.appliedUpTo + 1
         var bytes = SessionCommand(session: Self.session, sequence: slot, answeredBelow: slot, mutation: mutation, time: 1000 + slot).bytes
-        if slot.isMultiple(of: 2), SessionCommand.needsLimits(bytes) { SessionCommand.add(answerBytesMax: 600, workMax: 100, to: &bytes) }
+        if slot.isMultiple(of: 2), SessionCommand.needsLimits(bytes) {
+            SessionCommand.add(answerBytesMax: 600, workMax: 100, isFourthLevel: slot.isMultiple(of: 4), to: &bytes)
+        }
         return bytes
     }
 
@@ -155,7 +157,7 @@ final class EncodingService: CommandService {
         case .scan(let cursor, let count, let pattern, _, let kind, let database):
             completion(reply(to: .query(.scan(after: cursor, count: count, pattern: pattern, kind: kind, in: database))))
         case .count: completion(reply(to: .query(.count)))
-        case .databaseSizes: completion(reply(to: .query(.databaseSizes)))
+        case .keyCounts: completion(reply(to: .query(.keyCounts)))
         case .randomKey(_, let database): completion(reply(to: .query(.randomKey(seed: table.appliedUpTo, in: database))))
         }
         return 0

@@ -29,7 +29,8 @@ final class ProcedureCall: Sendable {
             session: id.session, sequence: id.sequence, answeredBelow: answeredBelow, previous: previous,
             mutation: .transaction(level >= .v3 ? effects.with(preconditions: preconditions) : effects),
             time: offset.groupTime(of: preconditions.time),
-            answerBytesMax: level >= .v3 ? UInt32(Outcome.bytesMax) : nil, workMax: level >= .v3 ? workMax : nil)
+            answerBytesMax: level >= .v3 ? UInt32(Outcome.bytesMax) : nil, workMax: level >= .v3 ? workMax : nil,
+            isFourthLevel: level >= .v4)
     }
 
     /// An entry that only answers with an error. Unlike a refusal, it is final whichever other attempts are under way, and the commands

@@ -21,6 +21,7 @@ final class ProcedureJob: TableJob {
     struct Moment {
         /// The group's time.
         let time: UInt64
+        let level: FeatureLevel
         /// The table has been given the proposals below this number.
         let appliedBelow: UInt64
         /// The table has been given all that is chosen.
@@ -154,7 +155,7 @@ private struct Run {
                 Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply), Preconditions(time: time), offset, at: .v3)
             return call.procedure.isFirstAttempt ? .read(reply: Procedure.diskFullReply) { entry } : .entry(entry.bytes)
         }
-        let entry = call.entry(result.transaction, rows.preconditions, offset, at: .v3)
+        let entry = call.entry(result.transaction, rows.preconditions, offset, at: moment.level)
         if !machine.deferred.isIdle || tail.takesLocks, case let used = Footprint(.mutation(entry.mutation)),
             machine.deferred.overlap(used) || tail.willLock(used)
         {
@@ -192,6 +193,7 @@ private struct Run {
     {
         let rows = QuickRows(tail, machine, at: time, showsOnlyApplied: showsOnlyApplied, stepsMax: stepsMax)
         rows.horizon = moment.horizon
+        rows.featureLevel = moment.level.rawValue
         let result = port.run(procedure, rows: rows)
         if let failure = rows.failure, !(failure is NeedsOwnThread || failure is KeysLocked) { throw failure }
         usedSteps += stepsMax - tail.table.stepsLeft

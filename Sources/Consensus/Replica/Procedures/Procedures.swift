@@ -166,7 +166,7 @@ final class Procedures {
         let proposals = replica.proposals.number(all: tail == nil, proceduresMax: replica.isQuorumNear ? .max : Self.farJobCountMax)
         guard let first = replica.proposals.firstNumber, !proposals.isEmpty else { return }
         let moment = ProcedureJob.Moment(
-            time: time, appliedBelow: first, isTableCurrent: replica.isTableCurrent, horizon: replica.horizon,
+            time: time, level: replica.status.level, appliedBelow: first, isTableCurrent: replica.isTableCurrent, horizon: replica.horizon,
             refusesWrites: replica.status.refusesWrites,
             unloggedUpTo: unloggedUpTo, conflicts: conflicts)
         let next = ProcedureJob(proposals, over: tail.take() ?? .empty, at: moment, port: quick, stepsMax: stepsMax)

@@ -22,6 +22,8 @@ package final class QuickRows {
     private var missesOpenWrite: Bool = false
     /// The table has what is chosen as of this horizon.
     var horizon = ReadHorizon()
+    /// The level under which its writes enter the log.
+    package internal(set) var featureLevel: UInt16 = FeatureLevel.v3.rawValue
     /// `NeedsOwnThread`, `KeysLocked`, or an error of the table.
     private(set) var failure: (any Error)?
 

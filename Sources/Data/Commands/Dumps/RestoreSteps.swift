@@ -8,13 +8,14 @@ struct RestoreSteps {
     let collection: FlatCollection<PackedStrings>
     let key: Key
     let expiry: Expiry
+    let context: OperationContext
 
     /// Returns whether the key has the collection now.
-    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, slot: UInt64) throws -> Bool {
+    func proceed(_ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
         let strings = collection.strings
         let numbers = collection.numbers
         guard collection.kind != .sortedSet else {
-            return try SortedSetDraft.proceed(&progress, for: key, expiry: expiry, on: &rows, slot: slot) { draft, progress, rows in
+            return try SortedSetDraft.proceed(&progress, for: key, expiry: expiry, on: &rows, slot: context.slot) { draft, progress, rows in
                 try Self.forEach(below: strings.count, &progress, work: Work.lookUp + Work.write) { index in
                     let subkey = MemberSubkey.of(strings[index])
                     let score = Score(operand: numbers[index])
@@ -32,11 +33,11 @@ struct RestoreSteps {
                 try Self.forEach(below: strings.count, &progress, work: Work.write) { try draft.push(strings[$0], at: .right, in: &rows) }
             case .set, .sortedSet:
                 try Self.forEach(below: strings.count, &progress, work: Work.lookUp + Work.write) {
-                    try draft.addMember(strings[$0], in: &rows)
+                    try draft.addMember(strings[$0], in: &rows, context)
                 }
             }
         progress.draft = draft.header
-        if isDone { try draft.finishDraft(in: &rows, expiry: expiry, slot: slot) }
+        if isDone { try draft.finishDraft(in: &rows, expiry: expiry, slot: context.slot) }
         return isDone
     }
 
@@ -55,7 +56,7 @@ struct RestoreSteps {
         let work = times.isEmpty ? Work.lookUp + Work.write : OpenCollection.fieldExpiryWork
         return try Self.forEach(below: strings.count / 2, &progress, work: work) { index in
             let field = MemberSubkey.of(strings[2 * index])
-            try hash.putField(strings[2 * index + 1], at: field, insteadOf: rows.element(field, of: hash.header), in: &rows)
+            try hash.putField(strings[2 * index + 1], at: field, insteadOf: rows.element(field, of: hash.header), in: &rows, context)
             if !times.isEmpty, times[index] > 0 { try hash.setExpiry(UInt64(times[index]), ofFieldAt: field, in: &rows) }
         }
     }

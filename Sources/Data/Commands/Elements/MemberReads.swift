@@ -94,6 +94,16 @@ struct MemberScan: ReadOperation {
         let glob = pattern.map { Glob($0) }
         let due = try rows.dueFields(of: collection)
         var answer: [Bytes] = []
+        func append(_ element: Element) {
+            let member: Bytes = MemberSubkey.member(element.subkey)
+            guard glob?.matches(member) ?? true, !due.contains(element.subkey) else { return }
+            answer.append(member)
+            if hasValues { answer.append(element.shownValue(in: kind)) }
+        }
+        if cursor == 0, let all = try rows.smallMembers(of: collection, in: context) {
+            for element in all { append(element) }
+            return .page(next: 0, keys: answer)
+        }
         var seen = 0
         var last = UInt64(0)
         var isAtEnd = true
@@ -105,10 +115,7 @@ struct MemberScan: ReadOperation {
             }
             seen = seen + 1
             last = hash
-            let member = MemberSubkey.member(element.subkey)
-            guard glob?.matches(member) ?? true, !due.contains(element.subkey) else { return true }
-            answer.append(member)
-            if hasValues { answer.append(element.shownValue(in: kind)) }
+            append(element)
             return true
         }
         return .page(next: isAtEnd ? 0 : last &+ 1, keys: answer)
@@ -165,10 +172,13 @@ struct RandomMembers: ReadOperation {
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let collection = try rows.collection(of: key, kind) else { return isSingle ? .value(nil) : .values([]) }
-        var draw = MemberDraw(collection, without: try rows.dueFields(of: collection), seed: seed)
+        let due: Set<Bytes> = try rows.dueFields(of: collection)
+        var draw = MemberDraw(collection, without: due, seed: seed)
         if isSingle { return .value(try draw.next(from: rows).map { MemberSubkey.member($0.subkey) }) }
         let wanted = Int(clamping: count.magnitude)
-        guard let drawn = count < 0 ? try draw.repeatedly(wanted, from: rows) : try draw.distinct(wanted, from: rows) else {
+        let all: [Element]? =
+            try count < collection.count ? nil : rows.smallMembers(of: collection, in: context)?.filter { !due.contains($0.subkey) }
+        guard let drawn = try all ?? (count < 0 ? draw.repeatedly(wanted, from: rows) : draw.distinct(wanted, from: rows)) else {
             return .failed(.answersTooLarge)
         }
         var answer = BoundedAnswer()

@@ -13,6 +13,10 @@ enum MemberSubkey {
     static func member(_ subkey: Bytes) -> Bytes {
         subkey.withUnsafeBytes { Bytes(UnsafeRawBufferPointer(rebasing: $0[min(nameOffset, $0.count)...])) }
     }
+    static func memberLength(_ subkey: Bytes) -> Int { subkey.count - nameOffset }
+    static func integer(_ subkey: Bytes) -> Int64? {
+        subkey.withUnsafeBytes { Int64(digits: UnsafeRawBufferPointer(rebasing: $0[min(nameOffset, $0.count)...])) }
+    }
     static func isMember(_ subkey: Bytes) -> Bool { subkey.first == 1 }
     static func hash(at subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }
 }

@@ -30,16 +30,42 @@ enum SetOperation: Int64, Hashable, Sendable {
 
     /// Passes on the next members of the scanned sources, of which `progress.count` are done. Returns false if more steps are needed.
     func scanSources<Base: Rows>(
-        _ sources: [Collection?], _ progress: inout WriteProgress, in rows: inout Base, _ body: (Element, Int, inout Base) throws -> Void
+        _ sources: [Collection?], isOrdered: Bool = false, _ progress: inout WriteProgress, in rows: inout Base,
+        _ body: (Element, Int, inout Base) throws -> Void
     ) throws -> Bool {
         let work = Work.write + Work.lookUp * (self == .union ? 1 : sources.count)
         for (index, source) in scanned(of: sources).dropFirst(progress.count) {
-            let (page, isLast) = try progress.page(of: MemberSubkey.all, source, in: rows, work: work)
+            let (page, isLast) =
+                try isOrdered && source.count <= SmallCollection.countMax
+                ? progress.orderedPage(of: source, in: rows, work: work) : progress.page(of: MemberSubkey.all, source, in: rows, work: work)
             for member in page { try body(member, index, &rows) }
             guard isLast else { return false }
             progress.count += 1
             if progress.room <= 0 { return false }
         }
         return true
+    }
+}
+
+extension WriteProgress {
+    /// The next members of a small set, in the order in which a command without steps takes them. `numbers` has how many are done.
+    fileprivate mutating func orderedPage(of set: Collection, in rows: some ReadableRows, work: Int) throws -> (
+        elements: [Element], isLast: Bool
+    ) {
+        let doneCount: Int = Int(clamping: numbers.first ?? 0)
+        var page: [Element] = []
+        var position: Int = 0
+        var isLast: Bool = true
+        try rows.forEachMember(of: set, isOrdered: true) { member in
+            position += 1
+            guard position > doneCount else { return true }
+            isLast = room > 0 || page.isEmpty
+            guard isLast else { return false }
+            room -= Work.ofReading(member) + work
+            page.append(member)
+            return true
+        }
+        numbers = isLast ? [] : [UInt64(doneCount + page.count)]
+        return (page, isLast)
     }
 }

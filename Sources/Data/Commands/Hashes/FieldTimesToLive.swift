@@ -202,7 +202,7 @@ struct HashSetWithTTL: WriteOperation {
         let holds: Bool = try conditionsHold(for: hash.header, in: rows)
         for (field, value) in fieldsAndValues.inPairs where holds {
             let subkey = MemberSubkey.of(field)
-            try hash.putField(value, at: subkey, insteadOf: rows.element(subkey, of: hash.header), in: &rows)
+            try hash.putField(value, at: subkey, insteadOf: rows.element(subkey, of: hash.header), in: &rows, context)
             try hash.setTimeToLive(timeToLive, of: Element(subkey: subkey, value: value), in: &rows)
         }
         try hash.finish(in: &rows, slot: context.slot)
@@ -220,7 +220,8 @@ struct HashSetWithTTL: WriteOperation {
     }
 
     func events(for key: Key) -> [KeyEvent] {
-        [.hash("hset")] + (timeToLive == .unlimited || timeToLive == .unchanged ? [] : [timeToLive.fieldEvent])
+        if timeToLive == .unlimited || timeToLive == .unchanged { return [.hash("hset")] }
+        return [.hash("hset"), .hash("hexpire")] + (timeToLive == .until(0) ? [timeToLive.fieldEvent] : [])
     }
 
     var redisCommand: CommandText {
@@ -274,7 +275,7 @@ struct HashTimes: ReadOperation {
 }
 
 extension TimeToLive {
-    fileprivate var fieldEvent: KeyEvent { .hash(self == .milliseconds(0) || self == .until(0) ? "hexpired" : "hexpire") }
+    fileprivate var fieldEvent: KeyEvent { .hash(self == .until(0) ? "hexpired" : "hexpire") }
 }
 
 extension HashExpire: SlicedWrite {

@@ -33,7 +33,7 @@ struct HashAll: ReadOperation {
         guard let hash = try rows.collection(of: key, .hash) else { return .values([]) }
         let due = try rows.dueFields(of: hash)
         var answer = BoundedAnswer(expecting: Int(clamping: hash.count &* 2))
-        try rows.forEachElement(in: MemberSubkey.all, of: hash) { element in
+        try rows.forEachMember(of: hash, isOrdered: context.isFourthLevel) { element in
             if !due.isEmpty, due.contains(element.subkey) { return true }
             if withFields { answer.append(MemberSubkey.member(element.subkey)) }
             if withValues { answer.append(element.value) }

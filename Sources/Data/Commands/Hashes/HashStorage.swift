@@ -63,7 +63,7 @@ extension Rows {
         guard due.count > limit else { return true }
         for order in due.dropLast() {
             let subkey = FieldExpiry.field(atOrder: order.subkey)
-            if let field = try wholeElement(subkey, of: hash.header) { try hash.removeField(field, from: &self) }
+            if let field = try wholeElement(subkey, of: hash.header) { try hash.expireField(field, in: &self) }
         }
         try hash.finish(in: &self, slot: slot)
         return false
@@ -78,7 +78,7 @@ extension Rows {
 
     private mutating func removingDueFields(of hash: consuming OpenCollection) throws -> OpenCollection {
         for field in try dueFields(of: hash.header).sorted(by: { $0.precedes($1) }) {
-            if let due = try wholeElement(field, of: hash.header) { try hash.removeField(due, from: &self) }
+            if let due = try wholeElement(field, of: hash.header) { try hash.expireField(due, in: &self) }
         }
         return hash
     }
@@ -89,8 +89,10 @@ extension OpenCollection {
     static let fieldExpiryWork: Int = 4 * (Work.lookUp + Work.write)
 
     /// `old` is the value that the field has; nil for a new field. The field keeps its TTL.
-    mutating func putField(_ value: Bytes, at field: Bytes, insteadOf old: Bytes?, in rows: inout some Rows) throws {
-        if old == nil { header.count += 1 }
+    mutating func putField(_ value: Bytes, at field: Bytes, insteadOf old: Bytes?, in rows: inout some Rows, _ context: OperationContext)
+        throws
+    {
+        if old == nil { try countMember(at: field, in: rows, context) }
         try put(value, at: field, insteadOf: old, in: &rows)
     }
 
@@ -117,12 +119,18 @@ extension OpenCollection {
         case .at(let time)?: try setExpiry(time, ofFieldAt: field.subkey, in: &rows)
         case .never?: try setExpiry(nil, ofFieldAt: field.subkey, in: &rows)
         case .unchanged?: break
-        case nil: try removeField(field, from: &rows)
+        case nil: try expireField(field, in: &rows)
         }
+    }
+
+    fileprivate mutating func expireField(_ field: Element, in rows: inout some Rows) throws {
+        try removeField(field, from: &rows)
+        rows.note(expired: ExpiredCounts(fields: 1))
     }
 
     mutating func removeField(_ field: Element, from rows: inout some Rows) throws {
         try setExpiry(nil, ofFieldAt: field.subkey, in: &rows)
+        try removeFromOrder(field.subkey, in: rows)
         try remove(field, from: &rows)
         // Release 0.2.0 has logged expiry for half-copied hashes, which have more fields than their rows say. The next copy replaces them.
         header.count -= min(header.count, 1)

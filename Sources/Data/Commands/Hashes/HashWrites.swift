@@ -44,7 +44,7 @@ package struct HashSet: WriteOperation {
             let subkey = MemberSubkey.of(field)
             let old = try rows.element(subkey, of: hash.header)
             if old == nil { added += 1 } else if onlyIfAbsent { continue }
-            try hash.putField(value, at: subkey, insteadOf: old, in: &rows)
+            try hash.putField(value, at: subkey, insteadOf: old, in: &rows, context)
             try hash.setExpiry(nil, ofFieldAt: subkey, in: &rows)
         }
         try hash.finish(in: &rows, slot: context.slot)
@@ -115,7 +115,7 @@ package struct HashIncrement: WriteOperation {
     }
 
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        try rows.changeField(field, of: key, slot: context.slot) { old in
+        try rows.changeField(field, of: key, in: context) { old in
             guard let number = old.map(\.asInteger) ?? 0 else { return (nil, .failed(.fieldNotAnInteger)) }
             let (sum, overflows) = number.addingReportingOverflow(amount)
             return overflows ? (nil, .failed(.overflow)) : (Bytes(String(sum).utf8), .integer(sum))
@@ -156,7 +156,7 @@ struct HashIncrementDecimal: WriteOperation {
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        try rows.changeField(field, of: key, slot: context.slot) { old in
+        try rows.changeField(field, of: key, in: context) { old in
             guard let number = old.map(DecimalNumber.init(text:)) ?? .zero, let amount = DecimalNumber(text: amount) else {
                 return (nil, .failed(.fieldNotADecimal))
             }
@@ -173,14 +173,14 @@ struct HashIncrementDecimal: WriteOperation {
 extension Rows {
     /// `change` gets the field's value, and returns the new one; nil leaves the field as it is. Due fields are removed in either case.
     fileprivate mutating func changeField(
-        _ field: Bytes, of key: Key, slot: UInt64, _ change: (Bytes?) -> (value: Bytes?, outcome: Outcome)
+        _ field: Bytes, of key: Key, in context: OperationContext, _ change: (Bytes?) -> (value: Bytes?, outcome: Outcome)
     ) throws -> Outcome {
         var hash = try openHash(key)
         let subkey = MemberSubkey.of(field)
         let old = try element(subkey, of: hash.header)
         let (value, outcome) = change(old)
-        if let value { try hash.putField(value, at: subkey, insteadOf: old, in: &self) }
-        try hash.finish(in: &self, slot: slot)
+        if let value { try hash.putField(value, at: subkey, insteadOf: old, in: &self, context) }
+        try hash.finish(in: &self, slot: context.slot)
         return outcome
     }
 }

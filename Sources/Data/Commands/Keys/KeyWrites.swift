@@ -167,6 +167,7 @@ package struct CopyKey: WriteOperation {
             }
             copy.header.count = collection.count
             copy.header.details = collection.details
+            copy.header.order = collection.order
             copy.touch()
             try copy.finish(in: &rows, expiry: state.expiry, slot: context.slot)
         }
@@ -183,6 +184,7 @@ package struct CopyKey: WriteOperation {
         for element in page { try copy.put(element.value, at: element.subkey, insteadOf: nil, in: &rows) }
         copy.header.count = source.count
         copy.header.details = source.details
+        copy.header.order = source.order
         progress.draft = copy.header
         guard isLast else { return nil }
         try copy.finishDraft(in: &rows, expiry: state.expiry, slot: context.slot)

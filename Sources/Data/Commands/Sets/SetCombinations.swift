@@ -1,3 +1,4 @@
+import RESP
 import Rows
 
 /// Returns the union, intersection or difference of sets, or only its size.
@@ -40,18 +41,22 @@ struct SetCombine: ReadOperation {
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         if let countLimit {
             var count: Int64 = 0
-            try operation.forEachMember(of: keys, in: rows) { _ in
+            try operation.forEachMember(of: keys, in: rows, isOrdered: false) { _ in
                 count += 1
                 return count != countLimit
             }
             return .integer(count)
         }
         var answer = BoundedAnswer()
-        try operation.forEachMember(of: keys, in: rows) { subkey in
+        try operation.forEachMember(of: keys, in: rows, isOrdered: context.isFourthLevel) { subkey in
             answer.append(MemberSubkey.member(subkey))
             return !answer.isTooLong
         }
-        return answer.outcome
+        // Redis collects a union or a difference in a new set, which sorts integers.
+        guard context.isFourthLevel, keys.count > 1, operation != .intersection, answer.values.count <= SmallCollection.integersMax,
+            let ascending = SmallCollection.ascendingIndexes(of: answer.values, { $0?.asInteger })
+        else { return answer.outcome }
+        return .values(ascending.map { answer.values[$0] })
     }
 }
 
@@ -78,13 +83,12 @@ struct SetCombineInto: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         var subkeys: [Bytes] = []
-        try operation.forEachMember(of: sources, in: rows) {
+        try operation.forEachMember(of: sources, in: rows, isOrdered: context.isFourthLevel) {
             subkeys.append($0)
             return true
         }
         var set = try OpenCollection(replacing: destination, .set, in: &rows)
-        for subkey in subkeys { try set.put([], at: subkey, insteadOf: nil, in: &rows) }
-        set.header.count = UInt64(subkeys.count)
+        for subkey in subkeys { try set.addNewMember(at: subkey, in: &rows, context) }
         try set.finish(in: &rows, expiry: .never, slot: context.slot)
         return .integer(Int64(subkeys.count))
     }
@@ -93,9 +97,9 @@ struct SetCombineInto: WriteOperation {
         if progress.phase == 0 { return try applyIfShort(&progress, to: &rows, in: context) }
         let sets = try sources.map { try rows.collection(of: $0, .set) }
         var draft = OpenCollection(draft: progress, .set, for: destination, in: &rows)
-        let isDone = try operation.scanSources(sets, &progress, in: &rows) { member, index, rows in
+        let isDone = try operation.scanSources(sets, isOrdered: context.isFourthLevel, &progress, in: &rows) { member, index, rows in
             guard try operation.includes(member.subkey, of: sets, at: index, in: rows) else { return }
-            try draft.addMember(MemberSubkey.member(member.subkey), in: &rows)
+            try draft.addMember(MemberSubkey.member(member.subkey), in: &rows, context)
         }
         progress.draft = draft.header
         guard isDone else { return nil }
@@ -115,12 +119,12 @@ extension SetOperation {
     fileprivate var complexity: String { self == .intersection ? "O(N*M)" : "O(N)" }
 
     /// Calls `body` once with the subkey of each member of the result, until it returns false.
-    fileprivate func forEachMember(of keys: [Key], in rows: some ReadableRows, _ body: (Bytes) -> Bool) throws {
+    fileprivate func forEachMember(of keys: [Key], in rows: some ReadableRows, isOrdered: Bool, _ body: (Bytes) -> Bool) throws {
         let sets = try keys.map { try rows.collection(of: $0, .set) }
         var seen = Set<Bytes>()
         var isWanted = true
         for (index, set) in scanned(of: sets) where isWanted {
-            try rows.forEachElement(in: MemberSubkey.all, of: set) { element in
+            try rows.forEachMember(of: set, isOrdered: isOrdered) { element in
                 let isNew = self != .union || sets.count == 1 || seen.insert(element.subkey).inserted
                 if isNew, try includes(element.subkey, of: sets, at: index, in: rows) { isWanted = body(element.subkey) }
                 return isWanted

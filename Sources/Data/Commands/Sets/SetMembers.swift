@@ -4,14 +4,18 @@ import Rows
 /// A set has an element without a value for each member.
 extension OpenCollection {
     /// Does nothing if the set has the member.
-    mutating func addMember(_ member: Bytes, in rows: inout some Rows) throws {
+    mutating func addMember(_ member: Bytes, in rows: inout some Rows, _ context: OperationContext) throws {
         let subkey = MemberSubkey.of(member)
-        guard try rows.element(subkey, of: header) == nil else { return }
+        if try rows.element(subkey, of: header) == nil { try addNewMember(at: subkey, in: &rows, context) }
+    }
+
+    mutating func addNewMember(at subkey: Bytes, in rows: inout some Rows, _ context: OperationContext) throws {
+        try countMember(at: subkey, in: rows, context)
         try put([], at: subkey, insteadOf: nil, in: &rows)
-        header.count += 1
     }
 
     mutating func removeMember(_ member: Element, from rows: inout some Rows) throws {
+        try removeFromOrder(member.subkey, in: rows)
         try remove(member, from: &rows)
         header.count -= 1
     }
@@ -41,7 +45,7 @@ struct SetAdd: WriteOperation {
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         var set = try OpenCollection(key, .set, in: rows)
         let count = set.header.count
-        for member in members { try set.addMember(member, in: &rows) }
+        for member in members { try set.addMember(member, in: &rows, context) }
         try set.finish(in: &rows, slot: context.slot)
         return .integer(Int64(set.header.count - count))
     }

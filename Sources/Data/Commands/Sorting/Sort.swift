@@ -91,7 +91,7 @@ struct Sort: ReadOperation {
         from rows: some ReadableRows, in context: OperationContext, isBounded: Bool
     ) throws -> Result<BoundedAnswer, CommandFailure> {
         let collection = try rows.collection(of: key)
-        var elements = try collection.map { try self.elements(of: $0, in: rows) } ?? []
+        var elements = try collection.map { try self.elements(of: $0, in: rows, context) } ?? []
         if let collection, reorders(collection.kind) {
             var entries: [SortEntry] = []
             for element in elements {
@@ -121,6 +121,7 @@ struct Sort: ReadOperation {
         if isUnsorted || isByText && weightPattern.isEmpty { return SortEntry(element: element) }
         let weight: Bytes? = weightPattern.isEmpty ? element : try value(of: weightPattern, for: element, in: rows, context)
         guard !isByText, let weight else { return SortEntry(element: element, text: weight ?? []) }
+        if weight.isEmpty, context.isFourthLevel { return SortEntry(element: element) }
         return Double(String(decoding: weight, as: UTF8.self)).flatMap { $0.isNaN ? nil : SortEntry(element: element, number: $0) }
     }
 
@@ -136,11 +137,13 @@ struct Sort: ReadOperation {
         try resultPatterns.isEmpty ? body(element) : resultPatterns.allSatisfy { try body(value(of: $0, for: element, in: rows, context)) }
     }
 
-    private func elements(of collection: Collection, in rows: some ReadableRows) throws -> [Bytes] {
+    private func elements(of collection: Collection, in rows: some ReadableRows, _ context: OperationContext) throws -> [Bytes] {
         switch collection.kind {
         case .hash, .stream: throw WrongKind()
         case .list: return try rows.allElements(in: ListPositions.all, of: collection).map(\.value)
-        case .set: return try rows.allElements(in: MemberSubkey.all, of: collection).map { MemberSubkey.member($0.subkey) }
+        case .set:
+            let ordered: [Element]? = try reorders(.set) ? nil : rows.smallMembers(of: collection, in: context)
+            return try (ordered ?? rows.allElements(in: MemberSubkey.all, of: collection)).map { MemberSubkey.member($0.subkey) }
         case .sortedSet:
             let range = SortedSetRange(isReversed: isUnsorted && isDescending)
             return try rows.scoredMembers(in: range, of: collection, bytesMax: .max)?.map(\.member) ?? []

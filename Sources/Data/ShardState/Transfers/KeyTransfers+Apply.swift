@@ -121,6 +121,7 @@ extension KeyTransfers {
             }
             collection.count = source.count
             collection.details = source.details
+            collection.order = source.order
             try rows.put(key, collection, expiry: expiresAt.map { .at($0) } ?? .never, slot: slot)
         case .elements(let key, let changes):
             guard var collection = try existing(key, rows) else { return false }

@@ -54,6 +54,7 @@ package enum TransferCommand: Hashable, Sendable {
 
     var neededLevel: UInt16 {
         switch self {
+        case .put(_, let parts, _) where parts.contains(where: \.hasOrder): 4
         case .claim, .callOff, .clear, .merge, .libraries, .absentKeys, .put(_, _, ignoresExpiry: true): 3
         case .begin, .takeBack, .handOver, .remove, .prepare, .put, .open: 2
         }
@@ -82,11 +83,13 @@ package enum TransferredRow: Hashable, Sendable {
     package var byteCount: Int {
         switch self {
         case .string(let key, let value, _, _): key.count + value.count + 24
-        case .collection(let key, _, _, _, _): key.count + 100
+        case .collection(let key, let collection, _, _, _): key.count + (collection.order?.count ?? 0) + 100
         case .elements(let key, let changes): changes.reduce(key.count + 8) { $0 + $1.subkey.count + ($1.value?.count ?? 0) + 6 }
         case .removed(let key): key.count + 4
         }
     }
+
+    fileprivate var hasOrder: Bool { if case .collection(_, let collection, _, _, _) = self { collection.order != nil } else { false } }
 }
 
 /// The byte form: what it is u8, then the operands in their order. Shards are u32; attempts, ids, times and slots u64; keys as in `KeyTransfer.swift`;

@@ -53,7 +53,7 @@ package struct PartRead: Hashable, Sendable {
         for key in keys where wantsRows {
             // The coordinator then asks for fewer keys.
             guard byteCount <= Outcome.transactionBytesMax else { return .failed(.answersTooLarge) }
-            found.append(.items([try Interpreter.row(of: key, in: rows), try elements(of: key, in: rows)]))
+            found.append(.items([try Interpreter.row(of: key, in: rows, withOrder: false), try elements(of: key, in: rows)]))
             byteCount += found[found.count - 1].byteCount
         }
         // A long answer must still fit into its message.
@@ -80,20 +80,21 @@ package struct PartRead: Hashable, Sendable {
         }
     }
 
+    /// The order of a small collection follows its elements, or stands in their place. A coordinator of release 0.3.0 ignores it there.
     private func elements(of key: Key, in rows: some ReadableRows) throws -> Outcome {
-        guard try rows.state(of: key)?.kind != nil, let collection = try rows.collection(of: key),
-            collection.count <= Self.smallCollection.elements
-        else { return .done }
+        guard try rows.state(of: key)?.kind != nil, let collection = try rows.collection(of: key) else { return .done }
+        let withoutElements: Outcome = collection.order.map { .value($0) } ?? .done
+        guard collection.count <= Self.smallCollection.elements else { return withoutElements }
         var found: [Bytes] = []
         var range: ElementRange = .all
         var byteCount: Int = 0
         while byteCount <= Self.smallCollection.bytes, found.count <= 6 * Self.smallCollection.elements {
             let page: [Element] = try rows.elements(in: range, of: collection.id, limit: 1 + found.count)
-            guard let last = page.last else { return .values(found) }
+            guard let last = page.last else { return .values(collection.order.map { found + [$0] } ?? found) }
             found += page.flatMap { [$0.subkey, $0.value] }
             (range, byteCount) = (range.following(last.subkey), page.reduce(byteCount) { $0 + $1.subkey.count + $1.value.count })
         }
-        return .done
+        return withoutElements
     }
 }
 
@@ -119,6 +120,15 @@ package struct PartAnswer: Sendable {
         outcomes = Array(all[3..<end])
         pages = Array(all[end...])
         guard rows.count == (read.wantsRows ? stamps.count : 0) else { return nil }
+    }
+
+    /// The order of the collection in `rows[index]`, which has only its `summary`.
+    package func order(at index: Int) -> Bytes? {
+        switch rows[index].elements {
+        case .value(let order): order
+        case .values(let strings) where !strings.count.isMultiple(of: 2): strings[strings.count - 1]
+        default: nil
+        }
     }
 }
 

@@ -36,10 +36,12 @@ package struct TransactionPart: Hashable, Sendable {
     /// The log's time and the limit on answers under which the results were fixed.
     package internal(set) var time: UInt64 = 0
     var answerBytesMax: UInt32 = 0
+    /// As in the `SessionCommand` of the prepare.
+    var isFourthLevel: Bool = false
 }
 
 /// The byte form: the identity, the state u8, the slot u64, the participants as in a commit, the footprint, milliseconds u32, the effects,
-/// the time u64, and the limit on answers u32.
+/// the time u64, and the limit on answers u32. With `isFourthLevel`, the byte 4 follows.
 extension TransactionPart: ByteForm {
     package var byteCount: Int { open.locks.byteCount + effects.byteCount + 32 * open.participants.count + 48 }
 
@@ -53,6 +55,7 @@ extension TransactionPart: ByteForm {
         effects.write(to: &writer)
         writer.write(time)
         writer.write(answerBytesMax)
+        if isFourthLevel { writer.write(4 as UInt8) }
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
@@ -64,5 +67,7 @@ extension TransactionPart: ByteForm {
         effects = try Transaction(from: &reader)
         time = try reader.read()
         answerBytesMax = try reader.read()
+        isFourthLevel = reader.remaining > 0
+        if isFourthLevel, try reader.read(UInt8.self) != 4 { throw .malformed("the feature level of a transaction") }
     }
 }

@@ -180,6 +180,7 @@ final class CrossShardView: CrossShardRows {
         if case .collection(var collection)? = row?.content {
             collections.append((shard, collection.id, key))
             collection.id = UInt64(collections.count)
+            collection.order = answer.order(at: index)
             shown = FoundRow(content: .collection(collection), expiresAt: row?.expiresAt)
         }
         let time: UInt64 = (shards[shard]?.moment ?? answer.moment).time

@@ -1,0 +1,122 @@
+import Rows
+
+/// The order in which the members of a small hash or set were added (docs/internals/collections.md, "Small collections").
+///
+/// The text has an entry for each member, in the order of their subkeys. An entry is five digits of base 32, from `0` to `O`: three for the
+/// upper 15 bits of the member's hash, and two for its position. A set of integers has no entries, since a read sorts it.
+struct MemberOrder {
+    private(set) var text: Bytes
+
+    private static let entryBytes: Int = 5
+    private static let prefixShift: UInt64 = 49
+
+    init(text: consuming Bytes) { self.text = text }
+
+    var count: Int { text.count / Self.entryBytes }
+
+    /// The index that a member's entry has, or gets. Only where entries share its prefix do the elements have to tell.
+    func index(of subkey: Bytes, isNew: Bool, in collection: Collection, _ rows: some ReadableRows) throws -> Int {
+        let wanted: Int = Self.prefix(of: subkey)
+        var first: Int = 0
+        var end: Int = count
+        while first < end {
+            let middle: Int = (first + end) / 2
+            if prefix(at: middle) < wanted { first = middle + 1 } else { end = middle }
+        }
+        while end < count, prefix(at: end) == wanted { end += 1 }
+        let otherCount: Int = end - first - (isNew ? 0 : 1)
+        guard otherCount > 0 else { return first }
+        let before: ElementRange = ElementRange(from: MemberSubkey.from(UInt64(wanted) << Self.prefixShift), to: subkey)
+        return try first + rows.elements(in: before, of: collection, limit: otherCount).count
+    }
+
+    mutating func insert(_ subkey: Bytes, at index: Int, position: Int) {
+        let number: Int = Self.prefix(of: subkey) << 10 | position
+        var entry: UInt64 = 0
+        for place in 0..<Self.entryBytes { entry = entry << 8 | UInt64(Self.digit(number >> (5 * place))) }
+        withUnsafeBytes(of: entry.littleEndian) {
+            text.insert(contentsOf: UnsafeRawBufferPointer(rebasing: $0[..<Self.entryBytes]), at: index * Self.entryBytes)
+        }
+    }
+
+    /// The members that were added later move up by one position.
+    mutating func remove(at index: Int) {
+        let removed: Int = position(at: index)
+        text.removeSubrange(index * Self.entryBytes..<(index + 1) * Self.entryBytes)
+        let count: Int = count
+        text.withUnsafeMutableBufferPointer { text in
+            for other in 0..<count {
+                let offset: Int = other &* Self.entryBytes &+ 3
+                let position: Int = Self.number(text[offset], text[offset &+ 1])
+                guard position > removed else { continue }
+                text[offset] = Self.digit((position &- 1) >> 5)
+                text[offset &+ 1] = Self.digit(position &- 1)
+            }
+        }
+    }
+
+    /// Fills in the index of the member at each position. False unless each position occurs once: the text may come from another node.
+    func fill(indexes: UnsafeMutableBufferPointer<Int16>) -> Bool {
+        guard indexes.count == count else { return false }
+        indexes.initialize(repeating: -1)
+        for index in indexes.indices {
+            let position: Int = position(at: index)
+            guard position < indexes.count, indexes[position] < 0 else { return false }
+            indexes[position] = Int16(truncatingIfNeeded: index)
+        }
+        return true
+    }
+
+    private func prefix(at index: Int) -> Int {
+        let offset: Int = index * Self.entryBytes
+        return Self.number(text[offset], text[offset + 1]) << 5 | Self.value(text[offset + 2])
+    }
+
+    private func position(at index: Int) -> Int { Self.number(text[index * Self.entryBytes + 3], text[index * Self.entryBytes + 4]) }
+
+    private static func prefix(of subkey: Bytes) -> Int { Int(MemberSubkey.hash(at: subkey) >> prefixShift) }
+    private static func digit(_ value: Int) -> UInt8 { UInt8(ascii: "0") &+ UInt8(value & 31) }
+    private static func value(_ digit: UInt8) -> Int { Int((digit &- UInt8(ascii: "0")) & 31) }
+    private static func number(_ high: UInt8, _ low: UInt8) -> Int { value(high) << 5 | value(low) }
+}
+
+extension OpenCollection {
+    /// Counts a new field or member, before its element is written. A collection that outgrows its order does not get it back.
+    mutating func countMember(at subkey: Bytes, in rows: some ReadableRows, _ context: OperationContext) throws {
+        defer { header.count += 1 }
+        if header.count == 0, context.isFourthLevel { header.order = [] }
+        guard let text = header.order.take() else { return }
+        var order: MemberOrder = MemberOrder(text: text)
+        let hasOnlyIntegers: Bool = header.kind == .set && order.count == 0
+        if hasOnlyIntegers, MemberSubkey.integer(subkey) != nil {
+            if header.count < SmallCollection.integersMax { header.order = [] }
+            return
+        }
+        guard header.count < SmallCollection.countMax(of: header.kind) else { return }
+        if hasOnlyIntegers, header.count > 0 { order = try orderOfIntegers(in: rows) }
+        guard order.count == header.count else { return }
+        let index: Int = try order.index(of: subkey, isNew: true, in: header, rows)
+        order.insert(subkey, at: index, position: order.count)
+        header.order = order.text
+    }
+
+    /// An order that lacks the member is dropped.
+    mutating func removeFromOrder(_ subkey: Bytes, in rows: some ReadableRows) throws {
+        guard header.order?.isEmpty == false, let text = header.order.take() else { return }
+        var order: MemberOrder = MemberOrder(text: text)
+        let index: Int = try order.index(of: subkey, isNew: false, in: header, rows)
+        guard index < order.count else { return }
+        order.remove(at: index)
+        header.order = order.text
+    }
+
+    private func orderOfIntegers(in rows: some ReadableRows) throws -> MemberOrder {
+        let members: [Element] = try rows.elements(in: MemberSubkey.all, of: header, limit: Int(header.count))
+        let ascending: [Int] = SmallCollection.ascendingIndexes(of: members) { MemberSubkey.integer($0.subkey) } ?? []
+        var order: MemberOrder = MemberOrder(text: [])
+        for (position, index) in ascending.enumerated().sorted(by: { $0.element < $1.element }) {
+            order.insert(members[index].subkey, at: index, position: position)
+        }
+        return order
+    }
+}

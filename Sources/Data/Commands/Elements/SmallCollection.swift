@@ -1,0 +1,97 @@
+import Rows
+
+/// A collection that Redis keeps as a listpack or an intset. Redis promises no order for it, but applications rely on the one that it has.
+///
+/// The bounds are Valkey's defaults. They decide what replicas store and answer, so they are part of the log's format.
+enum SmallCollection {
+    static let integersMax: Int = 512
+    /// The largest bound of any kind.
+    static let countMax: Int = 512
+    /// A longer member or value makes a scan take pages.
+    static let stringBytesMax: Int = 64
+    /// A read holds about this much at most to put it in order.
+    fileprivate static let bytesMax: Int = 4 << 20
+
+    static func countMax(of kind: Collection.Kind) -> Int { kind == .hash ? countMax : 128 }
+
+    /// Nil unless all items are integers.
+    static func ascendingIndexes<Item>(of items: [Item], _ integer: (Item) -> Int64?) -> [Int]? {
+        var numbers: [Int64] = []
+        for item in items {
+            guard let number = integer(item) else { return nil }
+            numbers.append(number)
+        }
+        return numbers.indices.sorted { numbers[$0] < numbers[$1] }
+    }
+
+    /// Calls `body` for each member in Redis's order, until it returns false. `members` are all of them, in the order of their subkeys.
+    @inline(__always) fileprivate static func forEach(_ members: [Element], of collection: Collection, _ body: (Element) throws -> Bool)
+        throws
+    {
+        guard let text = collection.order, !text.isEmpty else {
+            for member in sorted(members, collection.kind) { if try !body(member) { return } }
+            return
+        }
+        try withUnsafeTemporaryAllocation(of: Int16.self, capacity: members.count) { indexes in
+            let isValid: Bool = MemberOrder(text: text).fill(indexes: indexes)
+            for position in members.indices { if try !body(members[isValid ? Int(indexes[position]) : position]) { return } }
+        }
+    }
+
+    private static func sorted(_ members: [Element], _ kind: Collection.Kind) -> [Element] {
+        switch kind {
+        case .set: return ascendingIndexes(of: members) { MemberSubkey.integer($0.subkey) }?.map { members[$0] } ?? members
+        case .sortedSet:
+            return members.sorted { one, other in
+                let (left, right): (Double, Double) = (Score(bytes: one.value).number, Score(bytes: other.value).number)
+                return left != right ? left < right : MemberSubkey.member(one.subkey).precedes(MemberSubkey.member(other.subkey))
+            }
+        case .hash, .list, .stream: return members
+        }
+    }
+}
+
+extension ReadableRows {
+    /// Calls `body` for each field of a hash or member of a set, until it returns false. Without `isOrdered`, a small collection comes by
+    /// hashes like a large one, as entries below feature level 4 need it.
+    @inline(__always) func forEachMember(of collection: Collection, isOrdered: Bool, _ body: (Element) throws -> Bool) throws {
+        var pages: ElementPages = ElementPages(MemberSubkey.all, of: collection)
+        var members: [Element] = try pages.next(from: self)
+        if isOrdered, collection.count <= SmallCollection.countMax, collection.order != nil || collection.kind == .set {
+            while members.count < collection.count,
+                members.reduce(0, { $0 + $1.subkey.count + $1.value.count }) <= SmallCollection.bytesMax,
+                case let page = try pages.next(from: self), !page.isEmpty
+            {
+                members += page
+            }
+            if members.count == collection.count { return try SmallCollection.forEach(members, of: collection, body) }
+        }
+        while !members.isEmpty {
+            for member in members { if try !body(member) { return } }
+            members = try pages.next(from: self)
+        }
+    }
+
+    /// All members in Redis's order, also due fields. Nil unless Redis would scan the collection in one page.
+    func smallMembers(of collection: Collection, in context: OperationContext) throws -> [Element]? {
+        let isShort: Bool = collection.count <= SmallCollection.countMax(of: collection.kind)
+        guard context.isFourthLevel, isShort || collection.kind == .set && collection.count <= SmallCollection.integersMax else {
+            return nil
+        }
+        var members: [Element] = []
+        try forEachElement(in: MemberSubkey.all, of: collection) { member in
+            guard max(MemberSubkey.memberLength(member.subkey), member.value.count) <= SmallCollection.stringBytesMax,
+                isShort || MemberSubkey.integer(member.subkey) != nil
+            else { return false }
+            members.append(member)
+            return members.count < collection.count
+        }
+        guard members.count == collection.count else { return nil }
+        var ordered: [Element] = []
+        try SmallCollection.forEach(members, of: collection) {
+            ordered.append($0)
+            return true
+        }
+        return ordered
+    }
+}

@@ -1,0 +1,36 @@
+import Commands
+import Replica
+import Rows
+import ShardState
+import Sharding
+
+/// Reads one page of `SCAN`. Shards follow each other in the order of their ranges, and a page goes on into the next shard until it is full.
+struct ScanPage {
+    let count: Int
+    /// The map may change between two shards, as it may between two pages.
+    let cluster: () -> ClusterDescription
+    let read: (ScanStep, _ count: Int, _ completion: @escaping (ServiceReply) -> Void) -> Void
+    let completion: (ServiceReply) -> Void
+
+    /// Each shard may take a round trip.
+    private static let shardsMax: Int = 64
+
+    /// A cursor that no `SCAN` returned ends the scan, as in Redis.
+    func fill(from cursor: UInt64, found: [Key] = [], shardCount: Int = 1) {
+        guard let step = ScanStep(at: ScanCursor(rawValue: cursor), in: cluster()) else { return finish(found, next: 0) }
+        read(step, count - found.count) { reply in
+            // The keys of the shards before are served. The next page reports the failure.
+            guard case .outcome(.page(let next, let more)) = reply else {
+                return found.isEmpty ? completion(reply) : finish(found, next: cursor)
+            }
+            guard let following = step.cursor(next: next) else {
+                return completion(.failed(.unavailable("row ids above \(ScanCursor.rowMax) can't be scanned")))
+            }
+            let keys: [Key] = found.isEmpty ? more : found + more
+            guard next == 0, following != 0, keys.count < count, shardCount < Self.shardsMax else { return finish(keys, next: following) }
+            fill(from: following, found: keys, shardCount: shardCount + 1)
+        }
+    }
+
+    private func finish(_ keys: [Key], next: UInt64) { completion(.outcome(.page(next: next, keys: keys))) }
+}
