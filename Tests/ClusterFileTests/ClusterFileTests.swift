@@ -144,7 +144,7 @@ import Testing
         ("cluster: demo", "cluster: [demo]", "cluster.yaml:1: cluster: must be one plain value"),
         (
             "dc2: { datacenter", "dc2: { rack: 7, datacenter",
-            "cluster.yaml:4: nodes.dc2.rack: is not known here: the fields are datacenter, peer, client, http, listen, drained"
+            "cluster.yaml:4: nodes.dc2.rack: is not known here: the fields are datacenter, peer, client, http, listen, drained, sentinel, socket-mode, socket"
         ),
         ("dc2: { datacenter", "dc2: { datacentre", "cluster.yaml:4: nodes.dc2.datacentre: is not known here: did you mean 'datacenter'?"),
         (" client: 127.0.0.1:7002,", "", "cluster.yaml:4: nodes.dc2: has no 'client'; add it"),
@@ -188,7 +188,7 @@ import Testing
         (
             "shards:", "durability: low\nshards:",
             "cluster.yaml:6: durability: is not known here: the fields are "
-                + "cluster, nodes, replicas, placed, added, shards, reads, transport, monitoring, replace, request-timeout, staleness, keyspace-events, family-delimiter, limits, tls, users, users-file"
+                + "cluster, nodes, replicas, placed, added, shards, reads, transport, monitoring, replace, cluster-mode, request-timeout, staleness, keyspace-events, family-delimiter, limits, tls, users, users-file"
         ),
         (
             "shards:", "keyspace-events: KEQ\nshards:",

@@ -13,7 +13,14 @@ extension ClusterTests {
                 let fields = (try? RESPClient.ask(node.client, ["SENTINEL", "MASTERS"]))?.items.first?.items.compactMap(\.text) ?? []
                 return fields.count > 5 ? "\(fields[3]):\(fields[5])" : nil
             }
-            cluster.expect(Deadline(30).wait { named(by: own) == "\(own.client)" }, "a healthy node names another one")
+            // A host keeps the primary that it has got while its own node did not serve.
+            func namesItself() -> Bool {
+                _ = try? RESPClient.ask(own.client, ["SENTINEL", "RESET", "*"])
+                return named(by: own) == "\(own.client)"
+            }
+            cluster.expect(
+                Deadline(30).wait { namesItself() && others.allSatisfy { named(by: $0) == "\(own.client)" } },
+                "a healthy node names another one")
             let client = try RESPClient(own.client, seconds: 30)
             cluster.expect(try client.ask(["SET", "a", "1"]) == .ok, "the write failed")
             for node in others { cluster.pause(node) }
@@ -22,7 +29,7 @@ extension ClusterTests {
             cluster.expect(named(by: own) != "\(own.client)", "it names itself without a majority")
             cluster.expect("\(try RESPClient.ask(own.client, ["GET", "a"]))".contains("READONLY"), "it takes a command without a majority")
             for node in others { cluster.resume(node) }
-            cluster.expect(Deadline(30).wait { named(by: own) == "\(own.client)" }, "it does not come back")
+            cluster.expect(Deadline(30).wait { namesItself() }, "it does not come back")
         }
     }
 

@@ -3,6 +3,7 @@ import Gateway
 import Loops
 import NIOCore
 import NIOPosix
+import Paxos
 import Sharding
 import Synchronization
 import Testing
@@ -17,10 +18,20 @@ import Testing
                 address: Address(host: "127.0.0.1", port: port), version: "0.1.0", wallClockMicroseconds: { 0 }))
     }
 
+    private func node(port: Int, socket: UnixSocket? = nil) -> NodeDescription {
+        let address = Address(host: "127.0.0.1", port: port)
+        return NodeDescription(
+            id: NodeID(rawValue: 1), name: "n", datacenter: "D", peer: address, client: address, http: nil, socket: socket)
+    }
+
     /// Sends all bytes, then reads until the server closes the connection.
     private func converse(_ bytes: [UInt8], port: Int) async throws -> [UInt8] {
+        try await converse(bytes, at: SocketAddress(ipAddress: "127.0.0.1", port: port))
+    }
+
+    private func converse(_ bytes: [UInt8], at address: SocketAddress) async throws -> [UInt8] {
         let channel = try await ClientBootstrap(group: .singletonMultiThreadedEventLoopGroup)
-            .connect(host: "127.0.0.1", port: port) { channel in
+            .connect(to: address) { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
                 }
@@ -52,7 +63,7 @@ import Testing
         let bound = try await eventLoop.flatSubmit {
             let server = makeServer(on: eventLoop, port: 0)
             let bound = NIOLoopBound(server, eventLoop: eventLoop)
-            return server.start().map { bound }
+            return server.listen(as: node(port: 0)).map { bound }
         }.get()
         let port = try await eventLoop.submit { bound.value.gateway.address.port }.get()
         #expect(port != 0)
@@ -78,12 +89,43 @@ import Testing
         #expect(try await countReplyBytes(to: change, times: 1000, port: port) > 999 * 20_000)
 
         let failure = await #expect(throws: GatewayError.self) {
-            try await eventLoop.flatSubmit { makeServer(on: eventLoop, port: port).start() }.get()
+            try await eventLoop.flatSubmit { makeServer(on: eventLoop, port: port).listen(as: node(port: port)) }.get()
         }
         #expect(failure?.description == "client port 127.0.0.1:\(port) is in use by another process")
 
         try await eventLoop.flatSubmit { bound.value.stop() }.get()
         await #expect(throws: (any Error).self) { try await converse(request("QUIT"), port: port) }
+    }
+
+    @Test func aUnixSocketReplacesOnlyAStaleSocketAndLeavesNoFile() async throws {
+        let files = FileManager.default
+        let folder = "/tmp/decree-socket-\(UUID().uuidString)"
+        try files.createDirectory(atPath: folder, withIntermediateDirectories: false)
+        defer { try? files.removeItem(atPath: folder) }
+        let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
+        let servers = try await eventLoop.submit { NIOLoopBound([0, 0].map { makeServer(on: eventLoop, port: $0) }, eventLoop: eventLoop) }
+            .get()
+        func listen(_ index: Int, at name: String) async throws {
+            let line = node(port: 0, socket: UnixSocket(path: "\(folder)/\(name)", mode: 0o660))
+            try await eventLoop.flatSubmit { servers.value[index].listen(as: line) }.get()
+        }
+        try #require(mknod(folder + "/stale", S_IFSOCK | 0o600, 0) == 0)
+        try "kept".write(toFile: folder + "/file", atomically: false, encoding: .utf8)
+        try await listen(0, at: "stale")
+        for (name, cause) in [("stale", "another process listens"), ("file", "no socket"), ("no/folder", "No such file")] {
+            let failure = await #expect(throws: GatewayError.self) { try await listen(1, at: name) }
+            #expect(failure?.description.contains(cause) == true)
+        }
+        var status = stat()
+        try #require(lstat(folder + "/stale", &status) == 0)
+        #expect(status.st_mode == S_IFSOCK | 0o660)
+        let reply = try await converse(Array("CLIENT INFO\r\nQUIT\r\n".utf8), at: SocketAddress(unixDomainSocketPath: folder + "/stale"))
+        let line = String(decoding: reply, as: UTF8.self)
+        #expect(line.contains("addr=\(folder)/stale:0 laddr=\(folder)/stale:0 ") && line.contains(" flags=U "), "\(line)")
+        try await listen(0, at: "moved")
+        #expect(try files.contentsOfDirectory(atPath: folder).sorted() == ["file", "moved"])
+        for index in 0...1 { try await eventLoop.flatSubmit { servers.value[index].stop() }.get() }
+        #expect(try files.contentsOfDirectory(atPath: folder) == ["file"])
     }
 
     /// A client whose machine has failed sends nothing more. Without probes its connection would stay open for hours.
@@ -92,7 +134,7 @@ import Testing
         let bound = try await eventLoop.flatSubmit {
             let server = makeServer(on: eventLoop, port: 0)
             let bound = NIOLoopBound(server, eventLoop: eventLoop)
-            return server.start().map { bound }
+            return server.listen(as: node(port: 0)).map { bound }
         }.get()
         let port = try await eventLoop.submit { bound.value.gateway.address.port }.get()
         let client = try await ClientBootstrap(group: .singletonMultiThreadedEventLoopGroup).connect(host: "127.0.0.1", port: port).get()

@@ -1,83 +1,207 @@
 import Gateway
 import NIOCore
-import Paxos
+import NIOEmbedded
+import Randomness
 import ShardState
-import Sharding
 import Testing
 
 @Suite("A node as a Sentinel") struct SentinelTests {
-    /// Node n has the port 7000 + n. The first and the last are in one datacenter.
-    private struct Watch {
-        let client: TestClient
-        let cluster: ClusterDescription
-        var choice = SentinelChoice()
-        var now = NIODeadline.uptimeNanoseconds(0)
+    @Test func allNameTheNodeThatAHostHasAskedFirst() throws {
+        let cluster = SentinelCluster()
+        #expect(try cluster.named(by: 2, 1, 3) == [2, 2, 2])
+        #expect(try cluster.named(by: 3, 2, 1, to: "192.0.2.2") == [3, 3, 3])
+        #expect(try cluster.named(by: 1, 2, 3, to: "127.0.0.1") == [1, 2, 3], "these are three machines")
+        #expect(try cluster.connect(to: 1).ask("SENTINEL GET-MASTER-ADDR-BY-NAME other") == "*-1")
+    }
 
-        init(nodeCount: Int) throws {
-            client = try TestClient()
-            let nodes = (1...nodeCount).map {
-                NodeDescription(
-                    id: NodeID(rawValue: UInt16($0)), name: "n\($0)", datacenter: $0 == nodeCount ? "D1" : "D\($0)",
-                    peer: Address(host: "h", port: 7100 + $0), client: Address(host: "h", port: 7000 + $0), http: nil)
+    @Test func aHostThatAsksAllAtOnceGetsOneAnswer() throws {
+        let cluster = SentinelCluster()
+        let connections = try (1...3).map { try cluster.connect(to: $0) }
+        for connection in connections { try connection.send("SENTINEL GET-MASTER-ADDR-BY-NAME c") }
+        #expect(try Set(connections.map { try $0.received() }) == ["*2 h 7001"])
+    }
+
+    @Test func aNodeThatReturnsGetsItsHostsBackOnlyByReset() throws {
+        let cluster = SentinelCluster()
+        _ = try cluster.named(by: 1) + cluster.named(by: 2, to: "192.0.2.2")
+        let listeners = [try cluster.connect(to: 2), try cluster.connect(to: 2, from: "192.0.2.2")]
+        for listener in listeners { try listener.ask("SUBSCRIBE +switch-master") }
+        cluster.dead = [1]
+        cluster.tick(3)
+        #expect(try cluster.named(by: 2, 3) == [3, 3])
+        cluster.start(1)
+        let early = try cluster.connect(to: 1)
+        try early.send("SENTINEL GET-MASTER-ADDR-BY-NAME c")
+        cluster.tick(50)
+        #expect(try early.received() == "*2 h 7003")
+        #expect(try cluster.named(by: 1, 2, 3) == [3, 3, 3])
+        #expect(try listeners.map { try $0.received() } == ["*3 message +switch-master c h 7001 h 7003", ""])
+        #expect(try cluster.connect(to: 3).ask("SENTINEL RESET *") == ":1")
+        #expect(try cluster.named(by: 1, 2, 3) == [1, 1, 1])
+        #expect(try listeners[0].received().hasSuffix("c h 7003 h 7001"))
+    }
+
+    @Test func aNodeThatStopsHandsItsHostsOverAtOnce() throws {
+        let cluster = SentinelCluster()
+        _ = try cluster.named(by: 2)
+        let writer = try cluster.connect(to: 2)
+        cluster.stopping = [2]
+        cluster.tick()
+        #expect(try cluster.named(by: 1, 2, 3) == [1, 1, 1])
+        #expect(writer.channel.isActive)
+    }
+
+    @Test func aCutLinkMovesHostsOnlyToANodeThatReachesMoreShards() throws {
+        let cluster = SentinelCluster()
+        cluster.cuts = [[1, 2]]
+        cluster.tick(10)
+        #expect(try cluster.named(by: 2, 1, 3) == [2, 2, 2])
+        cluster.gaps = [1: 1, 2: 1, 3: 1]
+        cluster.tick(100)
+        #expect(try cluster.named(by: 2, 1, 3) == [2, 2, 2])
+        cluster.gaps = [2: 1]
+        cluster.tick(40)
+        #expect(try cluster.named(by: 2, 1, 3) == [1, 1, 1])
+        #expect(try cluster.connect(to: 2).ask("SENTINEL CKQUORUM c").hasPrefix("-NOQUORUM"))
+    }
+
+    @Test func aNodeServesBesideThoseOfAnEarlierRelease() throws {
+        let cluster = SentinelCluster()
+        cluster.mute = [2, 3]
+        cluster.start(1)
+        cluster.tick(12)
+        #expect(try cluster.named(by: 1) == [1])
+        cluster.stopping = [1]
+        cluster.tick()
+        #expect(try cluster.named(by: 1) == [3])
+    }
+
+    @Test(arguments: UInt64(1)...20) func afterAnyFaultsAllAgreeOnALivingNodeAndKeepIt(seed: UInt64) throws {
+        var random = SplitMix64(seed: seed)
+        let cluster = SentinelCluster(nodeCount: 5)
+        for _ in 0..<20 {
+            let node = Int.random(in: 1...5, using: &random)
+            switch Int.random(in: 0..<5, using: &random) {
+            case 0: cluster.isolate(node, Int.random(in: 1...5, using: &random))
+            case 1: cluster.cuts.insert([node, Int.random(in: 1...5, using: &random)])
+            case 2: cluster.cuts = []
+            case 3: cluster.start(node)
+            default: _ = try cluster.named(by: node)
             }
-            cluster = ClusterDescription(name: "c", nodes: nodes, shards: [], settings: ClusterSettings())
+            cluster.tick(Int.random(in: 0...8, using: &random))
         }
-
-        mutating func tick(_ count: Int = 1, reaching nodes: UInt16...) {
-            for _ in 0..<count {
-                now = now + SentinelChoice.interval
-                let (reached, hasMajority) = (Set(nodes.map { NodeID(rawValue: $0) }), 2 * (nodes.count + 1) > cluster.nodes.count)
-                client.gateway.sentinelClients.use(
-                    choice.view(of: cluster, at: cluster.nodes[0], reached: reached, hasMajority: hasMajority, now: now))
-            }
-        }
-
-        var named: String { get throws { String(try client.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "c").dropLast().suffix(4)) } }
+        cluster.cuts = []
+        cluster.dead = [5]
+        cluster.tick(20)
+        let named = Set(try cluster.named(by: 1, 2, 3, 4))
+        #expect(named.count == 1 && named.isSubset(of: [1, 2, 3, 4]))
+        cluster.start(5)
+        cluster.tick(20)
+        #expect(try Set(cluster.named(by: 5, 4, 3, 2, 1)) == named)
     }
 
     @Test func itNamesItselfUntilItHasMissedTheMajorityTwice() throws {
-        var watch = try Watch(nodeCount: 3)
-        watch.tick(reaching: 2)
-        watch.tick(reaching: 2, 3)
-        watch.tick()
-        #expect(try watch.named == "7001")
+        let cluster = SentinelCluster()
+        cluster.isolate(1)
+        cluster.tick()
+        #expect(try cluster.named(by: 1) == [1])
         for _ in 0..<50 {
-            watch.tick()
-            #expect(try watch.named == "7003")
+            cluster.tick()
+            #expect(try cluster.named(by: 1) == [3])
         }
-        #expect(try watch.client.ask("SENTINEL", "CKQUORUM", "c").hasPrefix("-NOQUORUM"))
-        #expect(try watch.client.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "other") == "*-1\r\n")
-        watch.tick(reaching: 2)
-        #expect(try watch.named == "7001")
+        #expect(try cluster.connect(to: 1).ask("SENTINEL CKQUORUM c").hasPrefix("-NOQUORUM"))
+        cluster.cuts = []
+        cluster.tick(2)
+        #expect(try cluster.named(by: 1, to: "192.0.2.2") == [1])
     }
 
     @Test func itNamesNoNodeOfItsOwnMinorityAndNoneThatWasDeadBefore() throws {
-        var watch = try Watch(nodeCount: 5)
-        watch.tick(reaching: 2, 3, 4, 5)
-        watch.tick(2, reaching: 5)
-        #expect(try watch.named == "7002")
-        watch.tick(50, reaching: 2, 3, 4)
-        watch.tick(2)
-        #expect(try watch.named == "7002")
+        let cluster = SentinelCluster(nodeCount: 5)
+        cluster.isolate(1, 5)
+        cluster.tick(5)
+        #expect(try cluster.named(by: 1) == [2])
+        cluster.cuts = []
+        cluster.dead = [5]
+        cluster.tick(50)
+        cluster.isolate(1)
+        cluster.tick(2)
+        #expect(try cluster.named(by: 1) == [2])
     }
 
     @Test func peersThatMayBeDeadTakeTurns() throws {
-        var watch = try Watch(nodeCount: 5)
-        watch.tick(reaching: 2, 3, 4, 5)
-        watch.tick(2)
-        #expect(try watch.named == "7005")
-        watch.tick(20)
-        #expect(try watch.named == "7002")
+        let cluster = SentinelCluster(nodeCount: 5)
+        cluster.isolate(1)
+        cluster.tick(2)
+        #expect(try cluster.named(by: 1) == [5])
+        cluster.tick(20)
+        #expect(try cluster.named(by: 1) == [2])
     }
 
     @Test func subscribersLearnOfADeadNodeAndOfTheLossOfTheMajority() throws {
-        var watch = try Watch(nodeCount: 3)
-        watch.tick(reaching: 2, 3)
-        _ = try watch.client.ask("SUBSCRIBE", "+switch-master")
-        watch.tick(reaching: 3)
-        #expect(try watch.client.received().hasSuffix("c h 7002 h 7001\r\n"))
-        watch.tick(2)
-        #expect(try watch.client.received().hasSuffix("c h 7001 h 7003\r\n"))
+        let cluster = SentinelCluster()
+        let listener = try cluster.connect(to: 1)
+        try listener.ask("SUBSCRIBE +switch-master")
+        cluster.dead = [2]
+        cluster.tick(3)
+        #expect(try listener.received().hasSuffix("c h 7002 h 7001"))
+        cluster.isolate(1)
+        cluster.tick(2)
+        #expect(try listener.received().hasSuffix("c h 7001 h 7003"))
+    }
+
+    @Test func noAnswerHasAWildcardAddress() throws {
+        let cluster = SentinelCluster(clientHost: "0.0.0.0")
+        for node in 1...3 { #expect(try cluster.connect(to: node).ask("SENTINEL GET-MASTER-ADDR-BY-NAME c") == "*2 peer1 7001") }
+        #expect(try cluster.connect(to: 1).ask("SENTINEL SENTINELS c").contains("ip peer2 port 7302"))
+        #expect(try cluster.connect(to: 1).ask("SENTINEL REPLICAS c").contains("ip peer2 port 7002"))
+    }
+
+    @Test func theSentinelPortHasNoDataAndDoesNotGuess() throws {
+        let cluster = SentinelCluster()
+        let sentinel = try cluster.connect(to: 1, .sentinel)
+        #expect(try sentinel.ask("INFO server").contains("redis_mode:sentinel"))
+        #expect(try sentinel.ask("ROLE") == "*2 sentinel *1 c")
+        #expect(try sentinel.ask("GET a").hasPrefix("-ERR unknown command"))
+        try sentinel.ask("PSUBSCRIBE *")
+        #expect(try cluster.connect(to: 1).ask("PUBLISH news 1") == ":0")
+        cluster.dead = [2]
+        cluster.tick(3)
+        #expect(try sentinel.received().contains("+sdown slave h:7002 h 7002 @ c h 7001"))
+        #expect(try cluster.connect(to: 1, .sentinel).ask("SENTINEL SLAVES c").contains("s_down,slave"))
+        cluster.isolate(1)
+        cluster.tick(2)
+        #expect(!sentinel.channel.isActive)
+        #expect(try cluster.connect(to: 1, .sentinel).ask("SENTINEL MASTERS") == "")
+    }
+
+    @Test func nodesAreReplicasWhileAHostAsksTheSentinelPortForSome() throws {
+        let cluster = SentinelCluster()
+        try cluster.connect(to: 1).ask("SENTINEL REPLICAS c")
+        #expect(try cluster.connect(to: 2).ask("ROLE").contains("master"))
+        let sentinel = try cluster.connect(to: 1, .sentinel)
+        try sentinel.ask("SENTINEL REPLICAS c")
+        cluster.tick(300)
+        #expect(try cluster.connect(to: 2).ask("ROLE") == "*5 slave h :7001 connected :0")
+        #expect(try cluster.connect(to: 1).ask("ROLE").contains("master"))
+        #expect(try cluster.connect(to: 2, from: "192.0.2.2").ask("ROLE").contains("master"))
+        #expect(try cluster.connect(to: 2).ask("CLIENT SETINFO lib-name SE.Redis\r\nROLE").contains("master"))
+        try sentinel.ask("QUIT")
+        sentinel.channel.close(promise: nil)
+        cluster.tick(200)
+        #expect(try cluster.connect(to: 2).ask("ROLE").contains("master"))
+    }
+
+    @Test func stackExchangeRedisHasToReconnectToItsNewPrimary() throws {
+        let cluster = SentinelCluster()
+        try cluster.connect(to: 1, .sentinel).ask("SENTINEL MASTERS\r\nINFO replication")
+        let replicas = [try cluster.connect(to: 2), try cluster.connect(to: 3)]
+        for replica in replicas {
+            #expect(try replica.ask("CLIENT SETINFO lib-name SE.Redis\r\nSENTINEL MASTERS").hasPrefix("+OK -ERR"))
+            #expect(try replica.ask("ROLE").contains("slave"))
+        }
+        cluster.dead = [1]
+        cluster.tick(10)
+        #expect(replicas.map(\.channel.isActive) == [true, false])
     }
 
     @Test(arguments: ["+switch-master", "-sdown"]) func noClientPublishesASentinelsEvent(channel: String) throws {
@@ -93,15 +217,14 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func onlyTheHostsOfSentinelClientsAreSentAway(hasAsked: Bool) throws {
-        var watch = try Watch(nodeCount: 3)
-        watch.tick(reaching: 2, 3)
-        if hasAsked { _ = try watch.named }
-        let (writer, reader) = (try TestClient(beside: watch.client), try TestClient(beside: watch.client))
-        _ = try reader.ask("READONLY")
-        watch.tick(2)
-        watch.client.gateway.sentinelClients.sendAway()
-        _ = try writer.received()
-        #expect(writer.isConnected != hasAsked && reader.isConnected && watch.client.isConnected)
-        #expect(try TestClient(beside: watch.client).ask("SET", "a", "1").hasPrefix(hasAsked ? "-READONLY" : "+OK"))
+        let cluster = SentinelCluster()
+        let sentinel = try cluster.connect(to: 1)
+        if hasAsked { try sentinel.ask("SENTINEL MASTERS") }
+        let (writer, reader) = (try cluster.connect(to: 1), try cluster.connect(to: 1))
+        try reader.ask("READONLY")
+        cluster.isolate(1)
+        cluster.tick(2)
+        #expect(writer.channel.isActive != hasAsked && reader.channel.isActive && sentinel.channel.isActive)
+        #expect(try cluster.connect(to: 1).ask("SET a 1").hasPrefix(hasAsked ? "-READONLY" : "+OK"))
     }
 }

@@ -43,7 +43,10 @@ import Testing
         ReleaseCheck(from: from.cluster, rows: from.rows, isOfFile: isOfFile, to: to)
     }
 
-    @Test(arguments: [("c\n", "c\nreplace: automatic\n"), ("c\n", "c\nreplace: manual\n"), ("D4", "D4, drained: true")])
+    @Test(arguments: [
+        ("c\n", "c\nreplace: automatic\n"), ("c\n", "c\nreplace: manual\n"), ("D4", "D4, drained: true"),
+        ("c\n", "c\ncluster-mode: standalone\n"), ("D4", "D4, sentinel: h:26379"), ("D4", "D4, socket: /run/s"),
+    ])
     func otherNewFieldsPassThroughTheMapOnceAllNodesKnowThem(old: String, new: String) throws {
         let running = try file()
         let next = try ParsedFile(text: running.text.replacing(old, with: new))

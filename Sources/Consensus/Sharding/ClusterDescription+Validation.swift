@@ -48,7 +48,7 @@ extension ClusterDescription {
     private func validateAddresses() throws(ClusterProblem) {
         var owners: [Address: String] = [:]
         for node in nodes {
-            for (role, address) in [("peer", node.peer), ("client", node.client), ("http", node.http)] {
+            for (role, address) in [("peer", node.peer), ("client", node.client), ("sentinel", node.sentinel), ("http", node.http)] {
                 guard let address else { continue }
                 let field = "nodes.\(node.name).\(role)"
                 if let owner = owners.updateValue(field, forKey: address) {

@@ -61,6 +61,9 @@ package struct NodeDescription: Hashable, Sendable {
     package let peer: Address
     /// For RESP clients.
     package let client: Address
+    /// Where the node is only a Sentinel.
+    package let sentinel: Address?
+    package let socket: UnixSocket?
     package let http: Address?
     /// The host to listen on, where it differs from the one by which others know the node.
     package let listen: String?
@@ -69,13 +72,15 @@ package struct NodeDescription: Hashable, Sendable {
 
     package init(
         id: NodeID, name: String, datacenter: String, peer: Address, client: Address, http: Address?, listen: String? = nil,
-        isDrained: Bool = false
+        isDrained: Bool = false, sentinel: Address? = nil, socket: UnixSocket? = nil
     ) {
         self.id = id
         self.name = name
         self.datacenter = datacenter
         self.peer = peer
         self.client = client
+        self.sentinel = sentinel
+        self.socket = socket
         self.http = http
         self.listen = listen
         self.isDrained = isDrained

@@ -1,5 +1,8 @@
 package import Paxos
 
+/// What a node presents itself as: a standalone Redis, or the owner of all slots of a Redis Cluster.
+package enum ClusterMode: String, Hashable, Sendable, CaseIterable { case standalone, emulated }
+
 /// The optional settings of the cluster file, with their defaults.
 package struct ClusterSettings: Hashable, Sendable {
     package enum Transport: String, Hashable, Sendable, CaseIterable { case udp, tcp }
@@ -12,6 +15,7 @@ package struct ClusterSettings: Hashable, Sendable {
     package var replacement: Replacement = .manual
     package var transport = Transport.udp
     package var monitoring: Monitoring = .open
+    package var clusterMode: ClusterMode = .standalone
     package var keyBytesMax = 4096
     package var valueBytesMax = 16 << 20
     /// How long a client waits for an outcome before it gets an error.

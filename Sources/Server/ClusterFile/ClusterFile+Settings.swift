@@ -23,6 +23,7 @@ extension ClusterFile {
         if let transport = try fields.choice("transport", of: ClusterSettings.Transport.self) { settings.transport = transport }
         if let monitoring = try fields.choice("monitoring", of: ClusterSettings.Monitoring.self) { settings.monitoring = monitoring }
         if let mode = try fields.choice("replace", of: ClusterSettings.Replacement.self) { settings.replacement = mode }
+        if let mode = try fields.choice("cluster-mode", of: ClusterMode.self) { settings.clusterMode = mode }
         if let timeout = try fields.span("request-timeout", within: timeoutLimit) { settings.requestTimeout = timeout }
         if let staleness = try fields.span("staleness", within: timeoutLimit) { settings.stalenessMax = staleness }
         if let events = try fields.optionalText("keyspace-events") {

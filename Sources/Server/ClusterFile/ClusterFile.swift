@@ -16,7 +16,8 @@ import Yams
 /// With `witnesses: [NAME, …]`, its replicas on these nodes have no rows. Its `reads:` overrides the cluster's.
 /// With `from: SHARD`, a shard gets its keys from another one. With `into: SHARD` it gives them all away, and with `removed: true` it has no group.
 /// `decree apply` writes `placed: { SHARD: [NAME, …] }` and `added: [SHARD, …]` (`ClusterRows.remembered`).
-/// A node may have `http: HOST:PORT` and `listen: HOST`. At the top level, optional: `reads: lease|quorum|everywhere`, `transport: udp|tcp`,
+/// A node may have `http: HOST:PORT`, `sentinel: HOST:PORT`, `socket: PATH`, `socket-mode: 660` and `listen: HOST`.
+/// At the top level, optional: `cluster-mode: standalone|emulated`, `reads: lease|quorum|everywhere`, `transport: udp|tcp`,
 /// `request-timeout: 5s`, `staleness: 5s`, `monitoring: open|tls|users`, `replace: manual|automatic`,
 /// `tls: { certificates, plain, clients }`, `users` or `users-file`,
 /// `limits: { key-bytes, value-bytes, log-slots, log-bytes, snapshots, disk-reserve, cache-bytes }`.
@@ -87,9 +88,21 @@ package enum ClusterFile {
         let node = NodeDescription(
             id: NodeID(rawValue: UInt16(number)), name: fields.name, datacenter: try fields.text("datacenter"),
             peer: try fields.address("peer"), client: try fields.address("client"), http: try fields.optionalAddress("http"),
-            listen: try fields.optionalHost("listen"), isDrained: try isMarked("drained", &fields))
+            listen: try fields.optionalHost("listen"), isDrained: try isMarked("drained", &fields),
+            sentinel: try fields.optionalAddress("sentinel"), socket: try socket(from: &fields))
         try fields.refuseOthers()
         return node
+    }
+
+    private static func socket(from fields: inout YAMLFields) throws(ConfigurationProblem) -> UnixSocket? {
+        let mode: String? = try fields.optionalText("socket-mode")
+        if let mode, let problem = UnixSocket.problem(withMode: mode) { throw fields.problem("socket-mode", problem) }
+        guard let path = try fields.optionalText("socket") else {
+            guard mode == nil else { throw fields.problem("socket-mode", "the node has no socket: add socket: PATH") }
+            return nil
+        }
+        if let problem = UnixSocket.problem(withPath: path) { throw fields.problem("socket", problem) }
+        return UnixSocket(path: path, mode: mode.flatMap { UnixSocket.mode($0) } ?? UnixSocket.defaultMode)
     }
 
     private static func shard(

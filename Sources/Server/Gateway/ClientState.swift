@@ -11,7 +11,8 @@ final class ClientState {
     let id: UInt64
     let remoteAddress: String
     let localAddress: String
-    var remoteHost: String { String(remoteAddress[..<(remoteAddress.lastIndex(of: ":") ?? remoteAddress.endIndex)]) }
+    let entrance: Entrance
+    var sentinel: SentinelRoles.ConnectionState = SentinelRoles.ConnectionState()
 
     let connectedAt: NIODeadline
     var lastRequestAt: NIODeadline
@@ -24,11 +25,14 @@ final class ClientState {
     var heldBytes = HeldBytes()
     /// What `SELECT` has chosen.
     var database = Database.first
+    /// The database of the next request, also after a queued `SELECT`.
+    var requestDatabase: Database { transaction?.database ?? database }
     /// The client has sent `READONLY`.
     var readsLocally = false
     var replies = Replies.on
     /// Nil until the client has authenticated itself, where it has to.
-    var user: User? { didSet { isUnrestricted = user?.isUnrestricted ?? false } }
+    var user: User? { didSet { isUnrestricted = entrance != .sentinel && user?.isUnrestricted == true } }
+    /// Neither its user nor its port rules out any command.
     private(set) var isUnrestricted: Bool
     /// The user whose ACL rules the client's scripts have to obey. Nil if it may do everything.
     var restrictedName: [UInt8]? { isUnrestricted ? nil : Array((user?.name ?? "").utf8) }
@@ -57,6 +61,7 @@ final class ClientState {
     var transaction: QueuedTransaction?
     /// What `WATCH` has found.
     private(set) var watched: [WatchedKey] = []
+    private var watchedKeys: Set<Key> = []
     /// Includes the keys of a `WATCH` that has no answer yet.
     var watchedByteCount: Int = 0
     /// Counts how often the client has stopped watching. What `WATCH` finds later does not count any more.
@@ -78,19 +83,23 @@ final class ClientState {
         return (subscriptions[.channel]?.count ?? 0) + (subscriptions[.pattern]?.count ?? 0)
     }
 
+    /// A key that is watched already keeps its earlier version.
     func watch(_ keys: [WatchedKey], number: Int) {
-        if number == watchNumber { watched += keys }
+        guard number == watchNumber else { return }
+        for key in keys where watchedKeys.insert(key.key).inserted { watched.append(key) }
     }
 
     func unwatch() {
         watched = []
+        watchedKeys = []
         watchedByteCount = 0
         watchNumber += 1
     }
 
-    init(id: UInt64, remoteAddress: String, localAddress: String, connectedAt: NIODeadline, user: User?) {
+    init(id: UInt64, entrance: Entrance, remoteAddress: String, localAddress: String, connectedAt: NIODeadline, user: User?) {
         self.user = user
-        isUnrestricted = user?.isUnrestricted ?? false
+        self.entrance = entrance
+        isUnrestricted = entrance != .sentinel && user?.isUnrestricted == true
         self.id = id
         self.remoteAddress = remoteAddress
         self.localAddress = localAddress
@@ -114,7 +123,9 @@ final class ClientState {
     func line(at now: NIODeadline) -> String {
         let age = (now - connectedAt).nanoseconds / 1_000_000_000
         let idle = (now - lastRequestAt).nanoseconds / 1_000_000_000
-        let flags = (readsLocally ? "r" : "") + (isSubscriber ? "P" : "") + (tracking == nil ? "" : "t") + (transaction == nil ? "" : "x")
+        var flags: String =
+            (readsLocally ? "r" : "") + (isSubscriber ? "P" : "") + (tracking == nil ? "" : "t") + (transaction == nil ? "" : "x")
+        if entrance == .socket { flags += "U" }
         let counts = [SubscriptionKind.channel, .pattern, .shardChannel].map { subscriptions[$0]?.count ?? 0 }
         let held = heldBytes.waitingRequests + heldBytes.unfinishedRequest
         // Some clients read these fields by their positions in Redis 7.

@@ -9,16 +9,17 @@ import Sockets
 /// Accepts clients on one gateway's event loop, where every call is made, and deals them out to the gateways of all loops.
 package final class GatewayServer {
     package let gateway: Gateway
-    private var address: Address
     private let eventLoop: any EventLoop
     private let group: any EventLoopGroup
     private let encryption: Encryption?
     private let log: (String) -> Void
-    private var serverChannels: [any Channel] = []
+    private var channels: [Entrance: [any Channel]] = [:]
+    /// The addresses of the open ports, as they were asked for.
+    private var addresses: [Entrance: Address] = [:]
+    private var socket: (settings: UnixSocket, file: SocketFile)?
     private var stopped: EventLoopPromise<Void>?
 
-    /// Binds the gateway's `address`. Port 0 takes any free port, which `gateway.address` then names. `group` has the loops of all
-    /// gateways, if there are several.
+    /// `group` has the loops of all gateways, if there are several.
     package init(
         _ gateway: Gateway, group: (any EventLoopGroup)? = nil, encryption: Encryption? = nil, log: @escaping (String) -> Void = { _ in }
     ) {
@@ -26,25 +27,30 @@ package final class GatewayServer {
         self.encryption = encryption
         self.group = group ?? gateway.eventLoop
         self.log = log
-        address = gateway.address
         eventLoop = gateway.eventLoop
     }
 
-    /// Fails with `GatewayError` if the port can't be opened.
-    package func start() -> EventLoopFuture<Void> {
+    /// Opens, moves and closes listeners until they are those of the node's line. Connections stay. Port 0 takes any free port, which `gateway.address` then
+    /// names. Fails with `GatewayError` if one can't be opened.
+    package func listen(as node: NodeDescription) -> EventLoopFuture<Void> {
         eventLoop.preconditionInEventLoop()
-        let gateways = gateway.members
-        let log = NIOLoopBound(log, eventLoop: eventLoop)
-        let address = address
-        let encryption = encryption
-        let bootstrap = ServerBootstrap(group: eventLoop, childGroup: group)
-            .serverChannelOption(.backlog, value: 1024)
-            // A busy loop comes by only every few milliseconds, and by default would take four new clients each time.
-            .serverChannelOption(.maxMessagesPerRead, value: 256)
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(AcceptPause(log: log.value)) }
-            }
+        let client: Address = node.listening(for: node.client)
+        let sentinel: Address? = node.sentinel.map(node.listening)
+        var outdated: [Entrance] = []
+        if addresses[.client] != client { outdated.append(.client) }
+        if addresses[.sentinel] != sentinel { outdated.append(.sentinel) }
+        if socket?.settings != node.socket { outdated.append(.socket) }
+        // The socket comes last, so that a failed start leaves no file.
+        return close(outdated).assumeIsolated()
+            .flatMap { self.open(.client, at: client) }
+            .flatMap { self.open(.sentinel, at: sentinel) }
+            .flatMap { self.open(node.socket) }
+            .nonisolated()
+    }
+
+    private func open(_ entrance: Entrance, at address: Address?) -> EventLoopFuture<Void> {
+        guard let address, addresses[entrance] == nil else { return eventLoop.makeSucceededVoidFuture() }
+        let bootstrap: ServerBootstrap = makeBootstrap(entrance, encryption: encryption)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             // If a client's machine or network has gone, the kernel probes it after a minute, and closes the connection within three.
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
@@ -52,6 +58,49 @@ package final class GatewayServer {
             .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: 20)
             .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPCNT)), value: 6)
             .childChannelOption(.tcpOption(.init(rawValue: TCP_USER_TIMEOUT)), value: 180_000)
+        return Listening.start(bootstrap, at: address, eventLoop: eventLoop)
+            .flatMapErrorThrowing { throw GatewayError(listener: "\(entrance) port \(address)", cause: $0) }
+            .assumeIsolated()
+            .map { [self] (opened: [any Channel]) -> Void in
+                channels[entrance] = opened
+                addresses[entrance] = address
+                let bound: Address = Address(host: address.host, port: opened.first?.localAddress?.port ?? address.port)
+                if entrance == .client { gateway.onEveryLoop { $0.address = bound } }
+            }
+            .nonisolated()
+    }
+
+    /// As in Redis, the socket has no TLS: its mode says who may connect.
+    private func open(_ settings: UnixSocket?) -> EventLoopFuture<Void> {
+        guard let settings, socket == nil else { return eventLoop.makeSucceededVoidFuture() }
+        let file: SocketFile
+        do { file = try SocketFile(binding: settings) } catch {
+            return eventLoop.makeFailedFuture(GatewayError(listener: "socket \(settings.path)", cause: error))
+        }
+        socket = (settings, file)
+        return makeBootstrap(.socket, encryption: nil).withBoundSocket(file.descriptor).assumeIsolated()
+            .map { self.channels[.socket] = [$0] }
+            .nonisolated()
+    }
+
+    private func close(_ entrances: [Entrance]) -> EventLoopFuture<Void> {
+        if entrances.contains(.socket) { socket.take()?.file.remove() }
+        for entrance in entrances { addresses[entrance] = nil }
+        let closing: [any Channel] = entrances.flatMap { channels.removeValue(forKey: $0) ?? [] }
+        return EventLoopFuture.andAllComplete(closing.map { $0.close() }, on: eventLoop)
+    }
+
+    private func makeBootstrap(_ entrance: Entrance, encryption: Encryption?) -> ServerBootstrap {
+        let gateways = gateway.members
+        let log = NIOLoopBound(log, eventLoop: eventLoop)
+        return ServerBootstrap(group: eventLoop, childGroup: group)
+            .serverChannelOption(.backlog, value: 1024)
+            // A busy loop comes by only every few milliseconds, and by default would take four new clients each time.
+            .serverChannelOption(.maxMessagesPerRead, value: 256)
+            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(AcceptPause(log: log.value)) }
+            }
             // A client that has sent its last request, and shut down its sending side, still gets its replies.
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelOption(
@@ -68,26 +117,9 @@ package final class GatewayServer {
                         try channel.pipeline.syncOperations.addHandler(Self.detector(encryption, gateways.current))
                     }
                     try channel.pipeline.syncOperations.addHandler(
-                        ClientHandler(gateway: gateways.current, isOnlyHandler: encryption == nil))
+                        ClientHandler(gateway: gateways.current, entrance: entrance, isOnlyHandler: encryption == nil))
                 }
             }
-        return Listening.start(bootstrap, at: address, eventLoop: eventLoop)
-            .flatMapErrorThrowing { throw GatewayError(address: address, cause: $0) }
-            .assumeIsolated()
-            .map { [self] channels in
-                serverChannels = channels
-                let bound = Address(host: address.host, port: channels.first?.localAddress?.port ?? address.port)
-                gateway.onEveryLoop { $0.address = bound }
-            }
-            .nonisolated()
-    }
-
-    /// Listens at another address, and keeps the connections. After a failure it listens nowhere.
-    package func move(to next: Address) -> EventLoopFuture<Void> {
-        let closed = serverChannels.map { $0.close() }
-        address = next
-        serverChannels = []
-        return EventLoopFuture.andAllComplete(closed, on: eventLoop).assumeIsolated().flatMap { self.start() }.nonisolated()
     }
 
     private static let readByteCount = 4096
@@ -107,7 +139,7 @@ package final class GatewayServer {
         let promise = eventLoop.makePromise(of: Void.self)
         stopped = promise
         let gateway = gateway
-        let accepting = EventLoopFuture.andAllComplete(serverChannels.map { $0.close() }, on: eventLoop)
+        let accepting = close(Entrance.allCases)
         accepting.assumeIsolated().whenComplete { _ in
             gateway.askEveryLoop({ $0.stop(completion: $1) }, completion: { _ in promise.succeed() })
         }
@@ -115,14 +147,14 @@ package final class GatewayServer {
     }
 }
 
-/// The port for clients can't be opened.
+/// A port or the socket for clients can't be opened.
 package struct GatewayError: Error, CustomStringConvertible {
     package let description: String
 
-    init(address: Address, cause: any Error) {
+    init(listener: String, cause: any Error) {
         switch cause {
-        case let error as IOError where error.errnoCode == EADDRINUSE: description = "client port \(address) is in use by another process"
-        default: description = "client port \(address) can't be opened: \(Listening.reason(cause))"
+        case let error as IOError where error.errnoCode == EADDRINUSE: description = "\(listener) is in use by another process"
+        default: description = "\(listener) can't be opened: \(Listening.reason(cause))"
         }
     }
 }

@@ -14,6 +14,18 @@ struct SingleNodeOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The port for the status page, metrics and probes; 0 or at first none.", valueName: "port"))
     var httpPort: Int?
 
+    @Option(help: ArgumentHelp("A port at which the node is only a Sentinel; 0 or at first none.", valueName: "port"))
+    var sentinelPort: Int?
+
+    @Option(help: ArgumentHelp("A Unix socket for clients, or none, as at first.", valueName: "path"))
+    var socket: String?
+
+    @Option(help: ArgumentHelp("The socket's permissions; at first 600.", valueName: "mode"))
+    var socketMode: String?
+
+    @Option(help: ArgumentHelp("emulated for clients that need a Redis Cluster; at first standalone.", valueName: "mode"))
+    var clusterMode: String?
+
     @Option(help: "The clients' password. Other users of the machine can see it: prefer DECREE_PASSWORD or DECREE_PASSWORD_FILE.")
     var password: String?
 
@@ -24,7 +36,8 @@ struct SingleNodeOptions: ParsableArguments {
     var firstGiven: String? {
         let all: [(name: String, isGiven: Bool)] = [
             ("--bind", bind != nil), ("--port", port != nil), ("--http-port", httpPort != nil), ("--password", password != nil),
-            ("--no-password", noPassword),
+            ("--no-password", noPassword), ("--sentinel-port", sentinelPort != nil), ("--socket", socket != nil),
+            ("--socket-mode", socketMode != nil), ("--cluster-mode", clusterMode != nil),
         ]
         return all.first { $0.isGiven }?.name
     }
@@ -42,7 +55,9 @@ struct SingleNodeOptions: ParsableArguments {
     func settings() throws(ExitFailure) -> SingleNodeSettings {
         try SingleNodeSettings(
             host: bind ?? Variable.bind.text, port: try Variable.port.value(unless: port),
-            httpPort: try Variable.httpPort.value(unless: httpPort), login: try login())
+            httpPort: try Variable.httpPort.value(unless: httpPort), sentinelPort: try Variable.sentinelPort.value(unless: sentinelPort),
+            socket: socket ?? Variable.socket.text, socketMode: socketMode ?? Variable.socketMode.text,
+            clusterMode: clusterMode ?? Variable.clusterMode.text, login: try login())
     }
 
     private func login() throws(ExitFailure) -> SingleNodeSettings.Login? {

@@ -1,77 +1,122 @@
 import Commands
-import Hashing
 import NIOCore
 import RESP
+import Rows
+import ShardState
 import Sharding
 
 /// `SENTINEL`: the questions by which clients find a living node. The primary has the name of the cluster.
 enum SentinelCommands {
+    private typealias Fields = [(String, String)]
+
+    /// What an answer commits all Sentinels to.
+    private enum Subject { case nothing, primary, replicas }
+
     static let container: CommandSpecification = CommandSpecification(
         container: "sentinel", .server, since: "2.8.4", "A container for the questions that clients ask a Sentinel.", subcommands)
 
     private static let noSuchPrimary: Reply = .error("ERR No such master with that name")
+    private static let noPeers: Reply = .error("TRYAGAIN this node does not know its peers yet")
 
     private static let subcommands: [CommandSpecification] = [
-        command("ckquorum", "Says whether this node reaches a majority.") { view in
-            let count: Int = view.peers.count(where: \.isReached) + 1
-            return view.serves
+        command("ckquorum", about: .nothing, "Says whether this node serves.") { topology, _ in
+            let count: Int = topology.members(beside: topology.own.node).count(where: \.isAlive) + 1
+            return topology.own.serves
                 ? .simple("OK \(count) usable Sentinels. This node reaches a majority")
-                : .error("NOQUORUM \(count) usable Sentinels. This node reaches no majority, or stops")
+                : .error("NOQUORUM \(count) usable Sentinels. This node reaches no majority or not all shards, or stops")
         },
-        command("get-master-addr-by-name", choosesNode: true, otherwise: .nullArray, "Returns the address of a node that serves.") {
-            .array([.text($0.named.client.host), .text(String($0.named.client.port))])
+        command("get-master-addr-by-name", about: .primary, otherwise: .nullArray, "Returns the address of this host's primary.") {
+            topology, _ in
+            .array([.text(topology.primary.client.host), .text(String(topology.primary.client.port))])
         },
         .help("sentinel", .server, categories: [.connection]),
-        command("master", choosesNode: true, "Describes a node that serves.", reply: primary),
-        command("masters", takesName: false, choosesNode: true, "Describes a node that serves, as the only primary.") {
-            .array([primary($0)])
+        command("master", about: .primary, "Describes this host's primary.") { topology, _ in primary(topology) },
+        command("masters", takesName: false, about: .primary, "Describes this host's primary, as the only one.") { topology, _ in
+            .array([primary(topology)])
         },
-        command("myid", takesName: false, "Returns the ID of this node.") { .bulk(id(of: $0.own, $0)) },
-        command("replicas", "Returns an empty list: every node is a primary.") { _ in .array([]) },
-        command("sentinels", "Describes the other nodes, those of this datacenter first.") { view in
-            .array(view.peers.map { description($0.node, named: nil, view, flags: $0.isReached ? "sentinel" : "s_down,sentinel", []) })
+        command("myid", takesName: false, about: .nothing, "Returns the ID of this node.") { topology, _ in .text(topology.own.id) },
+        command("replicas", about: .replicas, "Describes the nodes other than this host's primary.") { topology, _ in replicas(topology) },
+        CommandSpecification(
+            "sentinel|reset", arity: 3, .administrative, .server, since: "2.8.4", "Gives each host the node that it has asked first again."
+        ) { arguments, _, gateway in
+            guard let view = gateway.options.sentinel, view.decides else {
+                return .error("NOQUORUM this node reaches no majority: ask another one")
+            }
+            guard Glob(arguments.copy(2)).matches(Array(view.cluster.utf8)) else { return .reply(.integer(0)) }
+            gateway.sentinelClients.change { $0.sendHostsHome() }
+            return .reply(.integer(1))
         },
-        command("slaves", "Returns an empty list. REPLICAS is the newer name.") { _ in .array([]) },
+        command("sentinels", about: .nothing, "Describes the other nodes, those of this datacenter first.") { sentinels($0, at: $1) },
+        command("slaves", about: .replicas, "Describes the other nodes. REPLICAS is the newer name.") { topology, _ in replicas(topology) },
     ]
 
     /// They are no administration, so that an application's user may ask.
     private static func command(
-        _ name: String, takesName: Bool = true, choosesNode: Bool = false, otherwise: Reply = noSuchPrimary, _ summary: String,
-        reply: @escaping @Sendable (SentinelView) -> Reply
+        _ name: String, takesName: Bool = true, about subject: Subject, otherwise: Reply = noSuchPrimary, _ summary: String,
+        reply: @escaping @Sendable (ClientTopology, Entrance) -> Reply
     ) -> CommandSpecification {
         CommandSpecification(
             "sentinel|\(name)", arity: takesName ? 3 : 2, .anytime, .server, categories: [.connection], since: "2.8.4", summary
         ) {
             arguments, client, gateway in
-            guard let view = gateway.options.sentinel else { return .error("TRYAGAIN this node does not know its peers yet") }
+            // The library asks on each connection, and takes any server that answers for a Sentinel.
+            if name == "masters", client.entrance != .sentinel, client.isStackExchange {
+                return .error("ERR for StackExchange.Redis, only the port that the cluster file gives as sentinel: is a Sentinel")
+            }
+            guard let view = gateway.options.sentinel else { return .reply(noPeers) }
             guard !takesName || arguments.text(2) == view.cluster else { return .reply(otherwise) }
-            if choosesNode { gateway.sentinelClients.note(client) }
-            return .reply(reply(view.seen(at: client.localAddress)))
+            return .gathering { completion in
+                agree(on: subject, client, gateway) {
+                    completion(gateway.sentinelClients.knownTopology(for: client).map { reply($0, client.entrance) } ?? noPeers)
+                }
+            }
         }
     }
 
-    private static func primary(_ view: SentinelView) -> Reply {
-        let numbers: [(String, Int)] = [
-            ("num-slaves", 0), ("num-other-sentinels", view.peers.count), ("quorum", (view.peers.count + 1) / 2 + 1), ("config-epoch", 0),
-            ("down-after-milliseconds", Int(SentinelChoice.silenceMax.nanoseconds / 1_000_000)),
-        ]
-        return description(
-            view.named, named: view.cluster, view, flags: "master", numbers.map { ($0, String($1)) } + [("role-reported", "master")])
+    private static func agree(on subject: Subject, _ client: ClientState, _ gateway: Gateway, then answer: @escaping () -> Void) {
+        guard subject != .nothing else { return answer() }
+        gateway.sentinelClients.whenStarted {
+            _ = gateway.sentinelClients.topology(for: client)
+            if subject == .replicas { SentinelRoles(gateway, client).askedForReplicas() }
+            gateway.sentinelClients.whenSettled(for: client, answer)
+        }
     }
 
-    private static func description(
-        _ node: NodeDescription, named name: String?, _ view: SentinelView, flags: String, _ more: [(String, String)]
-    )
-        -> Reply
-    {
-        let id: String = String(decoding: id(of: node, view), as: UTF8.self)
-        let fields: [(String, String)] = [
-            ("name", name ?? id), ("ip", node.client.host), ("port", String(node.client.port)), ("runid", id), ("flags", flags),
+    private static func primary(_ topology: ClientTopology) -> Reply {
+        let count: Int = topology.replicas.count
+        let quorum: Int = (count + 1) / 2 + 1
+        let fields: Fields = [
+            ("flags", "master"), ("num-slaves", "\(count)"), ("num-other-sentinels", "\(count)"), ("quorum", "\(quorum)"),
+            ("config-epoch", "\(topology.epoch)"), ("down-after-milliseconds", "\(SentinelObservation.silenceMax.nanoseconds / 1_000_000)"),
+            ("role-reported", "master"),
         ]
+        return description(topology.primary, named: topology.cluster, at: topology.primary.client, fields)
+    }
+
+    private static func replicas(_ topology: ClientTopology) -> Reply {
+        let primary: Address = topology.primary.client
+        return .array(
+            topology.replicas.map { member -> Reply in
+                let fields: Fields = [
+                    ("flags", member.serves ? "slave" : "s_down,slave,disconnected"), ("role-reported", "slave"),
+                    ("master-link-status", member.serves ? "ok" : "err"), ("master-link-down-time", "0"), ("master-host", primary.host),
+                    ("master-port", "\(primary.port)"), ("slave-priority", "100"), ("slave-repl-offset", "0"),
+                ]
+                return description(member, named: member.client.description, at: member.client, fields)
+            })
+    }
+
+    /// A library that needs the Sentinel port would take another node's client port for a data server.
+    private static func sentinels(_ topology: ClientTopology, at entrance: Entrance) -> Reply {
+        let others: [ClientTopology.Member] = topology.members(beside: topology.own.node).filter {
+            entrance != .sentinel || $0.node.sentinel != nil
+        }
+        return .array(
+            others.map { description($0, named: $0.id, at: $0.sentinel, [("flags", $0.isAlive ? "sentinel" : "s_down,sentinel")]) })
+    }
+
+    private static func description(_ member: ClientTopology.Member, named name: String, at address: Address, _ more: Fields) -> Reply {
+        let fields: Fields = [("name", name), ("ip", address.host), ("port", String(address.port)), ("runid", member.id)]
         return .map((fields + more).flatMap { [.text($0), .text($1)] })
-    }
-
-    private static func id(of node: NodeDescription, _ view: SentinelView) -> [UInt8] {
-        SHA1.hexadecimal(Array("\(view.cluster) \(node.name)".utf8))
     }
 }

@@ -12,6 +12,11 @@ package enum PortCheck {
 
     package static func isFree(_ address: Address) -> Bool { problem(with: address, .tcp) == nil }
 
+    /// A whole line that says why a node could not listen at the socket. Nil if it could.
+    package static func problem(with socket: UnixSocket) -> String? {
+        SocketFile.problem(at: socket.path).map { "socket \(socket.path) can't be opened: \($0)" }
+    }
+
     /// Whether only this machine reaches the address. False for a name that can't be looked up.
     package static func isLoopback(_ address: Address) -> Bool {
         guard let addresses = try? NameLookup.blocking(address) else { return false }

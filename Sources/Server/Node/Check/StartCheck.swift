@@ -28,7 +28,7 @@ package struct StartCheck {
                 }
             let access = try Self.access(configurationPath, cluster, node)
             let directoryFindings = directory.map { DirectoryFindings(of: $0, cluster: cluster, node: node) }
-            let ports = directoryFindings?.isInUse == true ? [] : Self.ports(of: node, cluster.settings)
+            let ports = directoryFindings?.isInUse == true ? [] : Self.ports(of: node, cluster.settings) + Self.socket(of: node)
             // The order is that of a node's start, so the first problem is the one that would end the node.
             findings =
                 ClusterFindings.all(of: cluster) + [access] + (directoryFindings?.all ?? []) + ports + [
@@ -63,6 +63,7 @@ package struct StartCheck {
         var ports: [(role: String, address: Address, networkProtocol: PortCheck.NetworkProtocol)] = [("peer", node.peer, .tcp)]
         if settings.transport == .udp { ports.append(("peer", node.peer, .udp)) }
         ports.append(("client", node.client, .tcp))
+        if let sentinel = node.sentinel { ports.append(("sentinel", sentinel, .tcp)) }
         if let http = node.http { ports.append(("http", http, .tcp)) }
         return ports.map { role, address, networkProtocol in
             let address = node.listening(for: address)
@@ -71,6 +72,12 @@ package struct StartCheck {
             let text = "\(name) can't be opened: \(problem)"
             return role == "http" ? .note("\(text); the node serves without it, and tries again") : .problem(.unavailable(text))
         }
+    }
+
+    private static func socket(of node: NodeDescription) -> [CheckFinding] {
+        guard let socket = node.socket else { return [] }
+        guard let problem = PortCheck.problem(with: socket) else { return [.sound("socket \(socket.path) is free")] }
+        return [.problem(.unavailable(problem))]
     }
 
     private static func openFiles(_ cluster: ClusterDescription, _ node: NodeDescription, directory: String) -> CheckFinding {

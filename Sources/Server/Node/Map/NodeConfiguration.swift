@@ -63,6 +63,9 @@ struct NodeConfiguration: Sendable {
         next.file = (try? ParsedFile(path: path)) ?? file
         next.cluster = try rows.cluster(source: "the map").withAccess(of: next.file.cluster)
         next.node = try MapAdoption.check(from: cluster, to: next.cluster, at: node)
+        if let socket = next.node.socket, socket.path != node.socket?.path, let problem = PortCheck.problem(with: socket) {
+            throw .configuration(problem)
+        }
         for (address, networkProtocol) in next.ports {
             // The node holds this port itself, so only the host can be tested.
             let isHeld = ports.contains { $0.address.port == address.port && $0.networkProtocol == networkProtocol }
@@ -90,6 +93,11 @@ struct NodeConfiguration: Sendable {
 
     private var ports: [(address: Address, networkProtocol: PortCheck.NetworkProtocol)] {
         let peer = node.listening(for: node.peer)
-        return [(node.listening(for: node.client), .tcp), (peer, .tcp)] + (cluster.settings.transport == .udp ? [(peer, .udp)] : [])
+        var ports: [(address: Address, networkProtocol: PortCheck.NetworkProtocol)] = [
+            (node.listening(for: node.client), .tcp), (peer, .tcp),
+        ]
+        if let sentinel = node.sentinel { ports.append((node.listening(for: sentinel), .tcp)) }
+        if cluster.settings.transport == .udp { ports.append((peer, .udp)) }
+        return ports
     }
 }

@@ -24,6 +24,8 @@ final class NodeRuntime {
     private let ports: (peers: PeerTransport, clients: GatewayServer)?
     private let roleStatus: RoleStatus?
     private let sentinel: SentinelWatch?
+    /// As of the start.
+    private let node: NodeDescription
 
     init(_ parts: NodeParts, loop: Loop, group: any EventLoopGroup, shards allShards: PerLoop<NodeShards>, gateway shared: SharedGateway) {
         let cluster = parts.groups.cluster
@@ -52,11 +54,19 @@ final class NodeRuntime {
             loop: loop, shared: shared, service: router, address: node.listening(for: node.client), version: Version.text,
             wallClockMicroseconds: WallClock.microseconds, scriptEngine: parts.scripts, broadcast: { shards.broadcast($0) })
         gateway.clusterFile = parts.fileText
+        gateway.pubSub = transport.map { transport in
+            PubSubExchange(
+                gateway, node: node.id, process: UInt64.random(in: 1 ... .max),
+                isOlder: { [weak transport] in transport?.needsPlainPublications($0) ?? false },
+                send: { [weak transport] in transport?.send($0, to: $1) })
+        }
+        gateway.pubSub?.use(nodes: cluster.nodes.map(\.id))
         shards.table.gateway = gateway
         ports = transport.map { ($0, GatewayServer(gateway, group: group, encryption: parts.encryption) { log.warning("clients: \($0)") }) }
         localCommands = LocalCommands(router)
         mailbox = parts.mailboxes[loop.index]
         self.loop = loop
+        self.node = node
         self.gateway = gateway
         self.shards = shards
     }
@@ -70,6 +80,7 @@ final class NodeRuntime {
                 onBroadcast: { message, _ in shards.gateway?.received(message) }, onStreamsChanged: { shards.streamsChanged(with: $0) },
                 onConnected: {
                     shards.gateway?.scripts.share()
+                    shards.gateway?.pubSub?.connected()
                     shards.gateway?.sentinelClients.shareHosts()
                 }, onRemoved: { [requests = parts.requests] in requests.removed(by: $0, epoch: $1) },
                 onUnknownCaller: { [requests = parts.requests] in requests.called(by: $0) },
@@ -87,10 +98,15 @@ final class NodeRuntime {
         // Another loop may know the cluster's identity, which the transport needs for its first message.
         loop.takePosted()
         sentinel?.start()
-        return loop.openPipe().assumeIsolated().flatMap { ports.peers.start() }.flatMap { ports.clients.start() }.nonisolated()
+        return loop.openPipe().assumeIsolated().flatMap { ports.peers.start() }.flatMap { [node] in ports.clients.listen(as: node) }
+            .nonisolated()
     }
 
-    var mapLevel: UInt16 { shards.router?.map?.featureLevel ?? 0 }
+    /// The map's level covers its replicas, also those that are down. The transport knows the other nodes, if it has met them.
+    func hasNode(below level: FeatureLevel) -> Bool {
+        let mapLevel: UInt16 = shards.router?.map?.featureLevel ?? 0
+        return (1..<level.rawValue).contains(mapLevel) || shards.transport?.hasPeer(below: level) == true
+    }
 
     /// Reads from the shards of `Readiness.doubts`. `completion` gets nil if the node stops.
     func checkReadiness(doubts: [String: String], completion: @escaping (Readiness.Gaps?) -> Void) {
@@ -110,6 +126,7 @@ final class NodeRuntime {
     /// The first phase of a configuration change. No command is routed to the new shards yet.
     func prepare(_ groups: NodeGroups, fileText: String) {
         ports?.peers.usePeers(of: groups.cluster)
+        gateway.pubSub?.use(nodes: groups.cluster.nodes.map(\.id))
         host.prepare(groups)
         // From now on the status names the new nodes, and they may fetch the file.
         gateway.clusterFile = fileText
@@ -118,10 +135,9 @@ final class NodeRuntime {
     /// For the first loop. Moves those ports whose addresses differ.
     func movePorts(from former: NodeDescription, to next: NodeDescription) -> EventLoopFuture<Void> {
         let peer = next.listening(for: next.peer)
-        let client = next.listening(for: next.client)
         let moves = [
             peer == former.listening(for: former.peer) ? nil : ports?.peers.move(to: peer),
-            client == former.listening(for: former.client) ? nil : ports?.clients.move(to: client),
+            ports?.clients.listen(as: next),
         ].compactMap(\.self)
         return EventLoopFuture.whenAllComplete(moves, on: loop.eventLoop).flatMapThrowing { for result in $0 { try result.get() } }
     }
@@ -141,6 +157,7 @@ final class NodeRuntime {
     /// Once all loops have stopped, the node receives, sends and decides nothing.
     func stop() -> EventLoopFuture<Void> {
         sentinel?.stop()
+        gateway.pubSub?.use(nodes: [])
         mailbox.close()
         replicas.stop()
         localCommands.stop()

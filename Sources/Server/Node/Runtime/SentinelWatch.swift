@@ -12,7 +12,7 @@ final class SentinelWatch {
     private let node: NodeID
     private let shards: NodeShards
     private let log: Logger
-    private var choice: SentinelChoice = SentinelChoice()
+    private let gaps: ShardGaps
     private var serves: Bool = false
     private var timer: Scheduled<Void>?
 
@@ -20,11 +20,12 @@ final class SentinelWatch {
         self.node = node
         self.shards = shards
         self.log = log
+        gaps = ShardGaps(node: node, shards: shards)
     }
 
     func start() {
         update(isStopping: false)
-        timer = shards.loop.eventLoop.assumeIsolated().scheduleTask(in: SentinelChoice.interval) { [weak self] in self?.start() }
+        timer = shards.loop.eventLoop.assumeIsolated().scheduleTask(in: SentinelObservation.interval) { [weak self] in self?.start() }
     }
 
     /// Clients learn of another node before their connections end.
@@ -37,15 +38,16 @@ final class SentinelWatch {
     private func update(isStopping: Bool) {
         let cluster: ClusterDescription = shards.groups.cluster
         guard let own = cluster.node(node), let gateway = shards.gateway else { return }
-        let reached: Set<NodeID> = shards.transport?.peers(heardWithin: SentinelChoice.silenceMax) ?? []
-        let view: SentinelView = choice.view(
-            of: cluster, at: own, reached: reached, hasMajority: !gateway.awaitsUsers && hasMajority(reached.union([node]), of: cluster),
-            isStopping: isStopping,
-            now: shards.loop.eventLoop.now)
-        gateway.sentinelClients.use(view)
-        guard exchange(&serves, with: view.serves), !view.serves, !isStopping else { return }
-        log.warning("reaches no majority: as a Sentinel it names another node")
-        gateway.sentinelClients.sendAway()
+        let heard: Set<NodeID> = shards.transport?.peers(heardWithin: SentinelObservation.silenceMax) ?? []
+        // The connection to a killed process closes long before its silence counts.
+        let reached: Set<NodeID> = heard.intersection(shards.transport?.status().filter(\.isConnected).map(\.node) ?? [])
+        let isReady: Bool = !gateway.awaitsUsers && hasMajority(heard.union([node]), of: cluster)
+        if isReady, !isStopping, !reached.isEmpty { gaps.checkIfDue(reaching: heard) }
+        gateway.sentinelClients.observe(
+            SentinelObservation(
+                cluster: cluster, own: own, reached: reached, hasMajority: isReady, gapCount: gaps.count, isStopping: isStopping))
+        guard exchange(&serves, with: gateway.sentinelClients.serves), !serves, !isStopping else { return }
+        log.warning("reaches \(isReady ? "fewer shards than its peers" : "no majority"): as a Sentinel it names another node")
     }
 
     /// While a cluster grows, its file has nodes that have not started and do not vote yet.

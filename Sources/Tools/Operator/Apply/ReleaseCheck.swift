@@ -39,6 +39,9 @@ package struct ReleaseCheck {
     private static func fieldOfLevel4(in cluster: ClusterDescription, _ rows: ClusterRows) -> String? {
         if cluster.settings.reads == .everywhere { return "reads: everywhere" }
         if let mode = rows.values["settings/replace"] { return "replace: \(mode)" }
+        if let mode = rows.values["settings/cluster-mode"] { return "cluster-mode: \(mode)" }
+        if let node = cluster.nodes.first(where: { $0.sentinel != nil }) { return "sentinel: in the line of \(node.name)" }
+        if let node = cluster.nodes.first(where: { $0.socket != nil }) { return "socket: in the line of \(node.name)" }
         // Earlier releases know only KiB, MiB and GiB, without a blank.
         if let size = rows.values["settings/limits"]?.firstMatch(of: /\d+(?![KMG]iB) *[A-Za-z]+/) { return "the size \(size.output)" }
         if let node = cluster.nodes.first(where: \.isDrained) { return "drained: in the line of \(node.name)" }

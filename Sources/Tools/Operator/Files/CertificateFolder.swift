@@ -33,8 +33,8 @@ package struct CertificateFolder {
                 return printNow("\(path)/\(client).pem and .key: for a client, valid for \(days) days")
             }
             for node in cluster.nodes {
-                let hosts = Set(
-                    [node.peer.host, node.client.host, node.http?.host, node.listen].compactMap { $0 } + ["localhost", "127.0.0.1"])
+                let named: [String?] = [node.peer.host, node.client.host, node.sentinel?.host, node.http?.host, node.listen]
+                let hosts = Set(named.compactMap { $0 } + ["localhost", "127.0.0.1"])
                 try write(try maker.make(name: node.name, hosts: hosts.subtracting(["0.0.0.0", "::"]).sorted(), days: days), node.name)
                 printNow("\(path)/\(node.name).pem and .key: for node \(node.name), valid for \(days) days")
             }

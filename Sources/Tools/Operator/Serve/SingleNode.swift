@@ -71,6 +71,14 @@ package struct SingleNode {
             throw .configuration("\(path) gives \(node.name) the port \(own.client.port): edit that file, or name another --data")
         }
         try checkLogin(preview.cluster, at: preview.listeningAddress, followsOptions: false)
+        let sentinelPort: Int = own.sentinel?.port ?? 0
+        let mode: ClusterMode = preview.cluster.settings.clusterMode
+        let socket: UnixSocket? = try settings.socket(after: own.socket)
+        if socket != own.socket || settings.sentinelPort ?? sentinelPort != sentinelPort || settings.clusterMode ?? mode != mode {
+            printWarning(
+                "--socket, --sentinel-port and --cluster-mode have no effect on a node that is set up for peers: change \(path) with decree apply"
+            )
+        }
         let host: String = preview.listeningAddress.host
         let httpPort: Int = own.http?.port ?? 0
         guard settings.host ?? host != host || settings.httpPort ?? httpPort != httpPort else { return }
@@ -107,6 +115,13 @@ package struct SingleNode {
             let cause: String = address.port < 1024 ? "is in use, or only root may open it" : "is in use, perhaps by Redis"
             throw .unavailable("port \(address.port) \(cause): choose another one with --port")
         }
+        if let sentinel = own.sentinel, !PortCheck.isFree(sentinel) {
+            throw .unavailable("port \(sentinel.port) can't be opened: choose another one with --sentinel-port")
+        }
+        guard let socket = own.socket, let problem = PortCheck.problem(with: socket) else { return }
+        // The first start has yet to make the node's directory.
+        let isInDirectory: Bool = (socket.path as NSString).deletingLastPathComponent == URL(fileURLWithPath: node.directory).path
+        guard isInDirectory, !FileManager.default.fileExists(atPath: node.directory) else { throw .unavailable(problem) }
     }
 
     /// Checks the directory, or the nearest one above it that exists.

@@ -39,16 +39,27 @@ enum SingleNodeFile {
         let client: Address = Address(host: settings.host ?? node.client.host, port: settings.port ?? node.client.port)
         let peer: Address =
             client.port == node.client.port ? node.peer : Address(host: node.peer.host, port: client.port + peerPortDistance)
-        let httpPort: Int = settings.httpPort ?? node.http?.port ?? 0
-        let httpHost: String = node.http.flatMap { $0.host == node.client.host ? nil : $0.host } ?? client.host
-        let http: Address? = httpPort == 0 ? nil : Address(host: httpHost, port: httpPort)
+        func address(_ former: Address?, port: Int?) -> Address? {
+            guard let port = port ?? former?.port, port != 0 else { return nil }
+            return Address(host: former.flatMap { $0.host == node.client.host ? nil : $0.host } ?? client.host, port: port)
+        }
+        let http: Address? = address(node.http, port: settings.httpPort)
+        let sentinel: Address? = address(node.sentinel, port: settings.sentinelPort)
+        let socket: UnixSocket? = try settings.socket(after: node.socket)
         var rows: ClusterRows = file.rows
-        if client != node.client || http != node.http {
-            guard httpPort != client.port, httpPort != peer.port else {
+        if let mode = settings.clusterMode, mode != file.cluster.settings.clusterMode {
+            rows.set("settings/cluster-mode", to: mode == .standalone ? nil : mode.rawValue)
+        }
+        if client != node.client || http != node.http || sentinel != node.sentinel || socket != node.socket {
+            if let port = sentinel?.port, [client.port, peer.port, http?.port].contains(port) {
+                throw .usage("the Sentinel port \(port) is also that of clients, peers or HTTP: choose another one with --sentinel-port")
+            }
+            if let httpPort = http?.port, httpPort == client.port || httpPort == peer.port {
                 throw .usage("the HTTP port \(httpPort) is also that of clients or peers: choose another one with --http-port")
             }
             let all: [(name: String, value: String?)] = [
                 ("datacenter", node.datacenter), ("peer", peer.description), ("client", client.description), ("http", http?.description),
+                ("sentinel", sentinel?.description), ("socket", socket?.path), ("socket-mode", socket?.modeText),
             ]
             let fields: [String] = all.compactMap { name, value in value.map { "\(name): \(JSONText.of($0))" } }
             rows.set("nodes/\(node.name)", to: "{ \(fields.joined(separator: ", ")) }")

@@ -1,0 +1,70 @@
+import Glibc
+import NIOCore
+package import Sharding
+
+/// The file of a Unix socket that this process has bound.
+package struct SocketFile: Sendable {
+    package struct Problem: Error, CustomStringConvertible {
+        package let description: String
+    }
+
+    /// The caller listens on it, and closes it.
+    package let descriptor: Int32
+    private let path: String
+    private let inode: UInt?
+
+    /// Replaces the file of a process that has ended. No client can connect before the caller listens, and by then the file has its mode.
+    package init(binding socket: UnixSocket) throws(Problem) {
+        if let text = Self.problem(at: socket.path) { throw Problem(description: text) }
+        unlink(socket.path)
+        path = socket.path
+        descriptor = Self.makeSocket()
+        let code: Int32 = Self.call(descriptor, socket.path) { bind($0, $1, $2) }
+        guard code == 0, chmod(socket.path, socket.mode) == 0 else {
+            let reason: String = Listening.reason(code == 0 ? errno : code)
+            if code == 0 { unlink(socket.path) }
+            close(descriptor)
+            throw Problem(description: reason)
+        }
+        inode = Self.status(socket.path)?.st_ino
+    }
+
+    /// Leaves a file that another process has put there since. Call it before the descriptor closes, or the inode may have been used again.
+    package func remove() {
+        if Self.status(path)?.st_ino == inode { unlink(path) }
+    }
+
+    /// Why this process could not listen at the absolute `path`. Nil if it could. Changes nothing.
+    package static func problem(at path: String) -> String? {
+        let folder: String = String(path.dropLast(path.reversed().prefix { $0 != "/" }.count))
+        guard access(folder, W_OK | X_OK) == 0 else {
+            let reason: String = Listening.reason(errno)
+            return "\(folder): \(reason); user \(getuid()) has to be able to write into that directory"
+        }
+        guard let status = status(path) else { return nil }
+        guard status.st_mode & S_IFMT == S_IFSOCK else { return "a file that is no socket is in the way: move it, or choose another path" }
+        let descriptor: Int32 = makeSocket()
+        defer { close(descriptor) }
+        switch call(descriptor, path, { connect($0, $1, $2) }) {
+        case ECONNREFUSED, ENOENT: return nil
+        case 0, EAGAIN: return "another process listens there: stop it, or choose another path"
+        case let code: return "\(Listening.reason(code)): remove the file if no process uses it"
+        }
+    }
+
+    private static func makeSocket() -> Int32 {
+        Glibc.socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), 0)
+    }
+
+    /// 0, or the system's error number.
+    private static func call(_ descriptor: Int32, _ path: String, _ body: (Int32, UnsafePointer<sockaddr>, socklen_t) -> Int32) -> Int32 {
+        guard descriptor >= 0 else { return errno }
+        guard let address = try? SocketAddress(unixDomainSocketPath: path) else { return ENAMETOOLONG }
+        return address.withSockAddr { body(descriptor, $0, socklen_t($1)) == 0 ? 0 : errno }
+    }
+
+    private static func status(_ path: String) -> stat? {
+        var status: stat = stat()
+        return lstat(path, &status) == 0 ? status : nil
+    }
+}

@@ -1,0 +1,43 @@
+import Commands
+import RESP
+import Sharding
+
+/// What differs at the port where a node is only a Sentinel.
+enum SentinelPort {
+    private static let commands: Set<Substring> = [
+        "auth", "client", "command", "hello", "info", "ping", "psubscribe", "punsubscribe", "quit", "reset", "role", "sentinel",
+        "subscribe",
+        "unsubscribe",
+    ]
+
+    /// Nil if the port takes the command.
+    static func refusal(of command: CommandSpecification, _ gateway: Gateway) -> Action? {
+        let name: Substring = command.name.prefix { $0 != "|" }
+        guard commands.contains(name) else {
+            return .error("ERR unknown command '\(name)' at a Sentinel: send it to the client port, \(gateway.address.port)")
+        }
+        // The node could only guess. After an error or an empty answer, some libraries would not try their next Sentinel.
+        return gateway.options.sentinel?.isCutOff == true && name != "auth" && command.name != "sentinel|ckquorum" ? .hangUp : nil
+    }
+
+    static func role(_ gateway: Gateway) -> Reply { .array([.text("sentinel"), .array([.text(gateway.options.sentinel?.cluster ?? "")])]) }
+
+    static func info(_ sections: Set<String>, _ client: ClientState, _ gateway: Gateway) -> String {
+        guard let topology = gateway.sentinelClients.knownTopology(for: client) else { return "" }
+        let count: Int = topology.replicas.count
+        let server: [String] = [
+            "redis_version:\(Gateway.redisVersion)", "redis_mode:sentinel", "run_id:\(topology.own.id)",
+            "tcp_port:\(topology.own.sentinel.port)",
+        ]
+        let sentinel: [String] = [
+            "sentinel_masters:1", "sentinel_tilt:0",
+            "master0:name=\(topology.cluster),status=ok,address=\(topology.primary.client),slaves=\(count),sentinels=\(count + 1)",
+        ]
+        let showsAll: Bool = sections.isEmpty || !sections.isDisjoint(with: ["default", "all", "everything"])
+        var parts: [String] = []
+        for (name, lines) in [("Server", server), ("Sentinel", sentinel)] where showsAll || sections.contains(name.lowercased()) {
+            parts.append("# \(name)\r\n\(lines.joined(separator: "\r\n"))\r\n")
+        }
+        return parts.joined(separator: "\r\n")
+    }
+}

@@ -1,0 +1,56 @@
+import Loops
+import NIOCore
+import Paxos
+import Replica
+import Routing
+import Sharding
+
+/// Counts the shards that do not answer this node. As for `Readiness`, a read decides, and only where there is a doubt: reads would keep idle shards awake.
+/// Confined to the transport's event loop.
+final class ShardGaps {
+    private static let interval: TimeAmount = .seconds(1)
+
+    private(set) var count: Int = 0
+    private let node: NodeID
+    private let shards: NodeShards
+    private var doubted: Set<String> = []
+    private var nextCheck: NIODeadline = .distantPast
+
+    init(node: NodeID, shards: NodeShards) {
+        self.node = node
+        self.shards = shards
+    }
+
+    func checkIfDue(reaching peers: Set<NodeID>) {
+        guard shards.loop.eventLoop.now >= nextCheck else { return }
+        nextCheck = .distantFuture
+        let reached: Set<NodeID> = peers.union([node])
+        shards.gather {
+            Self.doubts(of: $0, reached: reached)
+        } completion: { [self] (loops: [[String]]) in
+            // An election is over by the next check.
+            let lasting: Set<String> = doubted.intersection(loops.joined())
+            doubted = Set(loops.joined())
+            guard !lasting.isEmpty, let router = shards.router else { return found(0) }
+            router.probe(shards: lasting, within: Readiness.readTimeout) { self.found($0.count) }
+        }
+    }
+
+    private func found(_ count: Int) {
+        self.count = count
+        nextCheck = shards.loop.eventLoop.now + Self.interval
+    }
+
+    private static func doubts(of shards: NodeShards, reached: Set<NodeID>) -> [String] {
+        shards.owners.indices.filter(shards.owns).compactMap { ordinal -> String? in
+            let shard: ShardDescription = shards.groups.all[ordinal]
+            guard let report = shards.server(ordinal)?.report else {
+                return reached.isSuperset(of: shards.groups.cluster.nodes(of: shard)) ? nil : shard.name
+            }
+            guard let leader = report.leader, reached.contains(leader), report.ledgerStall == nil, report.fetching == nil else {
+                return shard.name
+            }
+            return nil
+        }
+    }
+}
