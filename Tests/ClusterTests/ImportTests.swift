@@ -57,6 +57,43 @@ private struct Move: Sendable {
 }
 
 extension ClusterTests {
+    @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
+    func anImportFollowsPopsAndRepairsKeysThatHaveExpiredWithoutIt() async throws {
+        try await withCluster { cluster in
+            let move = try Move(cluster)
+            defer { move.redis.stop() }
+            try move.send((0..<1000).map { ["SET", "a:\($0)", "1", "EX", "90000"] })
+            let follower = try ChildProcess(move.arguments(move.url), standardError: cluster.directory + "/import.log")
+            defer { follower.killAndWait() }
+            func wait(for key: String) { cluster.expect(Deadline(60).wait { (try? move.ask("EXISTS", key)) == .integer(1) }, "no \(key)") }
+            wait(for: "a:0")
+            let numbers = (0..<20).map(String.init)
+            try move.send([
+                ["RPUSH", "a:list"] + numbers, ["LPOP", "a:list", "2"], ["RPOP", "a:list", "3"], ["ZADD", "a:scores"] + numbers,
+                ["ZPOPMIN", "a:scores", "2"], ["ZPOPMAX", "a:scores", "3"],
+                ["RPUSH", "b:cart", "1", "2"], ["PEXPIREAT", "b:cart", "4102444800000"], ["SET", "b:last", "1"],
+            ])
+            wait(for: "b:last")
+            cluster.expect(try move.ask("PEXPIRETIME", "b:cart") == .integer(4_102_444_800_000), "a far time is held")
+            cluster.expect(
+                Deadline(60).wait { (try? move.ask("ZRANGE", "a:scores", "0", "-1"))?.items.map(\.text) == ["5", "7", "9", "11", "13"] },
+                "wrong pops")
+            cluster.expect(try move.ask("LRANGE", "a:list", "0", "-1").items.compactMap(\.text) == Array(numbers[2..<17]), "wrong pops")
+            follower.killAndWait()
+
+            // The key's time passes, in the cluster and in the import's list.
+            _ = try move.ask("DEL", "b:cart")
+            let list = URL(fileURLWithPath: cluster.directory + "/import/expiry-list")
+            var records = try Data(contentsOf: list)
+            let name = try #require(records.range(of: Data("b:cart".utf8), options: .backwards))
+            records.resetBytes(in: name.upperBound..<name.upperBound + 8)
+            try records.write(to: list)
+            try move.send([["LSET", "b:cart", "1", "3"], ["PERSIST", "b:cart"], ["LMOVE", "b:cart", "a:list", "LEFT", "LEFT"]])
+            try move.expect(move.url, "--cut-over", saying: ["copies the changed keys again", "is complete"])
+            try move.expect(move.url, "--check", saying: [" 0 differences"])
+        }
+    }
+
     @Test(.timeLimit(.minutes(4)), .enabled(if: RedisServer.program != nil, "no Redis"))
     func anImportWritesEachChangeOnceThoughItAndItsNodeAreKilled() async throws {
         try await withCluster { cluster in
@@ -70,6 +107,7 @@ extension ClusterTests {
                     round += 1
                     try? move.send([
                         ["INCR", "a:count"], ["RPUSH", "b:rounds", "\(round)"], ["MSET", "a:last", "\(round)", "b:last", "\(round)"],
+                        ["RPUSH", "a:jobs", "\(round)"], ["LMOVE", "a:jobs", "b:rounds", "LEFT", "RIGHT"],
                     ])
                     Thread.sleep(forTimeInterval: 0.005)
                 }
@@ -163,7 +201,8 @@ extension ClusterTests {
             try bytes.prefix(9000).write(to: URL(fileURLWithPath: damaged))
             try move.expect(damaged, ends: 74, saying: ["is cut off"])
             cluster.expect(try move.ask("DBSIZE") == .integer(0), "a refused import has written")
-            try move.expect(dump, "--skip-unsupported", saying: ["without 1 keys"])
+            try (Data(contentsOf: URL(fileURLWithPath: dump)) + Data(count: 40)).write(to: URL(fileURLWithPath: dump))
+            try move.expect(dump, "--skip-unsupported", saying: ["without 1 keys", "40 bytes behind the end"])
             try move.expect(dump, "--skip-unsupported", ends: 78, saying: ["keys already"])
 
             // The key's first TTL is over when the AOF is read, and its second one is not.
@@ -175,11 +214,12 @@ extension ClusterTests {
                 ["SELECT", "0"], ["SET", "a:session", "kept", "PXAT", "1000"], ["SET", "a:gone", "1", "PXAT", "1000"],
                 ["PEXPIREAT", "a:session", "4102444800000"], ["MULTI"], ["INCR", "a:count"], ["INCR", "b:count"], ["EXEC"],
             ]
+            let unfinished = [["MULTI"], ["INCR", "a:count"]]
             // Each command depends on one in another database.
             let moves = (0..<40).flatMap {
                 [["SET", "a:\($0)", "5"], ["MOVE", "a:\($0)", "1"], ["SELECT", "1"], ["INCR", "a:\($0)"], ["SELECT", "0"]]
             }
-            try Data(Array("#TS:1\r\n".utf8) + (changes + moves).flatMap(Reply.request)).write(
+            try Data(Array("#TS:1\r\n".utf8) + (changes + moves + unfinished).flatMap(Reply.request)).write(
                 to: URL(fileURLWithPath: folder + "/changes.aof"))
             try "file changes.aof seq 1 type i\r\nfile \"the base.rdb\" seq 1 type b\r\n"
                 .write(toFile: folder + "/aof.manifest", atomically: true, encoding: .utf8)

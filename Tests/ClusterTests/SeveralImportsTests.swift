@@ -60,9 +60,9 @@ private struct TwoSources: Sendable {
         return [DecreeExecutable.path, "import", "--from", source, "--endpoint", "\(cluster.nodes[0].client)", "--data", folder(index)]
     }
 
-    func follow(_ index: Int) throws -> ChildProcess {
+    func follow(_ index: Int, options: [String] = ["--merge"]) throws -> ChildProcess {
         let log = folder(index) + ".log"
-        let process = try ChildProcess(arguments(index) + ["--merge"], standardError: log)
+        let process = try ChildProcess(arguments(index) + options, standardError: log)
         wait("no copy") { try String(contentsOfFile: log, encoding: .utf8).contains("follows") }
         return process
     }
@@ -85,6 +85,59 @@ private struct TwoSources: Sendable {
 }
 
 extension ClusterTests {
+    @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
+    func oneCommandImportsARedisClusterThoughAPrimaryForbidsReplicas() async throws {
+        try await withCluster { cluster in
+            let sources = try TwoSources(cluster, areCluster: true)
+            defer { sources.stop() }
+            try sources.send(1, "ACL", "SETUSER", "default", "-@dangerous")
+            let tags = ["{b}", "{a}"]
+            for (index, tag) in tags.enumerated() {
+                try sources.send(index, "SET", "a:gone\(tag)", "1")
+                try sources.send(index, "RPUSH", "b:list\(tag)", "1", "2")
+            }
+            let first = try sources.follow(1, options: [])
+            sources.wait("no copy") { try sources.ask("EXISTS", "b:list{a}", "b:list{b}") == .integer(2) }
+            first.killAndWait()
+            for (index, tag) in tags.enumerated() {
+                try sources.send(index, "DEL", "a:gone\(tag)")
+                try sources.send(index, "LMOVE", "b:list\(tag)", "a:list\(tag)", "LEFT", "LEFT")
+                try sources.send(index, "EXPIRE", "b:list\(tag)", "9000")
+            }
+            let second = try sources.follow(1, options: [])
+            defer { second.killAndWait() }
+            sources.wait("no changes") { try sources.ask("EXISTS", "a:list{a}", "a:list{b}") == .integer(2) }
+            try sources.expect(1, "--cut-over", saying: "the cluster has 4 keys")
+            try sources.expect(0, "--check", saying: "4 keys and 0 function libraries compared: 0 differences")
+            cluster.expect(!FileManager.default.fileExists(atPath: sources.folder(1)), "the folder is left")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
+    func anImportGoesOnAtAPromotedReplicaAndAtNoOtherServer() async throws {
+        try await withCluster { cluster in
+            let sources = try TwoSources(cluster, areCluster: false)
+            defer { sources.stop() }
+            try sources.follow(0).killAndWait()
+            try FileManager.default.moveItem(atPath: sources.folder(0), toPath: sources.folder(1))
+            try sources.expect(1, "--cut-over", ends: 78, saying: "has an unfinished import")
+            try FileManager.default.moveItem(atPath: sources.folder(1), toPath: sources.folder(0))
+            try sources.send(1, "REPLICAOF", "127.0.0.1", "\(sources.servers[0].address.port)")
+            sources.wait("no link") { try sources.send(1, "INFO", "replication").text?.contains("master_link_status:up") == true }
+            try sources.send(0, "INCR", "a:count")
+            let follower = try sources.follow(0)
+            sources.wait("the import stands still") { try sources.ask("GET", "a:count").text == "1" }
+            follower.killAndWait()
+            try sources.send(0, "INCR", "a:count")
+            sources.wait("no replica") { try sources.send(1, "GET", "a:count").text == "2" }
+            try sources.send(1, "REPLICAOF", "NO", "ONE")
+            try sources.send(1, "INCR", "a:count")
+            try FileManager.default.moveItem(atPath: sources.folder(0), toPath: sources.folder(1))
+            try sources.expect(1, "--cut-over", saying: "is complete")
+            cluster.expect(try sources.ask("GET", "a:count").text == "3", "a change is lost or doubled")
+        }
+    }
+
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"), arguments: [false, true])
     func anImportSetsOnlyItsOwnTTLs(areCluster: Bool) async throws {
         try await withCluster { cluster in
@@ -109,7 +162,7 @@ extension ClusterTests {
             let sources = try TwoSources(cluster, areCluster: true)
             defer { sources.stop() }
             for step in ["--plan", "--check", "--cut-over"] {
-                try sources.expect(0, step, ends: 78, saying: "\(sources.servers[1].address)")
+                try sources.expect(0, step, saying: "\(sources.servers[1].address)")
             }
             try sources.send(0, "SET", "a:{b}", "1")
             try sources.send(1, "SET", "a:{a}", "1")

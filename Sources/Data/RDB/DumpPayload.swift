@@ -4,7 +4,7 @@ package import Rows
 /// The payload of `DUMP` and `RESTORE`: the value's type, the value as in Redis's database files, the version of that form (u16), and a checksum
 /// over all of that (u64). Both numbers are little-endian.
 package enum DumpPayload {
-    private static let footerByteCount: Int = 10
+    static let footerByteCount: Int = 10
 
     package static func bytes(of value: RDBValue) -> Bytes {
         let type: RDBType = RDBType(value.kind, hasTimes: value.hasTimes)
@@ -20,16 +20,16 @@ package enum DumpPayload {
     package static func value(in bytes: Bytes, bytesMax: Int) throws -> RDBValue {
         // Each byte may become an element, and an element takes much more memory than a byte.
         guard bytes.count - bytesMax <= bytesMax else {
-            throw RequestError("ERR a payload of \(bytes.count) bytes is more than a write of \(bytesMax) bytes can hold")
+            throw RequestError(limit: "ERR a payload of \(bytes.count) bytes is more than a write of \(bytesMax) bytes can hold")
         }
         var pieces: JoinedPieces = JoinedPieces()
-        try read(bytes, bytesMax: bytesMax) { pieces.add($0) }
+        try require(try read(bytes, bytesMax: bytesMax) { pieces.add($0) })
         guard let value = pieces.value, value.isValid else { throw badFormat }
         return value
     }
 
-    /// The same, piece by piece.
-    package static func read(_ bytes: Bytes, bytesMax: Int, _ take: (RDBPiece) throws -> Void) throws {
+    /// The same, piece by piece. Returns false if bytes are left behind the value, which Redis ignores.
+    package static func read(_ bytes: Bytes, bytesMax: Int, _ take: (RDBPiece) throws -> Void) throws -> Bool {
         var reader: RDBReader = try reader(of: bytes, bytesMax: bytesMax)
         let number: UInt8 = try reader.byte()
         let isOfValkey: Bool = bytes[bytes.count - footerByteCount] >= 80
@@ -37,8 +37,8 @@ package enum DumpPayload {
         if let type = RDBType(rawValue: number), isOfValkey || type != .valkeyHashWithTimes {
             foreign = try withoutActuallyEscaping(take) { try RDBValueReader(type: type, take: $0).read(from: &reader) }
         }
-        if let foreign { throw RequestError("ERR the payload has a kind of value that can't be restored here: \(foreign)") }
-        try require(reader.isAtEnd)
+        if let foreign { throw RequestError(limit: "ERR the payload has a kind of value that can't be restored here: \(foreign)") }
+        return reader.isAtEnd
     }
 
     /// The sources in a payload of `FUNCTION DUMP` of Redis or Valkey. Throws `RequestError`.

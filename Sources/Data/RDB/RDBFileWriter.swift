@@ -18,7 +18,7 @@ package struct RDBFileWriter {
     private let dialect: RDBDialect
     private var writer: RDBWriter = RDBWriter()
     private var checksum: RDBChecksum = RDBChecksum()
-    private var database: UInt8?
+    private var database: UInt64?
     /// Of the value that is being written.
     private var type: RDBType = .string
     private var firstExpiry: Int64?
@@ -30,6 +30,15 @@ package struct RDBFileWriter {
         writer.hasShortBackwardLengths = dialect == .valkey || dialect == .redis
         writer.write(
             raw: Bytes((dialect == .valkey ? "VALKEY080" : dialect == .redis || dialect == .redis74 ? "REDIS0012" : "REDIS0010").utf8))
+    }
+
+    /// For payloads of `DUMP`. The file gets the version of the server that has made `dump`.
+    package init(forDumpsLike dump: Bytes) {
+        let version: UInt8 = dump.suffix(DumpPayload.footerByteCount).first ?? 0
+        let digits: String = String(10_000 + Int(max(version, 5)))
+        let header: String = version >= 80 ? "VALKEY\(digits.suffix(3))" : "REDIS\(digits.suffix(4))"
+        dialect = .common
+        writer.write(raw: Bytes(header.utf8))
     }
 
     package var byteCount: Int { writer.bytes.count }
@@ -48,15 +57,7 @@ package struct RDBFileWriter {
     /// The pieces have to follow. `count` is that of the elements, and for a stream that of its pieces with entries. `firstExpiry` is the
     /// earliest one of a hash's fields, which the common dialect can't hold.
     package mutating func begin(_ key: Key, _ kind: KeyKind, count: UInt64, expiresAt: UInt64?, firstExpiry: Int64?) {
-        let number: UInt8 = Database(of: key).number
-        if exchange(&database, with: number) != number {
-            writer.write(RDBOpcode.database.rawValue)
-            writer.write(length: UInt64(number))
-        }
-        if let expiresAt {
-            writer.write(RDBOpcode.expiryInMilliseconds.rawValue)
-            writer.write(expiresAt)
-        }
+        beginKey(in: UInt64(Database(of: key).number), expiresAt: expiresAt)
         type = RDBType(kind, hasTimes: firstExpiry != nil)
         if type == .hashWithTimes, dialect == .valkey { type = .valkeyHashWithTimes }
         self.firstExpiry = firstExpiry.map(limited)
@@ -66,6 +67,25 @@ package struct RDBFileWriter {
         writer.write(text: Database.name(of: key))
         if type == .hashWithTimes, let firstExpiry { writer.write(limited(firstExpiry)) }
         if kind != .string { writer.write(length: count) }
+    }
+
+    /// Writes a whole key from its payload of `DUMP`.
+    package mutating func write(dump: Bytes, named name: Bytes, in database: UInt64, expiresAt: UInt64?) {
+        beginKey(in: database, expiresAt: expiresAt)
+        writer.write(raw: Bytes(dump.prefix(1)))
+        writer.write(text: name)
+        writer.write(raw: Bytes(dump.dropFirst().dropLast(DumpPayload.footerByteCount)))
+    }
+
+    private mutating func beginKey(in number: UInt64, expiresAt: UInt64?) {
+        if exchange(&database, with: number) != number {
+            writer.write(RDBOpcode.database.rawValue)
+            writer.write(length: number)
+        }
+        if let expiresAt {
+            writer.write(RDBOpcode.expiryInMilliseconds.rawValue)
+            writer.write(expiresAt)
+        }
     }
 
     /// Redis refuses a file with a later time for a field.

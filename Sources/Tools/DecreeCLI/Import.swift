@@ -7,7 +7,8 @@ struct Import: ParsableCommand {
         abstract: "Copy the data of Redis or Valkey into a cluster: from its files, or from the running server and then its changes.",
         discussion: """
             The command can be interrupted at any time. Run it again with the same --data to go on. A running source is followed until you \
-            stop its clients and run the command with --cut-over. The source's password comes from DECREE_SOURCE_PASSWORD.
+            stop its clients and run the command with --cut-over. A server that forbids PSYNC is read by SCAN and DUMP. \
+            The source's password comes from DECREE_SOURCE_PASSWORD.
             """)
 
     @Option(
@@ -36,6 +37,9 @@ struct Import: ParsableCommand {
 
     @Flag(help: "Keep the keys that the cluster has. One of the same name is replaced if the source's snapshot has it.")
     var merge: Bool = false
+
+    @Flag(help: "With --merge or --abandon: the source stands for its whole Redis Cluster, as it does without them.")
+    var allPrimaries: Bool = false
 
     @Flag(help: "Name the keys and commands that the cluster can't take, and go on without them.")
     var skipUnsupported: Bool = false
@@ -68,15 +72,16 @@ struct Import: ParsableCommand {
 
     func run() throws {
         try log.use()
-        var options: ClusterImport.Options = ClusterImport.Options()
+        var options: ImportOptions = ImportOptions()
         options.cutsOver = cutOver
         options.isWithoutSource = withoutSource
         options.flushes = flush
         options.merges = merge
+        options.wantsAllPrimaries = allPrimaries
         options.skipsUnsupported = skipUnsupported
         let server: SourceServer? = try SourceServer(
             url: from, password: try Secret.inEnvironment("DECREE_SOURCE_PASSWORD"), authorityPath: sourceTls,
-            certificate: try sourceCertificate.map { try ClientCertificate(path: $0, keyPath: nil) })
+            certificate: try sourceCertificate.map { try ClientCertificate(path: $0, keyPath: nil, hasKeyOption: false) })
         let work: ClusterImport = try ClusterImport(
             from: server.map { .server($0) } ?? .files(from), into: connection.access, folder: data, waitSeconds: wait, options)
         if abandon { return try work.abandon() }

@@ -9,6 +9,9 @@ import Synchronization
 package enum StandardOutput {
     private static let isReserved: Atomic<Bool> = Atomic(false)
 
+    /// Begins each line of `printNow`, where several threads report on work of the same kind.
+    @TaskLocal static var prefix: String = ""
+
     /// Sends all later lines to standard error.
     package static func reserveForData() { isReserved.store(true, ordering: .relaxed) }
 
@@ -25,7 +28,10 @@ package enum StandardOutput {
 }
 
 /// Prints one line at once, even if standard output is a pipe.
-package func printNow(_ line: String) { StandardOutput.put((LogLine.json(line) ?? PrintableText.line(line)) + "\n") }
+package func printNow(_ text: String) {
+    let line: String = StandardOutput.prefix + text
+    StandardOutput.put((LogLine.json(line) ?? PrintableText.line(line)) + "\n")
+}
 
 /// Prints one line to standard error.
 package func printWarning(_ line: String) {

@@ -4,20 +4,22 @@ import NIOSSL
 
 /// The certificate that a `decree` command presents to a cluster with `clients: certified`.
 package struct ClientCertificate: Hashable, Sendable {
-    private let chain: [NIOSSLCertificate]
+    let chain: [NIOSSLCertificate]
     private let key: NIOSSLPrivateKey
 
     /// Without `keyPath`, the key is in `NAME.key` beside `NAME.pem`, as `decree certificates` writes them, or else in the certificate's file.
-    package init(path: String, keyPath: String?) throws(ExitFailure) {
+    package init(path: String, keyPath: String?, hasKeyOption: Bool = true) throws(ExitFailure) {
         let beside = (path as NSString).deletingPathExtension + ".key"
         let keyFile = keyPath ?? (FileManager.default.fileExists(atPath: beside) ? beside : path)
+        let advice: String? = hasKeyOption ? nil : "put the certificate's key into \(beside)"
         let certificateBytes = try Self.read(path)
         let keyBytes = try Self.read(keyFile)
         guard let chain = try? NIOSSLCertificate.fromPEMBytes(certificateBytes), !chain.isEmpty else {
             throw .configuration("\(path) has no certificate in PEM form: decree certificates --client NAME makes one")
         }
         guard let key = try? NIOSSLPrivateKey(bytes: keyBytes, format: .pem, passphraseCallback: { $0([UInt8]()) }) else {
-            throw .configuration("\(keyFile) has no private key in PEM form, or one with a password: name the key's file with --key")
+            throw .configuration(
+                "\(keyFile) has no private key in PEM form, or one with a password: \(advice ?? "name the key's file with --key")")
         }
         self.chain = chain
         self.key = key
@@ -25,7 +27,8 @@ package struct ClientCertificate: Hashable, Sendable {
         configuration.trustRoots = .certificates(chain)
         add(to: &configuration)
         guard (try? NIOSSLContext(configuration: configuration)) != nil else {
-            throw .configuration("the key in \(keyFile) does not belong to the certificate in \(path): name the right one with --key")
+            throw .configuration(
+                "the key in \(keyFile) does not belong to the certificate in \(path): \(advice ?? "name the right one with --key")")
         }
     }
 

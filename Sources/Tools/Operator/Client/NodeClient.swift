@@ -86,6 +86,8 @@ final class NodeClient: Sendable {
     }
 
     var isConnected: Bool { stream.channel.isActive }
+    /// The error that has ended the connection, as the library has reported it.
+    var channelError: (any Error)? { stream.inbox.firstError.withLock { $0 } }
 
     /// Turns the connection into one to another node of the same cluster. TLS and the login begin again, with that node.
     func relay(to node: String, _ access: NodeAccess, seconds: Int) throws(QueryError) {
@@ -252,6 +254,7 @@ private final class Inbox: ChannelDuplexHandler, Sendable {
 
     private typealias Event = Result<ByteBuffer, ClientFailure>
 
+    let firstError: Mutex<(any Error)?> = Mutex(nil)
     private let events = Mutex<[Event]>([])
     private let count = DispatchSemaphore(value: 0)
 
@@ -274,6 +277,7 @@ private final class Inbox: ChannelDuplexHandler, Sendable {
     func channelInactive(context: ChannelHandlerContext) { add(.failure(.closed)) }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        firstError.withLock { $0 = $0 ?? error }
         add(.failure(.failed(NodeClient.reason(error))))
         context.close(promise: nil)
     }

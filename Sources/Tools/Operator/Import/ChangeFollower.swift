@@ -1,4 +1,5 @@
 import ClusterFile
+import Foundation
 import Rows
 import Sharding
 import Synchronization
@@ -6,11 +7,13 @@ import Synchronization
 /// Writes a running server's changes into the cluster, until the cut-over.
 struct ChangeFollower {
     /// The part of the positions that come after the snapshot.
-    static let part: Int = 1
+    static let firstPart: Int = 1
 
     private let reader: ImportReader
     private let writer: ImportWriter
     private let spool: ChangeSpool
+    private let snapshotPath: String
+    private let repairs: ExpiryRepair
     private var commands: CommandReader
     private var progress: PeriodicLine = PeriodicLine()
     private var changeCount: Int = 0
@@ -18,43 +21,58 @@ struct ChangeFollower {
     private var writeCount: Int = 0
     private var slotCheckAt: ContinuousClock.Instant = .now
 
-    init(_ reader: ImportReader, _ writer: ImportWriter, _ spool: ChangeSpool) {
+    init(_ reader: ImportReader, _ writer: ImportWriter, _ spool: ChangeSpool, snapshotPath: String) throws {
         self.reader = reader
         self.writer = writer
         self.spool = spool
+        self.snapshotPath = snapshotPath
+        repairs = ExpiryRepair(reader: reader, writer: writer, spool: spool)
+        try repairs.returnToStream()
         commands = CommandReader(
             name: "the source's stream", at: writer.state.done.offset, database: writer.state.database, read: spool.bytes)
     }
 
     /// Returns once the cut-over is wanted, the source has taken no write for a second, and the cluster has all its changes.
-    mutating func follow(_ link: ReplicaLink, isCutOverWanted: () -> Bool) throws {
-        var quietRounds: Int = 0
+    mutating func follow(_ link: ReplicaLink, _ cutOver: CutOver) throws {
+        var busyRounds: Int = 0
         while true {
             let count: Int = writeCount
             let start: ContinuousClock.Instant = .now
-            let isWanted: Bool = isCutOverWanted()
+            let isWanted: Bool = cutOver.isWanted
             try follow(link) { _ in start.duration(to: .now) > .milliseconds(isWanted ? 1000 : 100) }
-            guard isWanted else { continue }
-            let end: Int = try Self.end(of: link)
-            try follow(link) { $0 >= end }
-            if writeCount == count, isCutOverWanted() {
-                if writer.state.share != nil { try checkSlots(try link.server.share(), of: link.server) }
-                return try writer.flush()
+            if link.status.withLock({ $0.trouble == nil }) { try repair(link) }
+            if isWanted {
+                let end: Int = try Self.end(of: link)
+                try follow(link) { $0 >= end }
             }
-            quietRounds += 1
-            if quietRounds == 3 { printNow("the cut-over waits: \(link.server.address) still takes writes. Stop its clients") }
+            if cutOver.isDue(isQuiet: isWanted && writeCount == count && writer.state.repair == nil) {
+                if writer.state.share != nil { try writer.checkSlots(try link.server.share(), of: link.server) }
+                return
+            }
+            guard isWanted, writeCount != count else { continue }
+            busyRounds += 1
+            if busyRounds == 3 { printNow("the cut-over waits: \(link.server.address) still takes writes. Stop its clients") }
         }
     }
 
-    /// In the stream, a key that leaves for another primary looks like any deleted key.
-    private func checkSlots(_ current: SlotShare?, of server: SourceServer) throws {
-        if let current, !current.isMigrating, current.slots == writer.state.share?.slots {
-            writer.state.share = current
-            return
+    private mutating func repair(_ link: ReplicaLink) throws {
+        guard let repair = writer.state.repair else { return }
+        let end: Int = try Self.end(of: link)
+        try follow(link) { $0 >= end }
+        if try !repairs.changedKeys(since: repair, before: commands.offset).isEmpty {
+            printNow("keys may have expired while the import stood still, so it copies the changed keys again")
+            let taken: ImportState.Replication? = try link.server.snapshot(to: snapshotPath) { [writer] _ in try writer.reviewTimes() }?.1
+            defer { unlink(snapshotPath) }
+            guard let taken, let own = writer.state.replication, taken.id == own.id, taken.offset - own.offset >= commands.offset else {
+                throw ExitFailure.unavailable("\(link.server.address) gives no snapshot that fits its changes. Run the command again")
+            }
+            let offset: Int = taken.offset - own.offset
+            try follow(link, before: offset) { $0 >= offset }
+            try repairs.rewrite(try repairs.changedKeys(since: repair, before: offset), from: try SourceFile(snapshotPath))
         }
-        writer.state.hasMovedSlots = true
+        // After another lapse, the repair begins again.
+        if writer.state.repair == repair { writer.state.repair = nil }
         try writer.save()
-        throw SlotShare.moved(at: server.address.description)
     }
 
     /// The offset in the spool that the source has reached.
@@ -70,15 +88,20 @@ struct ChangeFollower {
         }
     }
 
-    private mutating func follow(_ link: ReplicaLink, until isOver: (_ offset: Int) -> Bool) throws {
+    private mutating func follow(_ link: ReplicaLink, before end: Int = .max, until isOver: (_ offset: Int) -> Bool) throws {
         repeat {
             if let failure = link.status.withLock({ $0.failure }) { throw failure }
             if writer.state.share != nil, slotCheckAt <= .now {
                 // This check only tells the operator early. The one at the cut-over needs an answer.
-                if let share = try? link.server.share() { try checkSlots(share, of: link.server) }
+                if let share = try? link.server.share() { try writer.checkSlots(share, of: link.server) }
                 slotCheckAt = .now + .seconds(2)
             }
-            let hasMore: Bool = try takeSome()
+            if case let name = link.server.address.description, !writer.state.isOf(name) {
+                writer.state.promotedSource = name
+                try writer.save()
+                printNow("goes on at the promoted replica \(name)")
+            }
+            let hasMore: Bool = try takeSome(before: end)
             let offset: Int = commands.offset
             let trouble: String? = link.status.withLock { status in
                 writer.state.replication = status.replication
@@ -95,22 +118,29 @@ struct ChangeFollower {
     }
 
     /// Writes all that the spool has.
-    mutating func drain() throws { while try takeSome() {} }
+    mutating func drain() throws {
+        while try takeSome(before: .max) {}
+        guard let repair = writer.state.repair, case let count = try repairs.changedKeys(since: repair, before: .max).count, count > 0
+        else { return }
+        try reader.refuse(
+            "the last changes of \(count) keys", "these may have expired while the import stood still, and only the source has them")
+    }
 
     /// Returns whether more may be there.
-    private mutating func takeSome() throws -> Bool {
-        let limit: Int = commands.offset + (1 << 20)
+    private mutating func takeSome(before end: Int) throws -> Bool {
+        let limit: Int = min(commands.offset + (1 << 20), end)
+        let part: Int = writer.state.done.part
         while commands.offset < limit, let ready = try commands.next() {
             for command in ready {
-                let requests: [ImportRequest] = try reader.requests(for: command, part: Self.part) ?? []
+                let requests: [ImportRequest] = try reader.requests(for: command, part: part) ?? []
                 try requests.forEach(writer.add)
                 changeCount += requests.isEmpty ? 0 : 1
                 writeCount += requests.count { !["DEL", "HDEL"].contains($0.words[0].uppercasedText) }
             }
         }
         try writer.flush()
-        try writer.reached(ImportPosition(part: Self.part, offset: commands.offset), database: commands.database)
-        spool.removeFiles(before: writer.savedPosition.offset)
+        try writer.reached(ImportPosition(part: part, offset: commands.offset), database: commands.database)
+        spool.removeFiles(before: writer.neededOffset)
         return commands.offset >= limit
     }
 }

@@ -28,7 +28,9 @@ struct ChangeRequests {
         // These change no data. `PFCOUNT` only stores its result.
         case ("PUBLISH", _), ("SPUBLISH", _), ("PFCOUNT", _), ("XCFGSET", _), ("XIDMPRECORD", _): return []
         case ("DEL", 2...), ("UNLINK", 2...): return words.dropFirst().map { [Bytes(word: "DEL"), $0] }
-        case ("DELEX", 2...), ("DELIFEQ", 3): return [[Bytes(word: "DEL"), words[1]]]
+        case ("DELEX", 2...), ("DELIFEQ", 3), ("GETDEL", 2): return [[Bytes(word: "DEL"), words[1]]]
+        case ("LPOP", 3), ("RPOP", 3), ("ZPOPMIN", 3), ("ZPOPMAX", 3): return [Self.removal(forPop: words)]
+        case ("HGETDEL", 5...): return [[Bytes(word: "HDEL"), words[1]] + words[4...]]
         case ("SET", 3...): return [Array(words[..<3]) + (try setOptions(words[3...]))]
         case ("SETEX", 4), ("PSETEX", 4): return [set(words[1], words[3]) + [Bytes(word: "PXAT"), try time(words[2], of: name)]]
         case ("MSET", 3...), ("MSETNX", 3...): return sets(words[1...], options: [])
@@ -47,7 +49,7 @@ struct ChangeRequests {
             let fields: Int = words[2...].firstIndex { $0.uppercasedText == "FIELDS" } ?? 2
             return [Array(words[..<2]) + (try setOptions(words[2..<fields], isOfField: true)) + words[fields...]]
         case ("RESTORE", 4...), ("RESTORE-ASKING", 4...): return try restore(words)
-        case ("XADD", 5...), ("XTRIM", 4...): return [try withoutStreamOptions(words)]
+        case ("XADD", 5...), ("XTRIM", 4...): return [withoutStreamOptions(words)]
         case ("XDELEX", 5...) where ["IDS", "KEEPREF"].contains(words[2].uppercasedText):
             return [[Bytes(word: "XDEL"), words[1]] + words.dropFirst(words[2].uppercasedText == "IDS" ? 4 : 5)]
         // Up to Redis 7.0, only this says that a group has read a new entry. `XCLAIM` ignores `LASTID` here.
@@ -64,6 +66,19 @@ struct ChangeRequests {
     private func cut(_ words: [Bytes], headCount: Int, groupCount: Int) -> [[Bytes]] {
         guard words.count > headCount + groupCount else { return [words] }
         return words[headCount...].slices(groupCount: groupCount).map { Array(words[..<headCount] + $0) }
+    }
+
+    /// A pop answers with its elements, and a transaction's replies are limited.
+    private static func removal(forPop words: [Bytes]) -> [Bytes] {
+        guard let count = words[2].integer, count > 0 else { return words }
+        let removal: (name: String, start: Int64, stop: Int64) =
+            switch words[0].uppercasedText {
+            case "LPOP": ("LTRIM", count, -1)
+            case "RPOP": ("LTRIM", 0, -count - 1)
+            case "ZPOPMIN": ("ZREMRANGEBYRANK", 0, count - 1)
+            default: ("ZREMRANGEBYRANK", -count, -1)
+            }
+        return [Bytes(word: removal.name), words[1], Bytes(word: removal.start), Bytes(word: removal.stop)]
     }
 
     private func set(_ key: Bytes, _ value: Bytes) -> [Bytes] { [Bytes(word: "SET"), key, value] }
@@ -105,23 +120,25 @@ struct ChangeRequests {
         let expiresAt: Int64? = words[2].integer == 0 ? nil : try Self.instant(words[2], unit: unit)
         var requests: [[Bytes]] = []
         try ValueRequests(key: words[1], expiresAt: expiresAt, times: times) { requests.append($0) }
-            .write(replaces: true) { try DumpPayload.read(words[3], bytesMax: 1 << 30, $0) }
+            .write(replaces: true) { _ = try DumpPayload.read(words[3], bytesMax: 1 << 30, $0) }
         return requests
     }
 
     /// Redis has made the trimming exact, and leaves its `LIMIT` without an effect. `KEEPREF` is the default, and `IDMP` has been decided.
-    private func withoutStreamOptions(_ words: [Bytes]) throws -> [Bytes] {
+    private func withoutStreamOptions(_ words: [Bytes]) -> [Bytes] {
         var kept: [Bytes] = Array(words[..<2])
         var rest: ArraySlice<Bytes> = words[2...]
         while let option = rest.first?.uppercasedText {
-            if option == "ACKED" || option == "DELREF" { throw RequestError("Decree lacks the option \(option)") }
             let isExact: Bool = kept.last(where: { $0 == Bytes(word: "~") }) == nil
             if let count = ["KEEPREF": 1, "IDMPAUTO": 2, "IDMP": 3, "LIMIT": isExact ? 2 : nil][option] ?? nil {
                 rest = rest.dropFirst(count)
                 continue
             }
             let hasSign: Bool = ["=", "~"].contains(rest.dropFirst().first?.uppercasedText)
-            guard let count = ["NOMKSTREAM": 1, "LIMIT": 2, "MAXLEN": hasSign ? 3 : 2, "MINID": hasSign ? 3 : 2][option] else { break }
+            let counts: [String: Int] = [
+                "NOMKSTREAM": 1, "ACKED": 1, "DELREF": 1, "LIMIT": 2, "MAXLEN": hasSign ? 3 : 2, "MINID": hasSign ? 3 : 2,
+            ]
+            guard let count = counts[option] else { break }
             kept += rest.prefix(count)
             rest = rest.dropFirst(count)
         }

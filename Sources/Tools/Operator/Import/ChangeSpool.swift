@@ -1,5 +1,6 @@
 import ClusterFile
 import Foundation
+import Node
 import Rows
 import Synchronization
 
@@ -22,6 +23,8 @@ final class ChangeSpool: Sendable {
     private let signal: DispatchSemaphore = DispatchSemaphore(value: 0)
 
     static func path(_ start: Int, in folder: String) -> String { "\(folder)/\(prefix)\(start)" }
+
+    static func originPath(in folder: String) -> String { folder + "/origin.json" }
 
     static func starts(in folder: String) -> [Int] {
         let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
@@ -52,6 +55,14 @@ final class ChangeSpool: Sendable {
     }
 
     var end: Int { files.withLock { $0.end } }
+
+    /// The stream's name and first offset since the last failover. They are saved before the new primary's bytes are appended.
+    var newOrigin: ImportState.Replication? { try? ImportFolder.read(Self.originPath(in: folder)) }
+
+    func save(origin: ImportState.Replication) throws(ExitFailure) {
+        guard files.withLock({ fsync($0.descriptor) }) == 0 else { throw OutputFile.failure("sync", folder) }
+        try OutputFile.write(JSONText.of(origin), to: Self.originPath(in: folder))
+    }
 
     func append(_ bytes: Bytes) throws(ExitFailure) {
         try files.withLock { (files) throws(ExitFailure) in

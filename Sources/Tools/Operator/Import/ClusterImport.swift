@@ -12,26 +12,20 @@ package final class ClusterImport {
         case server(SourceServer)
     }
 
-    package struct Options {
-        package var cutsOver: Bool = false
-        package var isWithoutSource: Bool = false
-        package var flushes: Bool = false
-        package var merges: Bool = false
-        package var skipsUnsupported: Bool = false
-
-        package init() {}
-    }
-
     private let source: Source
-    private let options: Options
+    private let options: ImportOptions
     private let folderPath: String
     private let target: ImportTarget
     private let startedAt: ContinuousClock.Instant = .now
     private var progress: PeriodicLine = PeriodicLine()
     private var writer: ImportWriter?
+    /// Set if the source is one primary of a Redis Cluster that is imported as a whole.
+    private var member: PrimaryGroup.Member?
     private var refusedCount: Int = 0
 
-    package init(from source: Source, into access: NodeAccess, folder: String, waitSeconds: Int, _ options: Options) throws(ExitFailure) {
+    package init(from source: Source, into access: NodeAccess, folder: String, waitSeconds: Int, _ options: ImportOptions)
+        throws(ExitFailure)
+    {
         self.source = source
         folderPath = folder
         self.options = options
@@ -42,7 +36,7 @@ package final class ClusterImport {
 
     /// Returns false if the cluster can't take everything.
     package func plan() throws -> Bool {
-        _ = try survey(try currentFiles(), by: reader(isHolding: false, isMerging: options.merges))
+        _ = try survey(try currentFiles().flatMap(\.self), by: reader(isHolding: false, isMerging: options.merges))
         printNow(refusedCount == 0 ? "the cluster can take all of it" : "the cluster can't take \(refusedCount) of them")
         return refusedCount == 0
     }
@@ -52,42 +46,52 @@ package final class ClusterImport {
         let comparison: ImportComparison = ImportComparison(target, allowsOtherKeys: options.merges)
         let isSame: Bool = try comparison.run(try currentFiles())
         guard comparison.isUnfinished else { return isSame }
-        printNow("an import has not been cut over: its markers are there, and no key expires until --cut-over has ended")
+        printNow("an import has not been cut over: its markers are there, and keys may not expire until --cut-over has ended")
         return isSame && ImportFolder.isInUse(folderPath)
     }
 
-    /// A server's snapshot has no name, so it goes with the process.
-    private func currentFiles() throws -> [SourceFile] {
+    /// The files of each server.
+    private func currentFiles() throws -> [[SourceFile]] {
         switch source {
-        case .files(let path): return try SourceFile.all(at: path)
+        case .files(let path): return [try SourceFile.all(at: path)]
         case .server(let server):
-            _ = try share(of: server)
-            let path: String = try ImportFolder(folderPath).path + "/check-\(getpid()).rdb"
-            defer {
-                unlink(path)
-                rmdir(folderPath)
+            guard options.takesAllPrimaries, let share = try server.share(), !share.others.isEmpty else {
+                return [[try currentFile(of: server)]]
             }
-            _ = try snapshot(of: server, to: path)
-            return [try SourceFile(path, name: "the snapshot of \(server.address)")]
+            printNow("reads the Redis Cluster of the primaries \(SlotShare.list(share.primaries))")
+            return try share.primaries.map { [try currentFile(of: try server.server(of: $0))] }
         }
     }
 
-    /// Refuses to take a part of a Redis Cluster for the whole.
+    /// The snapshot has no name, so it goes with the process.
+    private func currentFile(of server: SourceServer) throws -> SourceFile {
+        _ = try share(of: server)
+        let path: String = try ImportFolder(folderPath).path + "/check-\(getpid()).rdb"
+        defer {
+            unlink(path)
+            rmdir(folderPath)
+        }
+        let scan: SourceScan? = try snapshot(of: server, to: path) == nil ? SourceScan.first(of: server, to: path) : nil
+        let file: SourceFile = try SourceFile(path, name: "the snapshot of \(server.address)")
+        file.hasExactTimes = scan?.hasExactTimes ?? true
+        return file
+    }
+
     private func share(of server: SourceServer) throws -> SlotShare? {
         guard let share = try server.share() else { return nil }
         guard !share.isMigrating else {
             throw ExitFailure.unavailable("slots of a Redis Cluster are moving to or from \(server.address): let the resharding end first")
         }
-        guard !share.others.isEmpty else { return share }
-        let fact: String = "\(server.address) has only a part of a Redis Cluster, whose other primaries are \(SlotShare.list(share.others))"
-        guard options.merges else { throw ExitFailure.configuration("\(fact): run this for each, with --merge and a --data of its own") }
-        printNow("\(fact): run this for each")
+        if !share.others.isEmpty, !options.takesAllPrimaries, member == nil {
+            printNow(
+                "\(server.address) has only a part of a Redis Cluster, whose other primaries are \(SlotShare.list(share.others)): "
+                    + "run this for each, or once with --all-primaries")
+        }
         return share
     }
 
-    private func snapshot(of server: SourceServer, to path: String) throws -> (ReplicationStream, ImportState.Replication) {
-        printNow("asks \(server.address) for a snapshot")
-        return try server.snapshot(to: path) { progress.print("has received \(PeriodicLine.size($0))") }
+    private func snapshot(of server: SourceServer, to path: String) throws -> (ReplicationStream, ImportState.Replication)? {
+        try server.snapshot(to: path) { progress.print("has received \(PeriodicLine.size($0))") }
     }
 
     /// The import owns its writer, which keeps the reader's closure. No reader is used after the import has ended.
@@ -126,28 +130,47 @@ package final class ClusterImport {
             guard options.cutsOver else { throw ExitFailure.unavailable("another import is using \(folderPath)") }
             printNow("waits for the running import to cut over")
             try folder.askForCutOver()
-            guard try folder.readState() != nil else { throw ExitFailure.unavailable("the other import has ended: see its output") }
+            guard folder.hasImport else { throw ExitFailure.unavailable("the other import has ended: see its output") }
         }
-        // A cut-over ends the import that is there, whatever has begun it.
-        var state: ImportState? = options.flushes && !options.cutsOver ? nil : try folder.readState()
-        if state?.phase == .finished, !options.cutsOver { state = nil }
         do {
-            switch source {
-            case .files(let path): try load(try SourceFile.all(at: path), state, folder)
-            case .server(let server): try follow(server, state, folder)
+            if case .server(let server) = source, var whole = try RedisClusterImport(server, folder, target, options) {
+                return try report(skippedCount: try whole.run(), missing: [])
             }
-            try finish(folder)
+            try RedisClusterImport.vacate(folder, options)
+            let missing: [SlotShare.Primary] = try run(from: try options.state(in: folder), folder)
+            // The process that has asked finds the result in the state.
+            if options.cutsOver || !folder.isCutOverAskedFor { folder.remove() }
+            try report(skippedCount: writer?.state.skippedCount ?? 0, missing: missing)
         } catch {
             // Nothing has been written, and nothing was there before.
-            if writer == nil, (try? folder.readState()) == nil { folder.remove() }
+            if !folder.hasImport { folder.remove() }
             throw error
         }
+    }
+
+    /// Imports one primary of a whole Redis Cluster. Returns the number of skipped keys and commands.
+    func run(as member: PrimaryGroup.Member) throws -> Int {
+        self.member = member
+        let folder: ImportFolder = try ImportFolder(folderPath)
+        _ = try run(from: try folder.readState(), folder)
+        return writer?.state.skippedCount ?? 0
+    }
+
+    /// Returns the primaries of the source's Redis Cluster that are not cut over yet.
+    private func run(from state: ImportState?, _ folder: ImportFolder) throws -> [SlotShare.Primary] {
+        switch source {
+        case .files(let path): try load(try SourceFile.all(at: path), state, folder)
+        case .server(let server): try follow(server, state, folder)
+        }
+        let missing: [SlotShare.Primary] = try writer.map(ImportEnding(target: target).finish) ?? []
+        folder.removeData()
+        return missing
     }
 
     /// The state with which the import begins or goes on.
     private func checked(_ state: ImportState?, source: String) throws -> ImportState {
         if let state {
-            guard state.source == source, state.cluster == target.cluster.name else {
+            guard state.isOf(source), state.cluster == target.cluster.name else {
                 throw ExitFailure.configuration(
                     "\(folderPath) has an unfinished import of \(state.source) into \(state.cluster), and this one is of \(source): "
                         + "name another --data, or end that one with --cut-over or --abandon")
@@ -157,14 +180,7 @@ package final class ClusterImport {
             if state.phase != .finished { printNow("goes on with the import in \(folderPath)") }
             return state
         }
-        guard !options.isWithoutSource else { throw ExitFailure.configuration("\(folderPath) has no import that could be cut over") }
-        let count: Int64 = options.merges || options.flushes ? 0 : try target.sizes().reduce(0) { $0 + $1.count }
-        guard count == 0 else {
-            throw ExitFailure.configuration(
-                options.cutsOver
-                    ? "\(folderPath) has no import to cut over, and the cluster has \(count) keys: the import has ended, or has another --data"
-                    : "the cluster has \(count) keys already: add to them with --merge, or delete them with --flush")
-        }
+        try options.checkBeginning(in: folderPath, target)
         return ImportState(
             id: String(UInt32.random(in: .min ... .max), radix: 16), source: source, cluster: target.cluster.name,
             isMerging: options.merges,
@@ -176,15 +192,13 @@ package final class ClusterImport {
             throw ExitFailure.configuration(
                 "the cluster can't take \(refusedCount) keys or commands, so nothing was written. --skip-unsupported leaves them out")
         }
+        member?.waitForStart()
         let writer: ImportWriter = try ImportWriter(state, folder, target, times: reader.times, refuse: reader.refuse)
         self.writer = writer
         writer.state.skippedCount = max(state.skippedCount, refusedCount) + (state.failure == nil ? 0 : 1)
         writer.state.failure = nil
         if state.phase == .flushing {
-            for words in [["FLUSHALL"], ["FUNCTION", "FLUSH"]] {
-                guard let error = try target.askWithoutLeaving(words.map(Bytes.init(word:)), in: .first).errorText else { continue }
-                throw ExitFailure.unavailable("\(words[0]) fails: \(error)")
-            }
+            try target.deleteEverything()
             writer.state.phase = .writing
             try writer.save()
         }
@@ -195,6 +209,7 @@ package final class ClusterImport {
             folder.remove()
             throw refusal
         }
+        if writer.state.phase != .finished { try writer.watchTimes() }
         return writer
     }
 
@@ -222,41 +237,82 @@ package final class ClusterImport {
         try writer.flush()
     }
 
-    private func follow(_ server: SourceServer, _ earlier: ImportState?, _ folder: ImportFolder) throws {
-        var state: ImportState = try checked(earlier, source: server.address.description)
-        var stream: ReplicationStream?
-        if earlier == nil {
-            state.share = try share(of: server)
-            if state.share == nil { state.migrationCount = try? server.migrationCount() }
-            if server.demandsReplicas {
-                printNow("\(server.address) counts the import for min-replicas-to-write: raise that by 1 meanwhile")
-            }
-            folder.removeState()
-            (stream, state.replication) = try snapshot(of: server, to: folder.snapshotPath)
+    /// Lets a server take the source's place if it has the source's history, or its slots in the same Redis Cluster.
+    private func adopting(_ server: SourceServer, _ state: ImportState) throws -> ImportState {
+        guard !state.isOf(server.address.description) else { return state }
+        var adopted: ImportState = state
+        adopted.promotedSource = server.address.description
+        guard member == nil else { return adopted }
+        guard let id = state.replication?.id else { return state }
+        do { return try server.hasHistory(id) ? adopted : state } catch {
+            throw ExitFailure.unavailable("\(folderPath) has an import of \(state.source), and this source can't be asked: \(error)")
         }
-        let reader: ImportReader = reader(isHolding: true, isMerging: state.isMerging)
-        guard state.phase == .flushing || state.phase == .writing, let replication = state.replication else {
+    }
+
+    /// Gets the snapshot of a new import. Returns the stream of the changes after it, unless the server had to be scanned.
+    private func fetch(from server: SourceServer, for state: inout ImportState, _ folder: ImportFolder) throws -> ReplicationStream? {
+        state.share = try share(of: server)
+        if state.share == nil { state.migrationCount = try? server.migrationCount() }
+        folder.removeState()
+        guard let (stream, replication) = try snapshot(of: server, to: folder.snapshotPath) else {
+            try SourceScan.first(of: server, to: folder.snapshotPath).found.save(to: folder.digestsPath(ofScan: 1))
+            state.scanCount = 1
+            state.replication = try? server.replication()
+            return nil
+        }
+        if server.demandsReplicas { printNow("\(server.address) counts the import for min-replicas-to-write: raise that by 1 meanwhile") }
+        state.replication = replication
+        state.listsAllHeldKeys = true
+        return stream
+    }
+
+    private func follow(_ server: SourceServer, _ earlier: ImportState?, _ folder: ImportFolder) throws {
+        var state: ImportState = try checked(try earlier.map { try adopting(server, $0) }, source: server.address.description)
+        let start: ScanFollower.Start? = earlier == nil ? ScanFollower.Start(server) : nil
+        let stream: ReplicationStream? = earlier == nil ? try fetch(from: server, for: &state, folder) : nil
+        let reader: ImportReader = reader(isHolding: state.scanCount == nil, isMerging: state.isMerging)
+        guard state.phase == .flushing || state.phase == .writing else {
             _ = try begin(state, folder, reader)
             return
         }
-        let isCopied: Bool = state.done.part == ChangeFollower.part
-        let spool: ChangeSpool = try ChangeSpool(folder: folder.path, from: isCopied ? state.done.offset : 0)
-        let link: ReplicaLink? = options.isWithoutSource ? nil : ReplicaLink(server, replication, spool: spool, stream: stream)
+        let cutOver: CutOver = CutOver(isOwnOption: options.cutsOver, folder: member?.group.folder ?? folderPath, member: member)
+        let writer: ImportWriter
+        if state.scanCount == nil, let replication = state.replication {
+            let offset: Int = state.done.part < ChangeFollower.firstPart ? 0 : state.repair?.offset ?? state.done.offset
+            let spool: ChangeSpool = try ChangeSpool(folder: folder.path, from: offset)
+            let link: ReplicaLink? = options.isWithoutSource ? nil : ReplicaLink(server, replication, spool: spool, stream: stream)
+            writer = try copySnapshot(of: server, state, folder, reader)
+            var follower: ChangeFollower = try ChangeFollower(reader, writer, spool, snapshotPath: folder.snapshotPath)
+            guard let link else { return try follower.drain() }
+            try follower.follow(link, cutOver)
+            if writer.state.share == nil { try checkMigrations(of: link.server, writer.state) }
+        } else {
+            writer = try copySnapshot(of: server, state, folder, reader)
+            let follower: ScanFollower = ScanFollower(server: server, folder: folder, reader: reader, writer: writer)
+            try follower.drain()
+            guard !options.isWithoutSource else { return }
+            try follower.follow(cutOver, first: start)
+            if writer.state.share == nil { try checkMigrations(of: server, writer.state) }
+        }
+    }
+
+    private func copySnapshot(of server: SourceServer, _ state: ImportState, _ folder: ImportFolder, _ reader: ImportReader) throws
+        -> ImportWriter
+    {
+        let isCopied: Bool = state.done.part >= ChangeFollower.firstPart
         let files: [SourceFile] = isCopied ? [] : [try SourceFile(folder.snapshotPath)]
         let surveys: [ImportReader.Survey] = isCopied ? [] : try survey(files, by: reader)
         let writer: ImportWriter = try begin(state, folder, reader)
         if !isCopied {
             try copy(files, surveys, reader, writer)
-            try writer.reached(ImportPosition(part: ChangeFollower.part), database: files[0].streamDatabase)
+            writer.state.repair?.database = files[0].streamDatabase
+            try writer.reached(ImportPosition(part: ChangeFollower.firstPart), database: files[0].streamDatabase)
             try writer.save()
+            unlink(folder.snapshotPath)
             printNow("has copied the snapshot in \(PeriodicLine.time(startedAt.duration(to: .now)))")
         }
-        unlink(folder.snapshotPath)
-        var follower: ChangeFollower = ChangeFollower(reader, writer, spool)
-        guard let link else { return try follower.drain() }
         if !options.cutsOver { printNow("follows \(server.address). To end: stop its clients, and run the same command with --cut-over") }
-        try follower.follow(link) { options.cutsOver || folder.isCutOverAskedFor }
-        if writer.state.share == nil { try checkMigrations(of: server, writer.state) }
+        return writer
     }
 
     /// This import may have deleted a migrated key after the import of its new server has written it.
@@ -275,39 +331,12 @@ package final class ClusterImport {
 
     // MARK: - Ending
 
-    private func finish(_ folder: ImportFolder) throws {
-        guard let writer else { return }
-        let claims: ImportClaims = try ImportClaims(target, key: writer.state.claimsKey)
-        if writer.state.phase != .finished {
-            if writer.state.phase == .writing { try writer.verifyMarkers() }
-            writer.state.phase = .finishing
-            try writer.save()
-            try writer.removeMarkers()
-            if let band = writer.state.heldRange {
-                printNow("the cluster has all data\(writer.state.isMerging ? " of this source" : ""). Its TTLs are being set")
-                try release(band, of: writer.state.id, claims, includesFields: writer.state.holdsFields)
-            }
-            writer.state.phase = .finished
-            try writer.save()
-        }
-        let missing: [SlotShare.Primary] = try claims.finish(writer.state)
-        // The process that has asked finds the result in the state.
-        if options.cutsOver || !folder.isCutOverAskedFor { folder.remove() } else { folder.removeData() }
-        let skipped: String = writer.state.skippedCount > 0 ? ", without \(writer.state.skippedCount) keys or commands" : ""
-        let count: Int64 = try target.sizes().reduce(0) { $0 + $1.count }
+    private func report(skippedCount: Int, missing: [SlotShare.Primary]) throws {
+        let skipped: String = skippedCount > 0 ? ", without \(skippedCount) keys or commands" : ""
+        let count: Int64 = try target.keyCount()
         let outcome: String = "after \(PeriodicLine.time(startedAt.duration(to: .now)))\(skipped)"
         guard !missing.isEmpty else { return printNow("the import is complete \(outcome): the cluster has \(count) keys") }
         printNow("this part of the Redis Cluster is imported \(outcome). These primaries are not cut over yet: \(SlotShare.list(missing))")
-    }
-
-    private func release(_ band: Range<Int64>, of id: String, _ claims: ImportClaims, includesFields: Bool) throws {
-        let others: [ImportClaims.Claim] = try claims.beginRelease(of: id, in: band)
-        if let other = others.first(where: { $0.slots == nil || $0.band != band }) {
-            throw ExitFailure.unavailable("the TTLs can't be told from those of the import of \(other.source): end that one first")
-        }
-        try TimeRelease(target: target, band: band, others: others, includesFields: includesFields).run {
-            progress.print("has looked at the TTLs of \($0) keys")
-        }
     }
 
     /// Ends an import that can't be cut over. Without its folder, the cluster's claims say which import the source has.
@@ -315,39 +344,26 @@ package final class ClusterImport {
         let folder: ImportFolder = try ImportFolder(folderPath)
         guard try folder.tryToLock() else { throw ExitFailure.unavailable("an import is using \(folderPath): stop it first") }
         let state: ImportState? = try? folder.readState()
-        let name: String
+        let ending: ImportEnding = ImportEnding(target: target)
+        var name: String
+        var share: SlotShare?
         switch source {
-        case .server(let server): name = server.address.description
+        case .server(let server):
+            name = server.address.description
+            if options.wantsAllPrimaries { share = try? server.share() }
         // The files may have changed since, or be gone.
-        case .files(let path): name = try (state?.replication == nil ? state?.source : nil) ?? Self.name(of: SourceFile.all(at: path))
+        case .files(let path): name = try (state?.isOfServer == false ? state?.source : nil) ?? Self.name(of: SourceFile.all(at: path))
         }
-        let claims: ImportClaims = try ImportClaims(target, key: state?.claimsKey)
-        if var state {
-            guard state.source == name, state.cluster == target.cluster.name else {
-                throw ExitFailure.configuration("\(folderPath) has an import of \(state.source) into \(state.cluster): name another --data")
-            }
-            // If this command is interrupted, the import must not go on without its markers.
-            state.hasLostKeys = true
-            try folder.save(state)
-            try abandon(state.id, holding: state.phase == .finished ? nil : state.heldRange, claims)
-        } else {
-            let found: [ImportClaims.Claim] = try claims.all().filter { $0.source == name }
-            guard !found.isEmpty else { throw ExitFailure.configuration("neither \(folderPath) nor the cluster has an import of \(name)") }
-            for claim in found { try abandon(claim.id, holding: claim.phase == .finished ? nil : claim.band, claims) }
+        if let state {
+            try ending.abandon(state, of: name, in: folder)
+        } else if case let parts = try RedisClusterImport.parts(of: folder), !parts.isEmpty {
+            for part in parts { if let state = try part.readState() { try ending.abandon(state, of: state.source, in: part) } }
+            try RedisClusterImport.remove(from: folder)
+            name = "the Redis Cluster"
+        } else if try !ending.abandonClaims(where: { $0.source == name || $0.isInCluster(of: share) }) {
+            throw ExitFailure.configuration("neither \(folderPath) nor the cluster has an import of \(name)")
         }
         folder.remove()
         printNow("the import of \(name) is abandoned. The keys that it has written stay, with their TTLs, and may be incomplete")
-    }
-
-    private func abandon(_ id: String, holding band: Range<Int64>?, _ claims: ImportClaims) throws {
-        let name: Bytes = Bytes(word: "\(ImportWriter.markerName)\(id):")
-        for (database, _) in try target.sizes() {
-            try target.forEachPageOfKeys(in: database) { keys in
-                let markers: [Bytes] = keys.filter { $0.firstRange(of: name) != nil }
-                _ = try target.ask(markers.map { [Bytes(word: "DEL"), $0] }, in: database)
-            }
-        }
-        if let band { try release(band, of: id, claims, includesFields: true) }
-        try claims.remove(id)
     }
 }

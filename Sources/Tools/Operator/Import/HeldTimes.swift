@@ -5,6 +5,7 @@ import Rows
 /// A copy lags behind its source. A key that expired here by the clock could miss the command that extends its TTL there. So an import with
 /// commands moves each time into a range that is thousands of years ahead, and moves it back at its end. Meanwhile the source's own deletions
 /// remove what expires. Imports that run side by side use different bands of that range, so that each can tell its own times.
+/// `ExpiryList` exempts the times that are far away.
 final class HeldTimes {
     /// The range ends before the year 9999, which applications use for "never".
     static let range: Range<Int64> = (160 << 40)..<(224 << 40)

@@ -1,6 +1,7 @@
 import ClusterFile
 import Commands
 import Foundation
+import Hashing
 import RESP
 import Rows
 import Sharding
@@ -22,7 +23,7 @@ struct ImportClaims {
 
         func covers(_ key: Bytes) -> Bool {
             guard let slots else { return true }
-            let slot: Int = SlotShare.slot(of: key)
+            let slot: Int = HashSlot.of(key)
             return slots.contains { $0 ~= slot }
         }
 
@@ -39,6 +40,9 @@ struct ImportClaims {
         for index = last + 1, #ARGV do redis.call('RPUSH', KEYS[1], ARGV[index]) end
         return 1
         """
+
+    /// The imports of one process take turns, so that none has to try again.
+    private static let turns: NSLock = NSLock()
 
     let key: Bytes
     private let target: ImportTarget
@@ -119,7 +123,9 @@ struct ImportClaims {
 
     /// `body` runs again if another import was faster, or if a reply is lost. It may then meet its own change.
     private func change<Value>(_ body: (inout [Claim]) throws -> Value) throws -> Value {
-        try target.retrying { _ in
+        Self.turns.lock()
+        defer { Self.turns.unlock() }
+        return try target.retrying { _ in
             let stored: Reply = try target.attempt([[Bytes(word: "LRANGE"), key, Bytes(word: 0), Bytes(word: -1)]], in: .first)[0]
             if let error = stored.errorText { throw QueryError(error, isAnswer: true) }
             let old: [Bytes] = stored.items.compactMap(\.bulk)

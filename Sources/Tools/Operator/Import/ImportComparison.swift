@@ -36,32 +36,40 @@ final class ImportComparison {
         self.allowsOtherKeys = allowsOtherKeys
     }
 
-    func run(_ files: [SourceFile]) throws -> Bool {
-        let file: SourceFile = files[0]
-        let end: Int =
-            try !file.hasSnapshot
-            ? -1
-            : file.readSnapshot(verifies: true) { item, _, reader in
-                if case .key(let key) = item { _ = try reader.readValue(of: key) { _ in } }
-            }
-        guard end == file.byteCount, files.dropFirst().allSatisfy({ $0.byteCount == 0 }) else {
-            throw ExitFailure.usage("--check can't replay the commands of an AOF: start a Redis with it, and name that with --from")
-        }
+    /// Takes the files of each server.
+    func run(_ sources: [[SourceFile]]) throws -> Bool {
+        let files: [SourceFile] = try sources.map(Self.snapshot)
+        let whole: Int = files.reduce(0) { $0 + $1.byteCount }
+        var before: Int = 0
         var libraries: Set<Bytes> = []
-        try file.readSnapshot { item, offset, reader in
-            progress.print("has compared \(PeriodicLine.share(offset, of: file.byteCount))")
-            switch item {
-            case .library(let source): libraries.insert(source)
-            case .key(let key): try compare(key, &reader)
+        for file in files {
+            try file.readSnapshot { item, offset, reader in
+                progress.print("has compared \(PeriodicLine.share(before + offset, of: whole))")
+                switch item {
+                case .library(let source): libraries.insert(source)
+                case .key(let key): try compare(key, &reader, hasExactTimes: file.hasExactTimes)
+                }
             }
+            before += file.byteCount
         }
         try flush()
         try compare(libraries)
         for (database, count) in try target.sizes() where !allowsOtherKeys && count != foundCounts[UInt64(database.number)] {
-            try findOtherKeys(in: database, than: file)
+            try findOtherKeys(in: database, than: files)
         }
         printNow("\(keyCount) keys and \(libraries.count) function libraries compared: \(differenceCount) differences")
         return differenceCount == 0
+    }
+
+    private static func snapshot(among files: [SourceFile]) throws -> SourceFile {
+        let file: SourceFile = files[0]
+        if try file.hasSnapshot {
+            let end: Int = try file.readSnapshot(verifies: true) { item, _, reader in
+                if case .key(let key) = item { _ = try reader.readValue(of: key) { _ in } }
+            }
+            if try !file.hasCommands(at: end), files.dropFirst().allSatisfy({ $0.byteCount == 0 }) { return file }
+        }
+        throw ExitFailure.usage("--check can't replay the commands of an AOF: start a Redis with it, and name that with --from")
     }
 
     private func report(_ subject: String, _ text: String) {
@@ -69,10 +77,11 @@ final class ImportComparison {
         if differenceCount <= Self.linesMax { printNow("\(subject) \(text)") }
     }
 
-    private func compare(_ key: RDBFileReader.Key, _ reader: inout RDBFileReader) throws {
+    private func compare(_ key: RDBFileReader.Key, _ reader: inout RDBFileReader, hasExactTimes: Bool) throws {
         keyCount += 1
         // Before version 10, a replica's TTLs count from when it gets a command.
-        var value: ValueComparison = ValueComparison(key: key.name, toleranceMilliseconds: reader.version < 10 ? 60_000 : 0)
+        var value: ValueComparison = ValueComparison(
+            key: key.name, toleranceMilliseconds: reader.version < 10 || !hasExactTimes ? 60_000 : 0)
         let hasDatabase: Bool = key.database < Database.count
         let foreign: String? = try reader.readValue(of: key) { piece in
             for question in value.questions(about: piece) where hasDatabase {
@@ -120,15 +129,19 @@ final class ImportComparison {
         for source in own.subtracting(libraries) where !allowsOtherKeys { report(subject(source), "is only in the cluster") }
     }
 
-    private func findOtherKeys(in database: Database, than file: SourceFile) throws {
+    private func findOtherKeys(in database: Database, than files: [SourceFile]) throws {
         let passCount: UInt64 = UInt64(keyCount / Self.hashesMax + 1)
         let marker: Bytes = Bytes(ImportWriter.markerName.utf8)
         for pass in 0..<passCount {
             var hashes: Set<UInt64> = []
-            try file.readSnapshot { item, _, reader in
-                guard case .key(let key) = item else { return }
-                _ = try reader.readValue(of: key) { _ in }
-                if key.database == database.number, case let hash = Checksum.of(key.name), hash % passCount == pass { hashes.insert(hash) }
+            for file in files {
+                try file.readSnapshot { item, _, reader in
+                    guard case .key(let key) = item else { return }
+                    _ = try reader.readValue(of: key) { _ in }
+                    if key.database == database.number, case let hash = Checksum.of(key.name), hash % passCount == pass {
+                        hashes.insert(hash)
+                    }
+                }
             }
             try target.forEachPageOfKeys(in: database) { keys in
                 if keys.contains(where: { $0.firstRange(of: marker) != nil }) { isUnfinished = true }

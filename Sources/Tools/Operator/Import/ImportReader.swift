@@ -34,11 +34,12 @@ struct ImportReader {
                 refusals.append((ImportRequest.subject(key: key.name, in: key.database), reason))
             }
         let surveyor: ImportReader = ImportReader(limits: limits, times: HeldTimes(isHolding: true)) { refusals.append(($0, $1)) }
-        try Self.forEachCommand(of: file, from: end) { command in
+        let omission: String? = try Self.forEachCommand(of: file, from: end) { command in
             survey.commandCount += 1
             progress(command.offset)
             if try surveyor.requests(for: command, part: 0) == nil { survey.refused.insert(command.offset) }
         }
+        if let omission { printNow("leaves out \(omission), as Redis does") }
         for (subject, reason) in refusals { try refuse(subject, reason) }
         return survey
     }
@@ -51,14 +52,22 @@ struct ImportReader {
         return foreign.map { "it has \($0)" } ?? problem
     }
 
-    private static func forEachCommand(of file: SourceFile, from start: Int, _ body: (CommandReader.Command) throws -> Void) throws {
+    /// Returns what it has left out at the file's end.
+    @discardableResult
+    private static func forEachCommand(of file: SourceFile, from start: Int, _ body: (CommandReader.Command) throws -> Void) throws
+        -> String?
+    {
+        guard start < file.byteCount else { return nil }
+        guard try file.hasCommands(at: start) else { return "\(file.byteCount - start) bytes behind the end of \(file.name)" }
         var reader: CommandReader = CommandReader(name: file.name, at: start) {
             try file.bytes(at: $0, count: max(min(file.byteCount - $0, 1 << 20), 0))
         }
         while let commands = try reader.next() { try commands.forEach(body) }
-        guard reader.offset < file.byteCount else { return }
+        guard reader.offset < file.byteCount else { return nil }
+        if file.isLast { return "the unfinished command or transaction at byte \(reader.offset), with which \(file.name) ends" }
         throw ExitFailure.inputOutput(
-            "\(file.name) ends within the command or transaction at byte \(reader.offset): redis-check-aof --fix cuts that off")
+            "\(file.name) ends within the command or transaction at byte \(reader.offset), and is not the AOF's last file. Take another copy"
+        )
     }
 
     /// `progress` gets the offset of each key and command.
@@ -78,23 +87,25 @@ struct ImportReader {
                     _ = try reader.readValue(of: key) { _ in }
                 case .key(let key):
                     let database: Database = try ImportLimits.database(key.database)
-                    let start: RDBFileReader = reader
-                    let requests: ValueRequests = ValueRequests(key: key.name, expiresAt: key.expiresAt, times: times) {
+                    try read(key, from: &reader, replaces: writer.state.isMerging || part > 0 && writer.state.scanCount != nil) {
                         try writer.add(ImportRequest(position: position, database: database, words: $0, key: key.name))
                         position.index += 1
                     }
-                    var after: RDBFileReader = reader
-                    try requests.write(replaces: writer.state.isMerging) { take in
-                        var copy: RDBFileReader = start
-                        _ = try copy.readValue(of: key, take)
-                        after = copy
-                    }
-                    reader = after
                 }
             }
         try Self.forEachCommand(of: file, from: end) { command in
             progress(command.offset)
             if !survey.refused.contains(command.offset) { try requests(for: command, part: part)?.forEach(writer.add) }
+        }
+    }
+
+    /// Passes on the commands that create the key which `reader` has just returned.
+    func read(_ key: RDBFileReader.Key, from reader: inout RDBFileReader, replaces: Bool, send: @escaping ([Bytes]) throws -> Void) throws {
+        let start: RDBFileReader = reader
+        try ValueRequests(key: key.name, expiresAt: key.expiresAt, times: times, send: send).write(replaces: replaces) { take in
+            var copy: RDBFileReader = start
+            _ = try copy.readValue(of: key, take)
+            reader = copy
         }
     }
 

@@ -16,10 +16,22 @@ struct ImportRequest {
 
     let position: ImportPosition
     let database: Database
-    let words: [Bytes]
+    var words: [Bytes]
     /// As the client names it. It decides on the shard.
     let key: Bytes
     var kind: Kind = .usual
+    /// Its further keys, as the cluster stores them.
+    var otherKeys: [Key] = []
+    /// A script runs the command and drops its reply, which is too long for a transaction.
+    var dropsReply: Bool = false
+
+    var storedKeys: [Key] { [database.stored(key)] + otherKeys }
+
+    var sentWords: [Bytes] {
+        guard dropsReply else { return words }
+        let keys: [Bytes] = storedKeys.map(Database.name)
+        return [Bytes(word: "EVAL"), Bytes(word: "redis.call(unpack(ARGV))"), Bytes(word: keys.count)] + keys + words
+    }
 
     var byteCount: Int { words.reduce(0) { $0 + $1.count } }
     var subject: String { Self.subject(command: words[0], key: kind == .usual || kind == .alone ? key : nil, in: Int64(database.number)) }
@@ -52,11 +64,8 @@ struct ImportLimits {
         try checkShard(of: [try Self.database(key.database).stored(key.name)])
     }
 
-    /// Returns how many shards have the keys.
-    @discardableResult private func checkShard(of keys: [Key]) throws -> Int {
-        let shards: Set<Int?> = Set(keys.map(target.cluster.ordinal(owning:)))
-        guard !shards.contains(nil) else { throw RequestError("no shard owns the key") }
-        return shards.count
+    private func checkShard(of keys: [Key]) throws {
+        guard keys.allSatisfy({ target.cluster.ordinal(owning: $0) != nil }) else { throw RequestError("no shard owns the key") }
     }
 
     func check(_ piece: RDBPiece) throws {
@@ -88,13 +97,15 @@ struct ImportLimits {
     }
 
     func request(_ words: [Bytes], in database: Database, at position: ImportPosition) throws -> ImportRequest {
-        func request(_ key: Bytes, _ kind: ImportRequest.Kind) -> ImportRequest {
-            ImportRequest(position: position, database: database, words: words, key: key, kind: kind)
+        func request(_ key: Bytes, _ kind: ImportRequest.Kind, otherKeys: [Key] = []) -> ImportRequest {
+            ImportRequest(position: position, database: database, words: words, key: key, kind: kind, otherKeys: otherKeys)
         }
         let name: String = words[0].uppercasedText
         switch name {
         case "FLUSHALL", "FLUSHDB":
-            guard !isMerging else { throw RequestError("with --merge it would delete keys that are not the source's") }
+            guard !isMerging else {
+                throw RequestError("with --merge or several primaries, it would delete keys that are not the source's")
+            }
             return request([], .clusterWide(deletesKeys: true))
         case "FUNCTION", "SCRIPT": return request([], .clusterWide(deletesKeys: false))
         // Redis 6 and older may pass on a script instead of its effects.
@@ -107,10 +118,11 @@ struct ImportLimits {
         guard command.description.takes(words.count) else { throw RequestError.wrongArity(command.description.name) }
         let parsed: ParsedCommand = try CopiedArguments(words).with { try parser.parse(command, $0, in: database) }
         let keys: [Key] = parsed.operation?.routedKeys.all ?? []
-        // A lane keeps the order only for the keys of its own shard.
-        let spansShards: Bool = try checkShard(of: keys) > 1
-        // `PFADD` is frequent, and cheap also in a script.
-        let isAlone: Bool = spansShards || parsed.hasProcedureFallback && name != "PFADD" || keys.contains { Database(of: $0) != database }
-        return request(keys.first.map(Database.name) ?? words.dropFirst().first ?? [], isAlone ? .alone : .usual)
+        try checkShard(of: keys)
+        // The keys of a pattern may lie in any lane.
+        let needsScript: Bool = parsed.operation.map { $0.needsProcedure || $0.hasKeyPatterns } ?? false
+        let isAlone: Bool = needsScript || keys.contains { Database(of: $0) != database }
+        let key: Bytes = keys.first.map(Database.name) ?? words.dropFirst().first ?? []
+        return request(key, isAlone ? .alone : .usual, otherKeys: keys.filter { $0 != database.stored(key) })
     }
 }

@@ -2,12 +2,15 @@ import Rows
 
 /// Where a request comes from. The same source gives the same requests at the same positions in every run.
 struct ImportPosition: Codable, Hashable, Comparable {
-    /// Counts the source's files. The changes of a running server come after its snapshot.
+    /// Counts the source's files. The changes of a running server come after its snapshot. Each scan and each repair is a part too.
     var part: Int = 0
     /// Of the key or the command in that part.
     var offset: Int = 0
     /// Counts the requests for that key or command, from 1.
     var index: Int = 0
+
+    /// Marks a request that is the import's own, and bears being sent twice.
+    static let repeatable: ImportPosition = ImportPosition()
 
     static func < (left: ImportPosition, right: ImportPosition) -> Bool {
         (left.part, left.offset, left.index) < (right.part, right.offset, right.index)
@@ -36,7 +39,7 @@ struct ImportState: Codable, Hashable {
 
     /// The point in a server's history at which its snapshot was taken.
     struct Replication: Codable, Hashable {
-        var id: String
+        let id: String
         let offset: Int
     }
 
@@ -55,6 +58,16 @@ struct ImportState: Codable, Hashable {
         }
     }
 
+    /// Keys may have expired in the cluster before their changes came. See `ExpiryRepair`.
+    struct Repair: Codable, Hashable {
+        /// The offset of the first change that may have missed its key, and the database that is selected there.
+        let offset: Int
+        var database: Int64
+        var lapseCount: Int = 0
+        /// While keys are written again, the database with which the stream continues.
+        var streamDatabase: Int64?
+    }
+
     /// Advice for an import that can't go on. `--flush` would also delete keys that no source has.
     static let beginAnew: String = "begin anew, with --flush if the cluster has only this source's keys, and otherwise after --abandon"
 
@@ -65,7 +78,11 @@ struct ImportState: Codable, Hashable {
     /// The cluster may have other keys than the source's.
     let isMerging: Bool
     var phase: Phase
+    /// The promoted replica that has taken the source's place.
+    var promotedSource: String?
     var replication: Replication?
+    /// How many scans have ended, if the source takes no replica.
+    var scanCount: Int?
     /// What the source had of a Redis Cluster before its snapshot.
     var share: SlotShare?
     var hasMovedSlots: Bool?
@@ -75,6 +92,9 @@ struct ImportState: Codable, Hashable {
     var claimsKey: Bytes?
     var band: Range<Int64>?
     var hasLateFields: Bool?
+    /// Whether the `ExpiryList` has all keys with held times. Nil for an import without that list, which holds every time.
+    var listsAllHeldKeys: Bool?
+    var repair: Repair?
     /// All requests up to here are done, and `database` is selected there. The markers say which later ones are.
     var done: ImportPosition = ImportPosition()
     var database: Int64 = 0
@@ -91,6 +111,10 @@ struct ImportState: Codable, Hashable {
     var skippedCount: Int = 0
     /// A request that has failed within its transaction, and has stopped the import. No later run meets it again.
     var failure: String?
+
+    var isOfServer: Bool { replication != nil || scanCount != nil }
+
+    func isOf(_ name: String) -> Bool { name == source || name == promotedSource }
 
     /// Nil if no time is held. An import that release 0.3.0 has begun has no claim, and uses all bands as one.
     var heldRange: Range<Int64>? { holdsKeys || holdsFields ? band ?? HeldTimes.range : nil }

@@ -13,9 +13,9 @@ final class ImportTarget {
     private static let passingErrors: [String] = ["UNAVAILABLE", "BUSY", "TRYAGAIN", "INDETERMINATE", "DISKFULL", "READONLY", "STALE"]
 
     private(set) var cluster: ClusterDescription
-    private let access: NodeAccess
+    let access: NodeAccess
     private let identity: ClusterIdentity
-    private let waitSeconds: Int
+    let waitSeconds: Int
     private var address: Address
     private var clients: [NodeClient] = []
     private var failureCount: Int = 0
@@ -126,12 +126,29 @@ final class ImportTarget {
         }
     }
 
+    func deleteEverything() throws {
+        for words in [["FLUSHALL"], ["FUNCTION", "FLUSH"]] {
+            guard let error = try askWithoutLeaving(words.map(Bytes.init(word:)), in: .first).errorText else { continue }
+            throw ExitFailure.unavailable("\(words[0]) fails: \(error)")
+        }
+    }
+
+    func keyCount() throws -> Int64 { try sizes().reduce(0) { $0 + $1.count } }
+
     /// The databases that have keys, and how many.
     func sizes() throws -> [(database: Database, count: Int64)] {
         try Database.all.compactMap { database in
             let reply: Reply = try ask([[Bytes(word: "DBSIZE")]], in: database)[0]
             guard case .integer(let count) = reply else { throw ExitFailure.unavailable("DBSIZE is answered with \(reply)") }
             return count > 0 ? (database, count) : nil
+        }
+    }
+
+    /// Passes on the names of stored keys. Sorted keys share the pages of a table.
+    static func forEachPage(of keys: [Key], _ body: (_ names: [Bytes], Database) throws -> Void) throws {
+        for (database, keys) in Dictionary(grouping: keys, by: Database.init(of:)) {
+            let names: [Bytes] = keys.map(Database.name).sorted { $0.precedes($1) }
+            for start in stride(from: 0, to: names.count, by: 1000) { try body(Array(names[start...].prefix(1000)), database) }
         }
     }
 

@@ -7,13 +7,24 @@ import Sharding
 ///
 /// The requests of one shard and database form a lane. They go in transactions, each of which also writes its last position into the lane's
 /// marker, a hash within the shard's keys. A transaction watches its marker. After a failure the marker is changed and then read, so a
-/// transaction that is still on its way can no longer happen, and the marker says whether it has.
+/// transaction that is still on its way can no longer happen, and the marker says whether it has. Lanes that share a request go in one transaction
+/// across their shards.
 final class ImportWriter {
     private struct Lane: Hashable {
         let layout: Int
         let shard: Int
         let database: Database
     }
+
+    private struct Transaction {
+        let database: Database
+        var requests: [ImportRequest] = []
+        /// The position that each lane's marker gets.
+        var marks: [(lane: Lane, position: ImportPosition)] = []
+    }
+
+    /// Nothing of these requests' transaction has happened.
+    private typealias Refusal = (requests: [ImportRequest], reason: String)
 
     static let markerName: String = "decree-import:"
     private static let wordsMax: Int = 6000
@@ -33,8 +44,10 @@ final class ImportWriter {
     /// What the markers have said.
     private var markers: [Lane: ImportPosition] = [:]
 
-    var savedPosition: ImportPosition { saved.state.done }
-    var isEmpty: Bool { batch.isEmpty }
+    private(set) var watch: ExpiryWatch?
+
+    /// No later run reads the stream before this offset.
+    var neededOffset: Int { saved.state.repair?.offset ?? saved.state.done.offset }
 
     init(
         _ state: ImportState, _ folder: ImportFolder, _ target: ImportTarget, times: HeldTimes,
@@ -68,7 +81,7 @@ final class ImportWriter {
     }
 
     private func isDone(_ request: ImportRequest) -> Bool {
-        !markers.isEmpty
+        !markers.isEmpty && request.position != .repeatable
             && state.layouts.indices.contains { markers[lane(of: request, layout: $0)].map { request.position <= $0 } ?? false }
     }
 
@@ -79,7 +92,8 @@ final class ImportWriter {
 
     /// Gets a band for the held times. It has to come before the first request is made.
     func claimBand() throws {
-        guard times.isHolding else { return }
+        // A scan holds no times, but the claims also count the primaries of a Redis Cluster.
+        guard times.isHolding || state.isOfServer else { return }
         times.hasLateFields = times.hasLateFields || state.hasLateFields == true
         if state.band == nil, let range = state.heldRange { return times.band = range }
         let claims: ImportClaims = try ImportClaims(target, key: state.claimsKey)
@@ -87,6 +101,23 @@ final class ImportWriter {
         state.claimsKey = claims.key
         state.band = times.band
         try save()
+    }
+
+    /// Opens the `ExpiryList`, if the import has one.
+    func watchTimes() throws {
+        guard state.listsAllHeldKeys != nil, let band = state.band else { return }
+        watch = try ExpiryWatch(try ExpiryList(path: folder.expiryListPath, isNew: state.layouts.isEmpty, band: band), target)
+    }
+
+    /// Long work without requests has to call this now and then.
+    func reviewTimes() throws { try watch?.review(for: self) }
+
+    /// In the stream, a key that leaves for another primary looks like any deleted key.
+    func checkSlots(_ current: SlotShare?, of server: SourceServer) throws {
+        if let current, !current.isMigrating, current.slots == state.share?.slots { return state.share = current }
+        state.hasMovedSlots = true
+        try save()
+        throw SlotShare.moved(at: server.address.description)
     }
 
     /// All requests before this position have been added, and none is waiting.
@@ -131,21 +162,27 @@ final class ImportWriter {
     }
 
     func flush() throws {
+        try reviewTimes()
         guard let last = batch.last else { return }
-        let requests: [ImportRequest] = exchange(&batch, with: [])
+        var requests: [ImportRequest] = exchange(&batch, with: [])
         size = (0, 0)
+        try watch?.note(&requests, of: self)
         try write(requests)
+        try watch?.checkLapse(of: self)
         try reached(last.position, database: Int64(last.database.number))
     }
 
-    private func write(_ requests: [ImportRequest]) throws {
+    /// Sends requests at once, ahead of those that `add` has collected.
+    func write(_ requests: [ImportRequest]) throws {
         var rest: [ImportRequest] = requests
         var uncertain: [Lane] = []
         var splitCount: Int = 0
-        while case let refusal = try target.retrying({ isRetry in
+        while case let refusal = try target.retrying({ (isRetry) -> Refusal? in
             if isRetry { try fence(uncertain) }
             rest.removeAll(where: isDone)
-            return try attempt(rest, &uncertain, &splitCount)
+            try prepare(for: rest)
+            if isRetry, rest.count > 1, !joinedLanes(of: rest).isEmpty { return (rest, "its round trips may take too long") }
+            return try attempt(transactions(of: rest), &uncertain, &splitCount)
         }), let (refused, reason) = refusal {
             rest.removeAll(where: isDone)
             if refused.count > 1 {
@@ -153,51 +190,80 @@ final class ImportWriter {
                 try write(Array(rest.prefix(rest.count / 2)))
                 return try write(Array(rest.dropFirst(rest.count / 2)))
             }
-            try refuse(refused[0].subject, reason)
-            rest.removeAll { $0.position == refused[0].position }
+            guard let index = rest.firstIndex(where: { $0.position == refused[0].position && $0.key == refused[0].key }) else { continue }
+            if reason.hasPrefix("ERR the answer takes"), !rest[index].dropsReply {
+                rest[index].dropsReply = true
+            } else {
+                try refuse(rest.remove(at: index).subject, reason)
+            }
         }
     }
 
-    /// Returns requests that were refused, with the reason. Nothing of their lane has happened then.
-    private func attempt(_ requests: [ImportRequest], _ uncertain: inout [Lane], _ splitCount: inout Int) throws -> (
-        [ImportRequest], String
-    )? {
-        try prepare(for: requests)
+    /// The lanes of the requests that span shards. Separate transactions would not keep their order.
+    private func joinedLanes(of requests: [ImportRequest]) -> Set<Lane> {
         let layout: Int = state.layouts.count - 1
-        let lanes: [(key: Lane, value: [ImportRequest])] = Array(Dictionary(grouping: requests) { lane(of: $0, layout: layout) })
-        for start in stride(from: 0, to: lanes.count, by: Self.connectionsMax) {
-            let wave: [(lane: Lane, requests: [ImportRequest], client: NodeClient)] =
-                try lanes[start...].prefix(Self.connectionsMax).enumerated().map { ($1.key, $1.value, try target.client($0)) }
-            for (lane, _, client) in wave {
-                client.send(ImportTarget.bytes(of: [[Bytes(word: "WATCH"), marker(lane)]], in: lane.database))
+        var joined: Set<Lane> = []
+        for request in requests where !request.otherKeys.isEmpty {
+            let shards: Set<Int> = Set(request.storedKeys.map(state.layouts[layout].shard))
+            if shards.count > 1 { joined.formUnion(shards.map { Lane(layout: layout, shard: $0, database: request.database) }) }
+        }
+        return joined
+    }
+
+    private func transactions(of requests: [ImportRequest]) -> [Transaction] {
+        let joined: Set<Lane> = joinedLanes(of: requests)
+        let firstJoined: [Database: Lane] = Dictionary(joined.map { ($0.database, $0) }) { first, _ in first }
+        func owner(of lane: Lane) -> Lane { joined.contains(lane) ? firstJoined[lane.database] ?? lane : lane }
+        var transactions: [Lane: Transaction] = [:]
+        var ends: [Lane: ImportPosition] = [:]
+        for request in requests {
+            let lane: Lane = lane(of: request, layout: state.layouts.count - 1)
+            transactions[owner(of: lane), default: Transaction(database: lane.database)].requests.append(request)
+            ends[lane] = request.position
+        }
+        for (lane, end) in ends { transactions[owner(of: lane)]?.marks.append((lane, max(end, markers[lane] ?? end))) }
+        return Array(transactions.values)
+    }
+
+    private func attempt(_ transactions: [Transaction], _ uncertain: inout [Lane], _ splitCount: inout Int) throws -> Refusal? {
+        for start in stride(from: 0, to: transactions.count, by: Self.connectionsMax) {
+            let wave: [(transaction: Transaction, client: NodeClient)] =
+                try transactions[start...].prefix(Self.connectionsMax).enumerated().map { ($1, try target.client($0)) }
+            for (transaction, client) in wave {
+                let watch: [Bytes] = [Bytes(word: "WATCH")] + transaction.marks.map { marker($0.lane) }
+                client.send(ImportTarget.bytes(of: [watch], in: transaction.database))
             }
             // A `WATCH` that came late would miss the fence. So its answer comes first.
-            for (_, _, client) in wave {
+            for (_, client) in wave {
                 if let error = try target.replies(1, from: client)[0].errorText { throw ExitFailure.unavailable("WATCH fails: \(error)") }
             }
-            uncertain = wave.map(\.lane)
-            for (lane, requests, client) in wave { client.send(ImportTarget.bytes(of: transaction(requests, lane), in: lane.database)) }
-            var refusal: ([ImportRequest], String)?
-            for (lane, requests, client) in wave {
-                refusal = try take(try target.replies(requests.count + 4, from: client), to: requests, lane, &splitCount) ?? refusal
+            uncertain = wave.flatMap(\.transaction.marks).map(\.lane)
+            for (transaction, client) in wave { client.send(ImportTarget.bytes(of: commands(of: transaction), in: transaction.database)) }
+            var refusal: Refusal?
+            for (transaction, client) in wave {
+                let replies: [Reply] = try target.replies(transaction.requests.count + 2 * transaction.marks.count + 2, from: client)
+                refusal = try take(replies, to: transaction, &splitCount) ?? refusal
             }
             if let refusal { return refusal }
         }
         return nil
     }
 
-    private func transaction(_ requests: [ImportRequest], _ lane: Lane) -> [[Bytes]] {
-        let mark: [Bytes] = [Bytes(word: "HSET"), marker(lane), Bytes(word: "position"), requests[requests.count - 1].position.text]
-        return [[Bytes(word: "MULTI")]] + requests.map(\.words) + [position(lane), mark, [Bytes(word: "EXEC")]]
+    private func commands(of transaction: Transaction) -> [[Bytes]] {
+        var commands: [[Bytes]] = [[Bytes(word: "MULTI")]] + transaction.requests.map(\.sentWords)
+        commands += transaction.marks.map { position($0.lane) }
+        commands += transaction.marks.map { [Bytes(word: "HSET"), marker($0.lane), Bytes(word: "position"), $0.position.text] }
+        return commands + [[Bytes(word: "EXEC")]]
     }
 
-    private func take(_ replies: [Reply], to requests: [ImportRequest], _ lane: Lane, _ splitCount: inout Int) throws
-        -> ([ImportRequest], String)?
-    {
+    private func take(_ replies: [Reply], to transaction: Transaction, _ splitCount: inout Int) throws -> Refusal? {
+        let requests: [ImportRequest] = transaction.requests
         if case .array(let results)? = replies.last {
-            if results.count > requests.count { try note(results[requests.count], of: lane) }
-            markers[lane] = requests.last?.position
+            for (mark, former) in zip(transaction.marks, results.dropFirst(requests.count)) { try note(former, of: mark.lane) }
+            for mark in transaction.marks { markers[mark.lane] = mark.position }
             state.hasMarkers = true
+            // A change may fail because its key has expired here. The repair replaces its keys.
+            if let repair = state.repair, repair.streamDatabase == nil, state.done.part >= ChangeFollower.firstPart { return nil }
             for case (let request, .error(let text)) in zip(requests, results) {
                 do { try refuse(request.subject, text) } catch {
                     state.failure = "\(request.subject): \(text)"

@@ -14,6 +14,10 @@ final class SourceFile: RDBSource {
     let identity: String
     /// Known once the snapshot has been read.
     private(set) var streamDatabase: Int64 = 0
+    /// A crash may have cut off the last file of an AOF, but no other one.
+    private(set) var isLast: Bool = true
+    /// False if the expiry times have been computed from TTLs.
+    var hasExactTimes: Bool = true
     private let descriptor: Int32
 
     /// `name` is what messages call it.
@@ -63,6 +67,14 @@ final class SourceFile: RDBSource {
 
     var hasSnapshot: Bool { get throws { RDBFileReader.isStart(try bytes(at: 0, count: min(byteCount, 6))) } }
 
+    /// `offset` is where the snapshot ends. An AOF continues with commands there. Behind a dump, Redis ignores whatever follows.
+    func hasCommands(at offset: Int) throws -> Bool {
+        guard offset < byteCount else { return false }
+        if offset == 0 || name.hasSuffix(".aof") { return true }
+        let start: String = String(decoding: try bytes(at: offset, count: min(byteCount - offset, 16)), as: UTF8.self)
+        return start.hasPrefix("#TS:") || start.hasPrefix("*") && start.dropFirst().drop(while: \.isNumber).hasPrefix("\r\n$")
+    }
+
     /// The files of a dump, of an AOF, or of an AOF's directory or manifest, in the order in which Redis loads them.
     static func all(at path: String) throws -> [SourceFile] {
         guard FileManager.default.fileExists(atPath: path) else {
@@ -83,7 +95,9 @@ final class SourceFile: RDBSource {
         }
         guard manifest.hasSuffix(".manifest") else { return [try single(path)] }
         let folder: String = URL(fileURLWithPath: manifest).deletingLastPathComponent().path
-        return try names(inManifest: manifest).map { try SourceFile("\(folder)/\($0)") }
+        let files: [SourceFile] = try names(inManifest: manifest).map { try SourceFile("\(folder)/\($0)") }
+        for file in files.dropLast() { file.isLast = false }
+        return files
     }
 
     private static func single(_ path: String) throws -> SourceFile {

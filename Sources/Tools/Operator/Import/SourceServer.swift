@@ -3,9 +3,8 @@ import Foundation
 import RESP
 import Rows
 import Sharding
-import Synchronization
 
-/// A running Redis or Valkey, to which an import connects as its replica.
+/// A running Redis or Valkey, to which an import connects as its replica or as a client.
 package struct SourceServer: Sendable {
     let address: Address
     private let access: NodeAccess
@@ -34,19 +33,28 @@ package struct SourceServer: Sendable {
         self.access = access.at(address.description)
     }
 
-    private func connect() throws(QueryError) -> NodeClient {
-        let client: NodeClient = try NodeClient(address, access, passwordHint: "Put the source's password into DECREE_SOURCE_PASSWORD.")
+    /// Another node of the source's Redis Cluster. A certificate is more likely to have the node's name than its address.
+    func server(of primary: SlotShare.Primary) throws(ExitFailure) -> SourceServer {
+        guard let colon = primary.address.lastIndex(of: ":"), let port = UInt16(primary.address[colon...].dropFirst()), port > 0 else {
+            throw .unavailable("\(address) knows no address for a primary of its Redis Cluster: see CLUSTER NODES")
+        }
+        let host: String = (access.authorityPath == nil ? nil : primary.hostname) ?? String(primary.address[..<colon])
+        return SourceServer(Address(host: host.isEmpty ? address.host : host, port: Int(port)), access)
+    }
+
+    func connect() throws(QueryError) -> NodeClient {
+        let client: NodeClient = try NodeClient(
+            address, access, replyBytesMax: 1 << 30, passwordHint: "Put the source's password into DECREE_SOURCE_PASSWORD.")
         do throws(QueryError) { _ = try client.ask(["PING"], timeoutSeconds: 10) } catch {
-            guard !error.isAnswer, error.description.contains("certif") else { throw error }
-            throw QueryError(
-                "\(address) makes no encrypted connection: name its authority with --source-tls, and a certificate of that with --source-certificate"
-            )
+            guard error.isAnswer else { throw HandshakeFailure(address: address, access: access).explain(error, client.channelError) }
+            guard error.isForbidden else { throw error }
         }
         return client
     }
 
-    private func info(_ section: String) throws(QueryError) -> [String: String] {
-        let lines: [Substring] = try connect().ask(["INFO", section], timeoutSeconds: 10).text?.split(whereSeparator: \.isNewline) ?? []
+    /// Empty if the server forbids `INFO`.
+    func info(_ section: String) throws(QueryError) -> [String: String] {
+        let lines: [Substring] = try connect().askIfAllowed(["INFO", section])?.text?.split(whereSeparator: \.isNewline) ?? []
         let pairs: [[Substring]] = lines.map { $0.split(separator: ":", maxSplits: 1) }.filter { $0.count == 2 }
         return Dictionary(pairs.map { (String($0[0]), String($0[1])) }) { $1 }
     }
@@ -62,10 +70,32 @@ package struct SourceServer: Sendable {
         return SourceServer(Address(host: host, port: Int(port)), access)
     }
 
+    /// The replicas that listen on a port. Each has a field such as `slave0:ip=10.0.0.2,port=6379,state=online`.
+    func replicas() throws(QueryError) -> [SourceServer] {
+        try info("replication").values.sorted().compactMap { line in
+            let words: [Substring] = line.split { $0 == "," || $0 == "=" }
+            guard words.count >= 4, words[0] == "ip", words[2] == "port", let port = UInt16(words[3]), port > 0 else { return nil }
+            return SourceServer(Address(host: String(words[1]), port: Int(port)), access)
+        }
+    }
+
+    /// Whether the server has the replication stream of this name, or has had it until a failover.
+    func hasHistory(_ id: String) throws(QueryError) -> Bool {
+        let fields: [String: String] = try info("replication")
+        return fields["master_replid"] == id || fields["master_replid2"] == id
+    }
+
+    /// The offset at which a failover has ended the stream of this name. Nil if the server knows of none.
+    func failoverOffset(of id: String) -> Int? {
+        guard let fields = try? info("replication"), fields["master_replid2"] == id else { return nil }
+        return fields["second_repl_offset"].flatMap { Int($0) }
+    }
+
     /// How often the server, or its primary, has run `MIGRATE`. The stream shows only a deletion.
     func migrationCount() throws(QueryError) -> Int {
         let primary: SourceServer? = try self.primary()
         let fields: [String: String] = try (primary ?? self).info("commandstats")
+        guard !fields.isEmpty else { throw QueryError("INFO has no counts of commands", isAnswer: true) }
         let line: String = fields["cmdstat_migrate"] ?? ""
         return Int(line.dropFirst("calls=".count).prefix(while: \.isNumber)) ?? 0
     }
@@ -81,10 +111,16 @@ package struct SourceServer: Sendable {
         return share
     }
 
+    private func isInCluster() throws(QueryError) -> Bool {
+        if let flag = try info("cluster")["cluster_enabled"] { return flag == "1" }
+        // No ACL rule forbids `HELLO`.
+        return try connect().askIfAllowed(["HELLO", "2"])?.items.contains { $0.text == "cluster" } ?? false
+    }
+
     private func ownShare() throws(ExitFailure) -> SlotShare? {
-        let fields: [String: String]
-        do throws(QueryError) { fields = try info("cluster") } catch { throw .unavailable("the source can't be asked: \(error)") }
-        guard fields["cluster_enabled"] == "1" else { return nil }
+        do throws(QueryError) { guard try isInCluster() else { return nil } } catch {
+            throw .unavailable("the source can't be asked: \(error)")
+        }
         do throws(QueryError) {
             let text: String = try connect().ask(["CLUSTER", "NODES"], timeoutSeconds: 10).text ?? ""
             guard let share = SlotShare(nodes: text) else { throw QueryError("the answer to CLUSTER NODES has an unknown form") }
@@ -117,13 +153,14 @@ package struct SourceServer: Sendable {
         let stream: ReplicationStream = ReplicationStream(client)
         let line: String = try stream.line()
         guard line.hasPrefix("+") else {
-            throw QueryError("PSYNC is refused: \(line.dropFirst()). If the server takes no replica, import its RDB file", isAnswer: true)
+            throw QueryError(String(line.dropFirst()), isAnswer: true)
         }
         return (stream, line.dropFirst().split(separator: " "))
     }
 
-    /// Writes a snapshot of the server into a file. The stream continues with the changes after it.
-    func snapshot(to path: String, progress: (Int) -> Void) throws(ExitFailure) -> (ReplicationStream, ImportState.Replication) {
+    /// Writes a snapshot of the server into a file. The stream continues with the changes after it. Nil if the server forbids `PSYNC`.
+    func snapshot(to path: String, progress: (Int) throws -> Void) throws(ExitFailure) -> (ReplicationStream, ImportState.Replication)? {
+        printNow("asks \(address) for a snapshot")
         do {
             let (stream, answer) = try synchronize(id: "?", from: -1)
             guard answer.count == 3, answer[0] == "FULLRESYNC", let offset = Int(answer[2]), 0..<1 << 62 ~= offset else {
@@ -134,67 +171,33 @@ package struct SourceServer: Sendable {
             try stream.readSnapshot {
                 try file.write($0)
                 byteCount += $0.count
-                progress(byteCount)
+                try progress(byteCount)
             }
             try file.finish()
             return (stream, ImportState.Replication(id: String(answer[1]), offset: offset))
+        } catch let error as QueryError where error.isForbidden {
+            printNow("\(address) refuses PSYNC: \(error)")
+            return nil
         } catch {
             throw error as? ExitFailure ?? .unavailable("the source gives no snapshot: \(error)")
         }
     }
 }
 
-/// What a server sends after `PSYNC`.
-final class ReplicationStream: Sendable {
-    let client: NodeClient
-    /// What has come behind the last line, or behind the snapshot.
-    private let pending: Mutex<Bytes> = Mutex([])
-
-    init(_ client: NodeClient) { self.client = client }
-
-    /// Nil if nothing comes in time.
-    func bytes(within time: DispatchTimeInterval) throws(QueryError) -> Bytes? {
-        let early: Bytes = pending.withLock { exchange(&$0, with: []) }
-        return early.isEmpty ? try client.receive(by: .now() + time) : early
+extension QueryError {
+    /// Hosted servers take a command away by an ACL rule, by renaming it, or in a proxy with words of its own.
+    var isForbidden: Bool {
+        isAnswer && ["NOPERM", "ERR"].contains(where: description.hasPrefix)
+            && !["max number of clients", "password"].contains { description.contains($0) }
     }
+}
 
-    private func bytes() throws(QueryError) -> Bytes {
-        guard let bytes = try bytes(within: .seconds(SourceServer.silenceSecondsMax)) else { throw QueryError("it has fallen silent") }
-        return bytes
-    }
-
-    /// Skips empty lines.
-    fileprivate func line() throws(QueryError) -> String {
-        var line: Bytes = []
-        var rest: ArraySlice<UInt8> = []
-        defer { pending.withLock { $0 = Bytes(rest) } }
-        while line.count < 1024 {
-            if rest.isEmpty { rest = try bytes()[...] }
-            guard let byte = rest.popFirst(), byte != UInt8(ascii: "\r") else { continue }
-            if byte != UInt8(ascii: "\n") { line.append(byte) } else if !line.isEmpty { break }
-        }
-        return String(decoding: line, as: UTF8.self)
-    }
-
-    /// A snapshot comes after its length. One that is saved straight into the connection ends with a mark instead.
-    fileprivate func readSnapshot(_ take: (Bytes) throws -> Void) throws {
-        let header: String = try line()
-        if header.hasPrefix("$EOF:") {
-            let mark: Bytes = Bytes(header.utf8.dropFirst(5))
-            var held: Bytes = []
-            repeat {
-                held += try bytes()
-                try take(Bytes(held.dropLast(mark.count)))
-                held = Bytes(held.suffix(mark.count))
-            } while held != mark
-            return
-        }
-        guard header.hasPrefix("$"), var left = Int(header.dropFirst()), left >= 0 else { throw QueryError("it answers '\(header)'") }
-        while left > 0 {
-            let bytes: Bytes = try bytes()
-            try take(Bytes(bytes.prefix(left)))
-            pending.withLock { $0 = Bytes(bytes.dropFirst(left)) }
-            left -= min(left, bytes.count)
+extension NodeClient {
+    /// Nil if the server lacks or forbids the command.
+    func askIfAllowed(_ words: [String]) throws(QueryError) -> Reply? {
+        do throws(QueryError) { return try ask(words, timeoutSeconds: 10) } catch {
+            guard error.isForbidden else { throw error }
+            return nil
         }
     }
 }

@@ -42,27 +42,31 @@ struct TimeRelease {
         return page[1]
         """
 
-    func run(progress: (_ keyCount: Int) -> Void) throws {
+    /// Without a list, it looks at all keys.
+    func run(_ list: ExpiryList?, progress: (_ keyCount: Int) -> Void) throws {
         var keyCount: Int = 0
+        func releaseKeys(_ keys: [Bytes], in database: Database) throws {
+            let times: [Reply] = try target.ask(keys.map { [Bytes(word: "PEXPIRETIME"), $0] }, in: database)
+            try release(zip(keys, times).filter { isHeld($0.1) }.map(\.0), in: database)
+            keyCount += keys.count
+            progress(keyCount)
+        }
+        if let list {
+            try ImportTarget.forEachPage(of: list.heldKeys, releaseKeys)
+            return try ImportTarget.forEachPage(of: list.keysWithHeldFields, releaseFields)
+        }
         for (database, _) in try target.sizes() {
-            try target.forEachPageOfKeys(in: database) { page in
-                let keys: [Bytes] = page.filter(isOwn)
-                let times: [Reply] = try target.ask(keys.map { [Bytes(word: "PEXPIRETIME"), $0] }, in: database)
-                try release(zip(keys, times).filter { isHeld($0.1) }.map(\.0), in: database)
-                keyCount += keys.count
-                progress(keyCount)
-            }
+            try target.forEachPageOfKeys(in: database) { try releaseKeys($0.filter(isOwn), in: database) }
             guard includesFields else { continue }
-            try target.forEachPageOfKeys(in: database, type: "hash") { keys in
-                var cursors: [(key: Bytes, cursor: Bytes)] = try mayHoldFields(keys.filter(isOwn), in: database).map {
-                    ($0, Bytes(word: 0))
-                }
-                while !cursors.isEmpty {
-                    let replies: [Reply] = try run(Self.fieldsScript, in: database) { cursors.map { [Bytes(word: 1), $0.key, $0.cursor] } }
-                    cursors = zip(cursors, replies).map { ($0.key, $1.bulk ?? Bytes(word: 0)) }.filter { $0.cursor != Bytes(word: 0) }
-                }
-                progress(keyCount)
-            }
+            try target.forEachPageOfKeys(in: database, type: "hash") { try releaseFields($0.filter(isOwn), in: database) }
+        }
+    }
+
+    private func releaseFields(_ keys: [Bytes], in database: Database) throws {
+        var cursors: [(key: Bytes, cursor: Bytes)] = try mayHoldFields(keys, in: database).map { ($0, Bytes(word: 0)) }
+        while !cursors.isEmpty {
+            let replies: [Reply] = try run(Self.fieldsScript, in: database) { cursors.map { [Bytes(word: 1), $0.key, $0.cursor] } }
+            cursors = zip(cursors, replies).map { ($0.key, $1.bulk ?? Bytes(word: 0)) }.filter { $0.cursor != Bytes(word: 0) }
         }
     }
 

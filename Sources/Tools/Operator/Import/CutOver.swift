@@ -1,0 +1,16 @@
+/// Tells an import when to stop following its source.
+struct CutOver {
+    /// The command itself has `--cut-over`.
+    let isOwnOption: Bool
+    /// The folder in which another process asks for the cut-over.
+    let folder: String
+    let member: PrimaryGroup.Member?
+
+    var isWanted: Bool { isOwnOption || ImportFolder.isCutOverAskedFor(in: folder) }
+
+    /// `isQuiet` says that the source takes no writes, and that the cluster has all its changes.
+    func isDue(isQuiet: Bool) -> Bool {
+        let isReady: Bool = isQuiet && isWanted
+        return (member?.report(isQuiet: isReady) ?? true) && isReady
+    }
+}
