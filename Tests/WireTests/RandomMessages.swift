@@ -188,7 +188,9 @@ struct MessageMaker {
         ]
         let publication = Publication(channel: bytes(9), payload: bytes(40), isSharded: coin())
         return envelopes + services().map { .service($0, shard) } + links.map { .link($0) } + nodeMessages()
-            + [Broadcast.published(publication), .script(bytes(40)), .scriptsForgotten, .scriptsKilled].map { .broadcast($0) }
+            + [Broadcast.published(publication), .script(bytes(40)), .scriptsForgotten, .scriptsKilled, .pubSub(publication.payload)].map {
+                .broadcast($0)
+            }
     }
 }
 

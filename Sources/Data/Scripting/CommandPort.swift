@@ -1,6 +1,7 @@
 package import Commands
 package import RESP
 package import Rows
+package import ShardState
 
 /// What scripts need of the gateway's command table and of its ACLs.
 package protocol CommandPort: Sendable {
@@ -12,6 +13,8 @@ package protocol CommandPort: Sendable {
     func denial(of arguments: Arguments, in database: Database, user: String, logs: Bool) -> RequestError?
     /// For a command whose role is `node`.
     func reply(to arguments: Arguments) -> Reply
+    /// How many subscribers would get the message now.
+    func receiverCount(of publication: Publication) -> Int
 }
 
 /// How a procedure carries out a command.

@@ -1,4 +1,4 @@
-/// What one node tells the gateways of all others. It concerns no shard, is not stored, and may be lost.
+/// What one node tells the gateways of others. It concerns no shard, is not stored, and may be lost.
 package enum Broadcast: Hashable, Sendable {
     case published(Publication)
     /// The source of a script that a client has sent.
@@ -7,6 +7,8 @@ package enum Broadcast: Hashable, Sendable {
     case scriptsForgotten
     /// `SCRIPT KILL`
     case scriptsKilled
+    /// A `PubSubPacket`, for one node that supports feature level 4.
+    case pubSub([UInt8])
 }
 
 /// A message that a client has published.

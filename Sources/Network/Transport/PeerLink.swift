@@ -104,7 +104,10 @@ final class PeerLink {
     /// Drops the message if the peer's program does not know it, or if many messages of replicas would have to wait behind it.
     func send(_ message: Broadcast) {
         guard let connection, codec.supportedLevel(of: peer) >= .v2 else { return }
-        guard connection.queueByteCount < limits.broadcastQueueByteCountMax else {
+        if case .pubSub = message {
+            // The window of their origin bounds these packets.
+            guard codec.takesPubSubPackets(peer) else { return }
+        } else if connection.queueByteCount >= limits.broadcastQueueByteCountMax {
             counts.value.queueDropped += 1
             return
         }

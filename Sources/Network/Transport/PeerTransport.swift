@@ -146,6 +146,11 @@ package final class PeerTransport: NetworkPort {
         Set(links.compactMap { $0.flatMap { $0.isHeard(at: .now(), within: limit) ? $0.peer : nil } })
     }
 
+    /// By the peers' latest hellos. Level 1 does not count, since a peer that has sent none has it too.
+    package func hasPeer(below level: FeatureLevel) -> Bool {
+        links.compactMap { $0?.peer }.map { codec.supportedLevel(of: $0) }.contains { $0 > .v1 && $0 < level }
+    }
+
     // MARK: Sending
 
     package func send(_ envelope: Envelope, shard: ShardID) {
@@ -158,6 +163,11 @@ package final class PeerTransport: NetworkPort {
     }
 
     package func send(_ message: NodeMessage, to node: NodeID) { link(to: node)?.send(message) }
+
+    package func send(_ message: Broadcast, to node: NodeID) { link(to: node)?.send(message) }
+
+    /// The node has to be one of the peers.
+    package func needsPlainPublications(_ node: NodeID) -> Bool { codec.needsPlainPublications(node) }
 
     /// Sends to all other nodes, by stream.
     package func send(_ message: Broadcast) {

@@ -14,7 +14,7 @@ package struct TransportLimits: Sendable {
     package var frameByteCountAim = 256 << 10
     /// The most bytes that wait for one peer's stream: heartbeats find room behind two messages of the greatest length. Further messages are dropped and counted.
     package var queueByteCountMax = 144 << 20
-    /// While as many bytes wait for a peer's stream, messages from clients to clients are dropped and counted.
+    /// While as many bytes wait for a peer's stream, broadcasts other than Pub/Sub packets are dropped and counted.
     package var broadcastQueueByteCountMax = 16 << 20
     /// The most connections that others have dialled. A further one is closed at once.
     package var inboundConnectionsMax = 256

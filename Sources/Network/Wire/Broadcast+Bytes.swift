@@ -7,6 +7,7 @@ import ShardState
 ///     published   whether it is sharded u8; length u32, channel; then the payload to the section's end
 ///     script      the source to the section's end
 ///     scriptsForgotten, scriptsKilled   nothing
+///     pubSub      a packet to the section's end; from feature level 4 on
 ///
 /// These numbers are the wire format too, so none may ever get another meaning.
 enum BroadcastKind: UInt8 {
@@ -14,6 +15,7 @@ enum BroadcastKind: UInt8 {
     case script = 97
     case scriptsForgotten = 98
     case scriptsKilled = 99
+    case pubSub = 100
 }
 
 extension Broadcast {
@@ -23,6 +25,7 @@ extension Broadcast {
         case .script: .script
         case .scriptsForgotten: .scriptsForgotten
         case .scriptsKilled: .scriptsKilled
+        case .pubSub: .pubSub
         }
     }
 
@@ -33,6 +36,7 @@ extension Broadcast {
             bytes.writeByteString(publication.channel)
             bytes.writeBytes(publication.payload)
         case .script(let source): bytes.writeBytes(source)
+        case .pubSub(let packet): bytes.writeBytes(packet)
         case .scriptsForgotten, .scriptsKilled: break
         }
     }
@@ -45,6 +49,7 @@ extension Broadcast {
         case .script: self = .script(reader.rest())
         case .scriptsForgotten: self = .scriptsForgotten
         case .scriptsKilled: self = .scriptsKilled
+        case .pubSub: self = .pubSub(reader.rest())
         }
     }
 }

@@ -85,6 +85,12 @@ package final class FrameCodec {
     /// What the peer's program can do, as far as it has said so to this process.
     package func supportedLevel(of peer: NodeID) -> FeatureLevel { peers[Int(peer.rawValue)].supportedLevel }
 
+    /// Whether the peer's running process is known to read Pub/Sub packets.
+    package func takesPubSubPackets(_ peer: NodeID) -> Bool { version(for: peer) > WireVersion.first && supportedLevel(of: peer) >= .v4 }
+
+    /// Whether the peer's last hello was from a release that has Pub/Sub, but not its packets.
+    package func needsPlainPublications(_ peer: NodeID) -> Bool { (FeatureLevel.v2..<FeatureLevel.v4).contains(supportedLevel(of: peer)) }
+
     /// Whether an identity is this cluster's, as far as is known. One of the two nodes may not know of the cluster's bootstrap yet.
     private func isOwn(_ identity: UInt64) -> Bool { identity == 0 || clusterIdentity == 0 || identity == clusterIdentity }
 

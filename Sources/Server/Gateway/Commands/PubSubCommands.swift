@@ -16,10 +16,10 @@ enum PubSubCommands {
         unsubscribe(.shardChannel, since: "7.0.0", "Stops listening for messages to the given shard channels, or to all."),
         publish(
             "publish", isSharded: false, since: "2.0.0", complexity: "O(N+M)",
-            "Sends a message to the subscribers of a channel on all nodes, and returns how many of this node's got it."),
+            "Sends a message to the subscribers of a channel on all nodes, and returns how many there are."),
         publish(
             "spublish", isSharded: true, since: "7.0.0", complexity: "O(N)",
-            "Sends a message to the subscribers of a shard channel on all nodes, and returns how many of this node's got it."),
+            "Sends a message to the subscribers of a shard channel on all nodes, and returns how many there are."),
         CommandSpecification(
             container: "pubsub", .pubsub, since: "2.8.0", "A container for Pub/Sub commands.", subcommands),
     ]
@@ -27,19 +27,22 @@ enum PubSubCommands {
     private static let asking: [CommandDescription.Flag] = [.pubsub, .loading, .stale]
 
     private static let subcommands: [CommandSpecification] = [
-        question("pubsub|channels", since: "2.8.0", "Returns the channels that have subscribers on this node."),
+        question("pubsub|channels", since: "2.8.0", "Returns the channels that have subscribers on any node."),
         .help("pubsub", .pubsub, since: "6.2.0"),
-        question("pubsub|numpat", arity: 2, since: "2.8.0", "Returns how many patterns have subscribers on this node."),
-        question("pubsub|numsub", since: "2.8.0", "Returns how many subscribers each channel has on this node."),
-        question("pubsub|shardchannels", since: "7.0.0", "Returns the shard channels that have subscribers on this node."),
-        question("pubsub|shardnumsub", since: "7.0.0", "Returns how many subscribers each shard channel has on this node."),
+        question("pubsub|numpat", arity: 2, since: "2.8.0", "Returns how many patterns have subscribers on any node."),
+        question("pubsub|numsub", since: "2.8.0", "Returns how many subscribers each channel has on all nodes."),
+        question("pubsub|shardchannels", since: "7.0.0", "Returns the shard channels that have subscribers on any node."),
+        question("pubsub|shardnumsub", since: "7.0.0", "Returns how many subscribers each shard channel has on all nodes."),
     ]
 
     private static func subscribe(_ kind: SubscriptionKind, since: String, _ summary: String) -> CommandSpecification {
         CommandSpecification(
             kind.names.subscribed, arity: -2, [.pubsub] + .anytime, keys: kind == .shardChannel ? .all(.notKey) : .none, .pubsub,
             since: since, complexity: "O(N)", summary, traits: [.servesSubscribers, kind == .pattern ? .namesPatterns : .namesChannels],
-            prepare: { _, _, _ in throw RequestError.notInTransaction(kind.names.subscribed) },
+            prepare: { _, client, _ in
+                client.transaction?.subscribes = true
+                return nil
+            },
             handler: { arguments, client, gateway in .subscription(.subscribe(try names(arguments, client, gateway)), kind) })
     }
 
@@ -70,7 +73,12 @@ enum PubSubCommands {
         CommandSpecification(
             name, arity: arity, asking, .pubsub, since: since, complexity: arity < 0 ? "O(N)" : "O(1)", summary, scriptRole: .node
         ) {
-            arguments, _, gateway in .reply(reply(to: arguments, gateway.shared))
+            arguments, client, gateway in
+            // Socket.IO adds up the counts of a Redis Cluster's primary and replicas. The primary's count has all subscribers.
+            guard name.hasSuffix("numsub"), client.readsLocally, ClusterEmulation(gateway, client) != nil else {
+                return .reply(reply(to: arguments, gateway.shared))
+            }
+            return .reply(.array((2..<arguments.count).flatMap { index -> [Reply] in [.bulk(arguments.copy(index)), .integer(0)] }))
         }
     }
 

@@ -1,4 +1,5 @@
 import Loops
+import NIOCore
 import RESP
 import Routing
 import Scripting
@@ -16,9 +17,14 @@ extension Gateway {
 
     /// Returns one reply for each name.
     func change(_ change: SubscriptionChange, _ kind: SubscriptionKind, of client: ClientState) -> [Reply] {
+        defer { subscriptionsChanged() }
         switch change {
         case .subscribe(let names):
-            withClients { for name in names { $0.subscriptions.subscribe(client.id, to: name, kind) } }
+            withClients { clients in
+                if !client.isSubscriber { clients.subscriptions.startTimes[client.id] = eventLoop.now }
+                // Subscribers at the Sentinel port get only `SentinelEvents`.
+                for name in names where client.entrance != .sentinel { clients.subscriptions.subscribe(client.id, to: name, kind) }
+            }
             return names.map { name in
                 client.subscriptions[kind, default: []].insert(name)
                 return confirmation(kind.names.subscribed, name, kind, client)
@@ -35,41 +41,55 @@ extension Gateway {
     }
 
     func unsubscribeFromAll(_ client: ClientState) {
+        guard !client.subscriptions.isEmpty else { return }
         for (kind, names) in client.subscriptions {
             shared.clients.withLock { for name in names { $0.subscriptions.unsubscribe(client.id, from: name, kind) } }
         }
+        shared.clients.withLock { $0.subscriptions.startTimes[client.id] = nil }
         client.subscriptions = [:]
+        subscriptionsChanged()
     }
 
-    func subscriptionCount(of kind: SubscriptionKind) -> Int { shared.clients.withLock { $0.subscriptions.count(of: kind) } }
+    private func subscriptionsChanged() { on(PubSubExchange.loopIndex) { $0.pubSub?.scheduleFlush() } }
+
+    /// How many topics have subscribers on this node.
+    func subscriptionCount(of kind: SubscriptionKind) -> Int { shared.clients.withLock { $0.subscriptions.localCount(of: kind) } }
 
     private func confirmation(_ word: String, _ name: [UInt8]?, _ kind: SubscriptionKind, _ client: ClientState) -> Reply {
         .push([.text(word), name.map { .bulk($0) } ?? .null, .integer(Int64(client.subscriptionCount(with: kind)))])
     }
 
-    /// To the subscribers of all nodes. Returns how many of this node's got it.
+    /// To the subscribers of all nodes. Returns how many there are.
     func publish(_ publication: Publication) -> Int {
         // A leader of an older release lets its scripts publish on any channel.
         guard !publication.isSentinelEvent else { return 0 }
-        if NodeNotice(publication) == nil { broadcast(.published(publication)) }
+        if NodeNotice(publication) == nil {
+            on(PubSubExchange.loopIndex, byteCount: publication.channel.count + publication.payload.count) { gateway in
+                if let exchange = gateway.pubSub { exchange.publish(publication) } else { gateway.broadcast(.published(publication)) }
+            }
+        }
         return deliver(publication)
     }
 
     package func received(_ message: Broadcast) {
         switch message {
         case .published(let publication) where NodeNotice(publication) == .sentinelHosts:
-            sentinelClients.received(hosts: publication.payload)
+            sentinelClients.received( publication.payload)
         case .published(let publication) where NodeNotice(publication) == .users: service.administer(.node(.users(nil))) { _ in }
         // No node broadcasts its own Sentinel events, so this one is from a client of an older release.
         case .published(let publication) where publication.isSentinelEvent: break
         case .published(let publication):
-            // Other nodes can't be made to wait.
-            if !(0..<loop.all.count).contains(where: { loop.all.isFull($0) }) { _ = deliver(publication) }
+            // A node of an older release can't be made to wait.
+            if takesMessages { _ = deliver(publication) }
+        case .pubSub(let packet): pubSub?.received(packet)
         case .script(let source): scripts.cache.insert(source)
         case .scriptsForgotten: scripts.cache.removeAll()
         case .scriptsKilled: scripts.engine?.kill()
         }
     }
+
+    /// Whether every loop has room for messages from other nodes.
+    var takesMessages: Bool { !(0..<loop.all.count).contains { loop.all.isFull($0) } }
 
     func deliver(_ publication: Publication) -> Int { withClients { $0.publish(publication) } }
 }

@@ -1,12 +1,12 @@
+import NIOCore
 import Rows
-import ShardState
 
-/// What a client can subscribe to.
-enum SubscriptionKind: Hashable, Sendable {
-    case channel
-    case pattern
+/// What a client can subscribe to. The numbers are part of the wire format.
+enum SubscriptionKind: UInt8, Hashable, Sendable {
+    case channel = 0
+    case pattern = 1
     /// A channel of `SSUBSCRIBE`.
-    case shardChannel
+    case shardChannel = 2
 
     /// The names of the two commands, which their confirmations repeat.
     var names: (subscribed: String, unsubscribed: String) {
@@ -18,50 +18,100 @@ enum SubscriptionKind: Hashable, Sendable {
     }
 }
 
-/// Which clients of this node have subscribed to what. Clients are named by their ids.
+/// Which clients of this node have subscribed to what, and how many of the other nodes have. Clients are named by their ids.
 struct Subscriptions {
-    private var clients: [SubscriptionKind: [Bytes: Set<UInt64>]] = [:]
+    /// No entry is without subscribers.
+    private var topics: [SubscriptionKind: [Bytes: Subscribers]] = [:]
     private var patterns: PatternIndex = PatternIndex()
+    private var localTopicCounts: [SubscriptionKind: Int] = [:]
+    /// The topics whose new counts the other nodes have yet to be sent. Nil while nothing takes them.
+    private var changed: Set<Topic>?
+    /// When each client has become a subscriber.
+    var startTimes: [UInt64: NIODeadline] = [:]
 
-    /// A message as some of the clients get it.
-    struct Delivery {
-        let message: [Bytes]
-        let clients: Set<UInt64>
+    struct Subscribers {
+        var clients: Set<UInt64> = []
+        var remoteCount: Int = 0
+
+        var count: Int { clients.count + remoteCount }
     }
 
-    func count(of kind: SubscriptionKind) -> Int { clients[kind]?.count ?? 0 }
+    // MARK: The whole cluster
+
+    func count(of kind: SubscriptionKind) -> Int { topics[kind]?.count ?? 0 }
 
     /// The channels that have subscribers. A pattern's subscribers don't count.
-    func names(of kind: SubscriptionKind) -> [Bytes] { Array(clients[kind, default: [:]].keys) }
+    func names(of kind: SubscriptionKind) -> [Bytes] { Array(topics[kind, default: [:]].keys) }
 
-    func subscriberCount(of name: Bytes, _ kind: SubscriptionKind) -> Int { clients[kind]?[name]?.count ?? 0 }
+    func subscriberCount(of name: Bytes, _ kind: SubscriptionKind) -> Int { topics[kind]?[name]?.count ?? 0 }
+
+    /// A client that has subscribed to the channel and to patterns that match it gets a message several times, as in Redis.
+    func receivers(of channel: Topic) -> [(pattern: Bytes?, subscribers: Subscribers)] {
+        var found: [(pattern: Bytes?, subscribers: Subscribers)] = []
+        if let subscribers = topics[channel.kind]?[channel.name] { found.append((nil, subscribers)) }
+        guard channel.kind == .channel else { return found }
+        for pattern in patterns.patterns(matching: channel.name) { found.append((pattern, topics[.pattern]?[pattern] ?? Subscribers())) }
+        return found
+    }
+
+    mutating func addRemote(_ count: Int, to topic: Topic) { update(topic) { $0.remoteCount += count } }
+
+    // MARK: This node
+
+    func localCount(of kind: SubscriptionKind) -> Int { localTopicCounts[kind] ?? 0 }
+
+    var localCounts: [TopicCount] {
+        var counts: [TopicCount] = []
+        forEachLocal { counts.append(($0, $1.count)) }
+        return counts
+    }
+
+    /// The clients that a message from another node is for. Nil stands for any channel.
+    func clients(of channel: Topic?) -> Set<UInt64> {
+        if let channel { return Set(receivers(of: channel).flatMap(\.subscribers.clients)) }
+        var all: Set<UInt64> = []
+        forEachLocal { if !$0.isForNodeEvents { all.formUnion($1) } }
+        return all
+    }
+
+    func wasSubscriber(_ client: UInt64, at time: NIODeadline) -> Bool { (startTimes[client] ?? time) <= time }
 
     mutating func subscribe(_ client: UInt64, to name: Bytes, _ kind: SubscriptionKind) {
-        if kind == .pattern, subscriberCount(of: name, kind) == 0 { patterns.insert(name) }
-        clients[kind, default: [:]][name, default: []].insert(client)
+        update(Topic(kind: kind, name: name)) { $0.clients.insert(client) }
     }
 
     mutating func unsubscribe(_ client: UInt64, from name: Bytes, _ kind: SubscriptionKind) {
-        clients[kind]?[name]?.remove(client)
-        guard subscriberCount(of: name, kind) == 0 else { return }
-        clients[kind]?[name] = nil
-        if kind == .pattern { patterns.remove(name) }
+        update(Topic(kind: kind, name: name)) { $0.clients.remove(client) }
     }
 
-    /// A client that has subscribed to the channel and to patterns that match it gets the message several times, as in Redis.
-    func deliveries(of publication: Publication) -> [Delivery] {
-        let channel = publication.channel
-        let payload = publication.payload
-        let isSharded = publication.isSharded
-        var deliveries: [Delivery] = []
-        if let clients = clients[isSharded ? .shardChannel : .channel]?[channel] {
-            deliveries.append(Delivery(message: [Array((isSharded ? "smessage" : "message").utf8), channel, payload], clients: clients))
+    mutating func recordChanges() { changed = [] }
+
+    /// The present counts of the topics that have changed since the last call.
+    mutating func takeChanges() -> [TopicCount] {
+        guard let taken = changed, !taken.isEmpty else { return [] }
+        changed = []
+        return taken.map { (topic: $0, count: topics[$0.kind]?[$0.name]?.clients.count ?? 0) }
+    }
+
+    private func forEachLocal(_ body: (Topic, Set<UInt64>) -> Void) {
+        for (kind, names) in topics {
+            for (name, subscribers) in names where !subscribers.clients.isEmpty { body(Topic(kind: kind, name: name), subscribers.clients) }
         }
-        guard !isSharded else { return deliveries }
-        for pattern in patterns.patterns(matching: channel) {
-            let message = [Array("pmessage".utf8), pattern, channel, payload]
-            deliveries.append(Delivery(message: message, clients: clients[.pattern]?[pattern] ?? []))
+    }
+
+    private mutating func update(_ topic: Topic, _ change: (inout Subscribers) -> Void) {
+        // The entry is taken out, so that its set of clients is not copied.
+        var subscribers: Subscribers = topics[topic.kind]?.removeValue(forKey: topic.name) ?? Subscribers()
+        let wasUsed: Bool = subscribers.count > 0
+        let localBefore: Int = subscribers.clients.count
+        change(&subscribers)
+        let isUsed: Bool = subscribers.count > 0
+        if isUsed { topics[topic.kind, default: [:]][topic.name] = subscribers }
+        if topic.kind == .pattern, isUsed != wasUsed {
+            if isUsed { patterns.insert(topic.name) } else { patterns.remove(topic.name) }
         }
-        return deliveries
+        guard subscribers.clients.count != localBefore else { return }
+        localTopicCounts[topic.kind, default: 0] += subscribers.clients.count.signum() - localBefore.signum()
+        changed?.insert(topic)
     }
 }

@@ -2,7 +2,9 @@ import Commands
 import RESP
 import Rows
 package import Scripting
+import ShardState
 package import Sharding
+import Synchronization
 
 /// Gives scripts the command table, and checks their calls against the ACLs.
 struct ScriptCommandTable: CommandPort {
@@ -18,8 +20,15 @@ struct ScriptCommandTable: CommandPort {
     }
 
     func reply(to arguments: Arguments) -> Reply {
+        if arguments.isWord(0, "WAIT") || arguments.isWord(0, "WAITAOF") { return ConnectionCommands.waitInScript(arguments) }
         guard let shared else { return .error("ERR This Redis command is not allowed from script") }
-        return arguments.isWord(0, "INFO") ? .verbatim(ServerInfo.forScripts) : PubSubCommands.reply(to: arguments, shared)
+        return arguments.isWord(0, "INFO")
+            ? .verbatim(FixedInfo.forScripts(shared.settings.clusterMode)) : PubSubCommands.reply(to: arguments, shared)
+    }
+
+    func receiverCount(of publication: Publication) -> Int {
+        guard let shared else { return 0 }
+        return shared.clients.withLock { $0.subscriptions.receivers(of: publication.topic).reduce(0) { $0 + $1.subscribers.count } }
     }
 
     func denial(of arguments: Arguments, in database: Database, user name: String, logs: Bool) -> RequestError? {

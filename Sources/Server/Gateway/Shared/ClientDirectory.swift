@@ -1,4 +1,6 @@
+import NIOCore
 import RESP
+import Rows
 import ShardState
 
 /// A message to clients that is not the reply to a request.
@@ -8,10 +10,12 @@ enum Push {
     /// Nil means all keys.
     case invalidation([[UInt8]]?, to: UInt64, isRedirected: Bool)
     case brokenRedirect(UInt64, to: UInt64)
+    /// A message from another node will never arrive.
+    case loss(to: UInt64)
 }
 
 /// A node's clients: on which event loop each one is, what it listens to, and what it has yet to be sent. One lock guards all of it, so all
-/// clients get messages in the same order, and a message reaches exactly those that `PUBLISH` has counted.
+/// clients get messages in the same order, and a message reaches exactly those of them that `PUBLISH` has counted.
 struct ClientDirectory {
     var subscriptions = Subscriptions()
     var tracking = Tracking()
@@ -36,14 +40,33 @@ struct ClientDirectory {
 
     mutating func remove(_ client: UInt64) { loops[client] = nil }
 
-    /// Returns how many get it.
-    mutating func publish(_ publication: Publication) -> Int {
+    /// Returns how many subscribers the message has on all nodes. A late message has a `time`, and skips the clients that came after it: they may
+    /// have had it at another node.
+    mutating func publish(_ publication: Publication, at time: NIODeadline? = nil) -> Int {
         var count = 0
-        for delivery in subscriptions.deliveries(of: publication) {
-            count += delivery.clients.count
-            send(.push(delivery.message.map { .bulk($0) }), to: delivery.clients)
+        for (pattern, subscribers) in subscriptions.receivers(of: publication.topic) {
+            count += subscribers.count
+            var clients: Set<UInt64> = subscribers.clients
+            if let time { clients = clients.filter { subscriptions.wasSubscriber($0, at: time) } }
+            guard !clients.isEmpty else { continue }
+            let words: [Bytes] =
+                if let pattern {
+                    [Bytes("pmessage".utf8), pattern, publication.channel, publication.payload]
+                } else {
+                    [Bytes((publication.isSharded ? "smessage" : "message").utf8), publication.channel, publication.payload]
+                }
+            send(.push(words.map { .bulk($0) }), to: clients)
         }
         return count
+    }
+
+    /// Disconnects the clients that lost messages were for. Each loss has its channel, or nil for any, and the time of the message.
+    mutating func report(losses: [(Topic?, NIODeadline)]) {
+        var clients: Set<UInt64> = []
+        for (channel, time) in losses {
+            clients.formUnion(subscriptions.clients(of: channel).filter { subscriptions.wasSubscriber($0, at: time) })
+        }
+        for client in clients.sorted() { if let loop = loops[client] { enqueue(.loss(to: client), byteCount: 0, on: loop) } }
     }
 
     mutating func send(_ message: Reply, to clients: Set<UInt64>) {
@@ -56,6 +79,11 @@ struct ClientDirectory {
     /// Sends invalidations to the clients that track these keys.
     mutating func invalidate(_ keys: [[UInt8]], by writer: UInt64? = nil) {
         for (client, keys) in tracking.changed(keys, by: writer) { invalidate(keys, for: client) }
+    }
+
+    /// Stops tracking the keys beyond the limit. As in Redis, each has a message of its own.
+    mutating func evictTrackedKeys(over keysMax: Int) {
+        for key in tracking.surplus(over: keysMax) { invalidate([key]) }
     }
 
     mutating func invalidateAll() {

@@ -27,6 +27,11 @@ extension Gateway {
     private func send(_ push: Push) {
         switch push {
         case .message(let message, let clients): send(message, to: clients)
+        case .loss(let id):
+            guard let handler = handlers[id], handler.client?.isSubscriber == true else { return }
+            counters.subscribersWithLosses += 1
+            handler.dropSubscriber(
+                with: "ERR messages from another node were lost: this client has missed some. Connect and subscribe again")
         case .invalidation(let keys, let id, let isRedirected):
             guard let handler = handlers[id], let client = handler.client else { return }
             if client.version == .resp3 {

@@ -77,6 +77,7 @@ final class NodeShards: LoopMember {
 
     func streamsChanged(with nodes: [NodeID]) {
         gateway?.scripts.streamsChanged(with: nodes)
+        gateway?.pubSub?.streamsChanged(with: nodes)
         onEveryLoop { shards in
             shards.table.nodesWithStreams = nodes
             for ordinal in shards.owners.indices where shards.owns(ordinal) { shards.perform(ordinal) { $0.streamsChanged(with: nodes) } }
@@ -93,7 +94,7 @@ final class NodeShards: LoopMember {
         let byteCount =
             switch message {
             case .published(let publication): publication.channel.count + publication.payload.count
-            case .script(let source): source.count
+            case .script(let bytes), .pubSub(let bytes): bytes.count
             case .scriptsForgotten, .scriptsKilled: 0
             }
         on(LoopPlacement.first, byteCount: byteCount) { $0.transport?.send(message) }

@@ -69,5 +69,6 @@ final class SimulatedHost {
     func streamsChanged(with nodes: [NodeID]) {
         table.nodesWithStreams = nodes
         front.gateway?.scripts.streamsChanged(with: nodes)
+        front.gateway?.pubSub?.streamsChanged(with: nodes)
     }
 }

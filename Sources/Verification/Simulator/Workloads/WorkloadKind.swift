@@ -46,7 +46,7 @@ struct Keyspace {
 
 enum WorkloadKind: String, CaseIterable {
     case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds, messages, bulk
-    case spans, tokens, pipelines, crossings, ageing, joins, priorities, pairs, types, order, fresh, overtaking
+    case spans, tokens, pipelines, crossings, ageing, joins, priorities, pairs, types, order, fresh, overtaking, subscribers
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase, countedDatabase, emptiedDatabase) = (7, 9, 11, 12)
@@ -63,7 +63,7 @@ enum WorkloadKind: String, CaseIterable {
             + allCases.filter {
                 ![
                     .values, .sizes, .bulk, .pipelines, .crossings, .ageing, .joins, .priorities, .pairs, .types, .order, .fresh,
-                    .overtaking,
+                    .overtaking, .subscribers,
                 ].contains($0)
             }
         let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
@@ -76,6 +76,7 @@ enum WorkloadKind: String, CaseIterable {
         if seed >= firstAgeingSeed { kinds.append([.ageing, .ageing, .priorities, .pairs, .joins][Int(seed % 5)]) }
         if seed >= firstTypesSeed, seed % 4 == 3 { kinds.append(.types) }
         if seed >= firstOrderSeed, seed % 4 == 0 { kinds.append(.order) }
+        if seed >= SubscriberWorkload.firstSeed, seed % 3 != 0 { kinds.append(.subscribers) }
         if run.simulation.options.aimsAtDistance {
             kinds += [[.fresh], [.fresh], [.fresh], [.fresh], [.overtaking], [.overtaking], []][Int(seed % 7)]
         }
@@ -105,6 +106,7 @@ enum WorkloadKind: String, CaseIterable {
         case .users: UserWorkload(space, variant: variant)
         case .sizes: SizeWorkload(space, variant: variant)
         case .messages: MessageWorkload(space, variant: variant)
+        case .subscribers: SubscriberWorkload(space, variant: variant)
         case .feeds: FeedWorkload(space, variant: variant)
         case .bulk: BulkWorkload(space, variant: variant)
         case .spans: CrossShardWorkload(space, variant: variant)

@@ -65,7 +65,10 @@ final class SimulatedLinks {
             sign(.streamOut, there)
             let lives = [node.life?.number, peer.life?.number]
             if ends.updateValue(lives, forKey: there) != lives, let gateway = node.life?.host?.front.gateway {
-                node.life?.perform { gateway.scripts.share() }
+                node.life?.perform {
+                    gateway.scripts.share()
+                    gateway.pubSub?.connected()
+                }
             }
         }
     }

@@ -194,12 +194,19 @@ final class SimulatedNetwork {
 
     /// Goes to each node that runs and can read it, as in the production transport.
     func send(_ message: Broadcast, from sender: SimulatedNode) {
-        for receiver in simulation.nodes where receiver !== sender && receiver.life != nil {
-            sayHello(sender, receiver, perMille: 1000)
-            guard sender.codec.supportedLevel(of: receiver.id) >= .v2 else { continue }
-            let bytes = frame(.broadcast(message), from: sender, to: receiver.id)
-            stream(bytes, .broadcast(message), Link(from: sender.id, to: receiver.id))
+        for receiver in simulation.nodes where receiver !== sender { send(message, from: sender, to: receiver) }
+    }
+
+    func send(_ message: Broadcast, from sender: SimulatedNode, to receiver: SimulatedNode) {
+        guard receiver.life != nil else { return }
+        sayHello(sender, receiver, perMille: 1000)
+        guard sender.codec.supportedLevel(of: receiver.id) >= .v2 else { return }
+        if case .pubSub = message {
+            if sender.codec.takesPubSubPackets(receiver.id) { send(.broadcast(message), from: sender, to: receiver.id, byStream: true) }
+            return
         }
+        let bytes = frame(.broadcast(message), from: sender, to: receiver.id)
+        stream(bytes, .broadcast(message), Link(from: sender.id, to: receiver.id))
     }
 
     private func stream(_ bytes: ByteBuffer, _ section: Section, _ link: Link) {
@@ -232,6 +239,8 @@ final class SimulatedNetwork {
         let frame = sender.codec.openFrame(to: to, in: &buffer)
         buffer.writeImmutableBuffer(section.bytes(frame.version))
         sender.codec.closeFrame(frame, in: &buffer)
+        // The order of the counts within a packet differs from run to run, and decides nothing.
+        if case .broadcast(.pubSub) = section { return buffer }
         buffer.withUnsafeReadableBytes { simulation.mix(Checksum.of($0)) }
         return buffer
     }
@@ -293,6 +302,7 @@ extension NodeLife {
 extension Section {
     /// Frames of every version can carry these. A simulated former release would understand them, unlike a real one.
     fileprivate var needsFourthLevel: Bool {
+        if case .broadcast(.pubSub) = self { return true }
         if case .node(.heartbeat(let heartbeat)) = self { return heartbeat.readGrants != nil }
         guard case .envelope(let envelope, _) = self else { return false }
         return switch envelope.message {
@@ -325,6 +335,7 @@ extension Section {
         case .service(let message, let shard): "\(message) [\(shard.rawValue)]"
         case .node(let message): "\(message)"
         case .link(let message): "\(message)"
+        case .broadcast(.pubSub(let packet)): "a Pub/Sub packet of \(packet.count) bytes"
         case .broadcast(let message): "\(message)"
         }
     }

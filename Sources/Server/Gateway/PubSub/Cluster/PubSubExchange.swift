@@ -1,0 +1,217 @@
+import Loops
+import NIOCore
+package import Paxos
+import Rows
+package import ShardState
+import Synchronization
+
+/// Exchanges messages and subscriber counts with the other nodes (docs/internals/pubsub.md). Confined to the first event loop.
+package final class PubSubExchange {
+    private unowned let gateway: Gateway
+    private let node: NodeID
+    private let process: UInt64
+    private let limits: PubSubLimits
+    private let isOlder: (NodeID) -> Bool
+    private let transmit: (Broadcast, NodeID) -> Void
+    private var peers: [Peer] = []
+    /// The nodes that this one has streams with.
+    private var neighbours: [NodeID] = []
+    /// The messages of this iteration of the event loop.
+    private var publications: [Publication] = []
+    private var isFlushScheduled: Bool = false
+    private var isTickScheduled: Bool = false
+
+    static let loopIndex: Int = 0
+
+    private final class Peer {
+        let id: NodeID
+        var outbound: OutboundBatches
+        var inbound: InboundBatches = InboundBatches()
+        var route: PeerRoute = PeerRoute()
+
+        init(_ id: NodeID, _ limits: PubSubLimits) {
+            self.id = id
+            outbound = OutboundBatches(limits)
+        }
+
+        var isInUse: Bool { outbound.last > 0 || inbound.process != nil }
+        /// While there are streams, the transport reports the peer's end or restart.
+        var needsProbes: Bool { isInUse && (!outbound.isConfirmed || inbound.needsCounts || !route.hasStreams) }
+    }
+
+    /// - Parameters:
+    ///   - process: differs from that of the node's earlier processes, and from 0.
+    ///   - isOlder: whether a peer is known to run a release without an exchange.
+    ///   - send: may lose the message.
+    package init(
+        _ gateway: Gateway, node: NodeID, process: UInt64, limits: PubSubLimits = PubSubLimits(), isOlder: @escaping (NodeID) -> Bool,
+        send: @escaping (Broadcast, NodeID) -> Void
+    ) {
+        self.gateway = gateway
+        self.node = node
+        self.process = process
+        self.limits = limits
+        self.isOlder = isOlder
+        transmit = send
+        gateway.shared.clients.withLock { $0.subscriptions.recordChanges() }
+    }
+
+    private var now: NIODeadline { gateway.eventLoop.now }
+    private var allCounts: [TopicCount] { gateway.shared.clients.withLock { $0.subscriptions.localCounts } }
+
+    // MARK: Peers
+
+    package func use(nodes: [NodeID]) {
+        for peer in peers where !nodes.contains(peer.id) { count(peer.inbound.forgetCounts()) }
+        peers.removeAll { !nodes.contains($0.id) }
+        for id in nodes where id != node && !peers.contains(where: { $0.id == id }) {
+            let peer: Peer = Peer(id, limits)
+            peers.append(peer)
+            if neighbours.contains(id) { peer.route.streamsChanged(to: true) }
+            let counts: [TopicCount] = allCounts
+            if !counts.isEmpty { peer.outbound.append(allCounts: counts, at: now) }
+            sendBatches(to: peer)
+        }
+    }
+
+    package func streamsChanged(with nodes: [NodeID]) {
+        neighbours = nodes
+        for peer in peers where peer.route.hasStreams != nodes.contains(peer.id) {
+            peer.route.streamsChanged(to: nodes.contains(peer.id))
+            recheck(peer)
+        }
+    }
+
+    /// Some peer has answered on a new connection. It may be a new process.
+    package func connected() { for peer in peers { recheck(peer) } }
+
+    private func recheck(_ peer: Peer) {
+        guard peer.isInUse else { return }
+        peer.outbound.beginRound()
+        probe(peer)
+        scheduleTick()
+    }
+
+    private func scheduleTick() {
+        guard !isTickScheduled else { return }
+        isTickScheduled = true
+        gateway.eventLoop.assumeIsolated().scheduleTask(in: PeerRoute.tickInterval) { [weak self] in self?.tick() }
+    }
+
+    private func tick() {
+        isTickScheduled = false
+        for peer in peers where peer.needsProbes {
+            peer.route.tick()
+            if !peer.route.isReachable || isOlder(peer.id) {
+                count(peer.inbound.forgetCounts())
+                peer.outbound.dropOld(at: now)
+            }
+            if peer.route.probesAtThisTick { probe(peer) }
+            scheduleTick()
+        }
+    }
+
+    // MARK: Sending
+
+    func publish(_ publication: Publication) {
+        guard !peers.isEmpty else { return }
+        publications.append(publication)
+        scheduleFlush()
+    }
+
+    /// Has to be called after a change of this node's subscriptions.
+    func scheduleFlush() {
+        guard !isFlushScheduled else { return }
+        isFlushScheduled = true
+        gateway.eventLoop.assumeIsolated().execute { [weak self] in self?.flush() }
+    }
+
+    private func flush() {
+        isFlushScheduled = false
+        let counts: [TopicCount] = gateway.shared.clients.withLock { $0.subscriptions.takeChanges() }
+        guard !peers.isEmpty, !counts.isEmpty || !publications.isEmpty else { return publications.removeAll() }
+        for batch in PubSubBatch.split(counts: counts, publications: exchange(&publications, with: [])) {
+            let entry: OutboundBatches.Entry = OutboundBatches.Entry(batch, at: now)
+            for peer in peers {
+                peer.outbound.append(entry)
+                if isOlder(peer.id) {
+                    for publication in batch.publications { transmit(.published(publication), peer.id) }
+                    // After its upgrade the peer gets a gap, like any new process, and asks for the counts.
+                    peer.outbound.remove(through: peer.outbound.last)
+                }
+                sendBatches(to: peer)
+            }
+        }
+    }
+
+    private func sendBatches(to peer: Peer) {
+        let now: NIODeadline = self.now
+        while peer.route.isReachable, let body = peer.outbound.next(at: now) {
+            send(body, to: peer, through: peer.route.relay)
+            if peer.outbound.isProbeDue { probe(peer) }
+        }
+        if peer.needsProbes { scheduleTick() }
+    }
+
+    private func probe(_ peer: Peer) {
+        let body: PubSubPacket.Body = .probe(peer.outbound.probe(), peer.inbound.receipt)
+        for relay in peer.route.relaysToProbe(among: neighbours) { send(body, to: peer, through: relay) }
+    }
+
+    private func send(_ body: PubSubPacket.Body, to peer: Peer, through relay: NodeID?) {
+        let packet: PubSubPacket = PubSubPacket(origin: node, destination: peer.id, relay: relay, process: process, body: body)
+        transmit(.pubSub(packet.bytes), relay ?? peer.id)
+    }
+
+    // MARK: Receiving
+
+    /// Drops a packet that is malformed, or names a node that the map lacks.
+    func received(_ bytes: Bytes) {
+        guard let packet = try? PubSubPacket(bytes: bytes), let peer = peers.first(where: { $0.id == packet.origin }) else { return }
+        guard packet.destination == node else {
+            if packet.relay == node, neighbours.contains(packet.destination) { transmit(.pubSub(bytes), packet.destination) }
+            return
+        }
+        guard packet.relay == nil || peers.contains(where: { $0.id == packet.relay }) else { return }
+        peer.route.heard()
+        if packet.process != peer.inbound.process {
+            count(peer.inbound.follow(packet.process))
+            recheck(peer)
+        }
+        switch packet.body {
+        case .batch(let number, let ageMilliseconds, let bytes):
+            // The peer sends a batch again that is refused here.
+            guard peer.inbound.isNext(number), gateway.takesMessages, let batch = try? PubSubBatch(bytes: bytes) else { break }
+            count(peer.inbound.take(batch))
+            let publishedAt: NIODeadline? = ageMilliseconds == 0 ? nil : time(before: ageMilliseconds)
+            gateway.withClients { for publication in batch.publications { _ = $0.publish(publication, at: publishedAt) } }
+        case .gap(let gap):
+            let losses: [(Topic?, NIODeadline)] = peer.inbound.skip(gap).map { ($0.channel, time(before: $0.ageMilliseconds)) }
+            gateway.withClients { $0.report(losses: losses) }
+            probe(peer)
+        case .probe(let probe, let receipt):
+            send(.answer(probe, peer.inbound.receipt), to: peer, through: packet.relay)
+            if receipt.process == process { take(receipt, from: peer) }
+        case .answer(let probe, let receipt):
+            guard receipt.process == process else { break }
+            take(receipt, from: peer)
+            if peer.route.answered(through: packet.relay) { peer.outbound.answered(probe, position: receipt.position) }
+        }
+        sendBatches(to: peer)
+    }
+
+    private func take(_ receipt: PubSubPacket.Receipt, from peer: Peer) {
+        peer.outbound.remove(through: receipt.position)
+        if peer.outbound.owesAllCounts(after: receipt) { peer.outbound.append(allCounts: allCounts, at: now) }
+    }
+
+    private func time(before milliseconds: UInt32) -> NIODeadline {
+        let uptime: UInt64 = now.uptimeNanoseconds
+        return .uptimeNanoseconds(uptime - min(uptime, UInt64(milliseconds) * 1_000_000))
+    }
+
+    private func count(_ changes: [TopicCount]) {
+        guard !changes.isEmpty else { return }
+        gateway.shared.clients.withLock { for (topic, change) in changes { $0.subscriptions.addRemote(change, to: topic) } }
+    }
+}

@@ -1,0 +1,37 @@
+import Rows
+import Scripting
+import ShardState
+
+/// A channel, a shard channel or a pattern.
+struct Topic: Hashable, Sendable {
+    let kind: SubscriptionKind
+    let name: Bytes
+
+    private static let nodePrefixes: [Bytes] = ["__keyspace@", "__keyevent@", "__redis__:"].map { Bytes($0.utf8) }
+
+    /// Whether the topic is for the events that each node publishes to its own clients.
+    var isForNodeEvents: Bool {
+        Self.nodePrefixes.contains { name.starts(with: $0) } || Publication(channel: name, payload: []).isSentinelEvent
+    }
+}
+
+/// A number of subscribers, or a change of that number.
+typealias TopicCount = (topic: Topic, count: Int)
+
+extension Publication {
+    var topic: Topic { Topic(kind: isSharded ? .shardChannel : .channel, name: channel) }
+}
+
+extension Topic: ByteForm {
+    var byteCount: Int { name.count + 3 }
+
+    func write(to writer: inout ByteWriter) {
+        writer.write(kind.rawValue)
+        writer.write(counted: name)
+    }
+
+    init(from reader: inout ByteReader) throws(CodingError) {
+        guard let kind = SubscriptionKind(rawValue: try reader.read()) else { throw .malformed("the kind of a subscription") }
+        self.init(kind: kind, name: try reader.readCounted())
+    }
+}
