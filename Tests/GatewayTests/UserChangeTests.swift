@@ -23,6 +23,40 @@ import Testing
         #expect(try client.ask("COPY", "a", "b", "DB", "2") == ":1\r\n")
     }
 
+    @Test(arguments: [
+        ("+select|0 +select|2", "0 2"), ("+@all -select +SELECT|1", "1"), ("+select +select|1", "0 1 2"), ("+select|1 -select", ""),
+        ("+select|1 -@connection +select|2", "2"), ("+select|1 -@all", ""), ("+select|1 (+select|2) +debug|object", "1 2"),
+        ("+select|1 +select|2 db=1", "1"),
+    ])
+    func aRuleMayAllowOneFirstArgument(rules: String, allowed: String) throws {
+        var changes = UserChanges()
+        _ = try changes.apply(.set(name: "default", rules: ["-@all"] + rules.split(separator: " ").map(String.init)), files: .everybody)
+        #expect(changes.hasFirstArgumentRule(for: "default") == !allowed.isEmpty)
+        for users in [changes.applied(to: .everybody), try Users(text: "user default on nopass \(rules)")] {
+            let client = try TestClient()
+            client.gateway.use(users)
+            #expect(
+                try ["0", "1", "2", "10"].filter { try client.ask("SELECT", $0) == "+OK\r\n" }.prefix(3).joined(separator: " ") == allowed)
+        }
+    }
+
+    @Test func aFirstArgumentIgnoresOnlyTheCaseOfASCIIAndAllowsNoKey() throws {
+        let client = try TestClient()
+        client.gateway.use(try Users(text: "user default on nopass +ping|aÉ +get|k"))
+        #expect(try client.ask("PING", "AÉ").hasPrefix("$3"))
+        for reply in [try client.ask("PING", "aé"), try client.ask("PING"), try client.ask("GET", "k")] {
+            #expect(reply.hasPrefix("-NOPERM"))
+        }
+    }
+
+    @Test(arguments: [
+        "-select|0", "+select|", "+select|0|1", "+config|get|port", "+config|nothing", "+selcet|0", "+@json|a", "+get|a +set",
+    ])
+    func aWrongFirstArgumentIsRefused(rule: String) {
+        var changes = UserChanges()
+        #expect(throws: RequestError.self) { try changes.apply(.set(name: "a", rules: [rule]), files: .everybody) }
+    }
+
     @Test func changesOverrideTheFilesUntilTheyAreLoadedAgain() throws {
         let (client, files) = (try TestClient(), try Users(text: "user default on nopass ~* &* +@all\nuser old on >p ~a* +get"))
         var changes = UserChanges()

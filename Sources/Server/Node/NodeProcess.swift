@@ -7,7 +7,7 @@ package enum NodeProcess {
     /// its parent process.
     package static func run(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int?, stopsWhenInputEnds: Bool,
-        logSettings: LogSettings,
+        logSettings: LogSettings, openAccess: PasswordGuard.Consent,
         restore: NodeRecovery.Restore
     ) async throws(ExitFailure) {
         ProcessSetup.ignoreSignals()
@@ -22,7 +22,7 @@ package enum NodeProcess {
             }
             let node = try await RunningNode(
                 configurationPath: configurationPath, nodeName: nodeName, directory: directory, eventLoops: eventLoops, manager: manager,
-                log: log, control: ProcessControl(request: requests.add, recovery: recovery))
+                log: log, control: ProcessControl(request: requests.add, recovery: recovery), openAccess: openAccess)
             if manager?.notifyReady() == false { log.warning("NOTIFY_SOCKET: nobody there takes the message that this node is ready") }
             switch await requests.next() {
             case .stop(let reason):

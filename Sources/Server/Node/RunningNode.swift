@@ -24,7 +24,7 @@ package final class RunningNode: Sendable {
     /// removal. `eventLoops` defaults to a number that depends on the cores.
     package init(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int? = nil, manager: ServiceManager? = nil, log: Logger,
-        control: ProcessControl? = nil
+        control: ProcessControl? = nil, openAccess: PasswordGuard.Consent = .byFiles
     ) async throws(ExitFailure) {
         let loopCount = eventLoops ?? LoopPlacement.defaultCount()
         try Self.check(loopCount: loopCount)
@@ -66,12 +66,15 @@ package final class RunningNode: Sendable {
             throw .unavailable("\(error)")
         }
         log.notice("serving clients on \(node.client), peers on \(node.peer)")
+        if let sentinel = node.sentinel { log.notice("answering as a Sentinel on \(sentinel)") }
+        if let socket = node.socket { log.notice("accepting clients at \(socket.path), mode \(socket.modeText)") }
         if users.isOpen { log.notice("no users are defined: \(AccessFiles.openText(node))") }
         settings = cluster.settings
         self.storage = storage
         self.log = log
         let nodeUsers: NodeUsers = NodeUsers(
-            files: filedUsers, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, directory: directory, runtime, log: log)
+            files: filedUsers, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, directory: directory,
+            passwordGuard: PasswordGuard(cluster, openAccess), runtime, log: log)
         watching = Self.watch(access, nodeUsers, log)
         self.requests = requests
         let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, leftovers: leftovers, control: control)

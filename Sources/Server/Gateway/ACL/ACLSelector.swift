@@ -17,6 +17,8 @@ struct ACLSelector: Hashable, Sendable {
     /// The commands that are allowed, and the rules that led to them, in order.
     private(set) var commands: Set<ObjectIdentifier> = []
     private var commandRules = ["-@all"]
+    /// For commands that are not allowed as a whole: the first arguments with which they are, in lower case.
+    private var firstArguments: [ObjectIdentifier: Set<Bytes>] = [:]
     private var keys: [KeyPattern] = []
     /// Only `~*` and `allkeys` set this. `%R~*` together with `%W~*` does not.
     private(set) var allowsAllKeys = false
@@ -42,6 +44,8 @@ struct ACLSelector: Hashable, Sendable {
         return parts.filter { !$0.isEmpty }.joined(separator: " ")
     }
 
+    var hasFirstArgumentRule: Bool { commandRules.contains { Self.commandAndArgument(in: String($0.dropFirst())) != nil } }
+
     private var allowsAllChannels: Bool { channels == ["*"] }
     var isUnrestricted: Bool { commandRules == ["+@all"] && allowsAllKeys && allowsAllChannels && databases == nil }
 
@@ -54,9 +58,11 @@ struct ACLSelector: Hashable, Sendable {
         switch (word, rule.first) {
         case ("allcommands", _), ("+@all", _):
             commands = Self.allCommands
+            firstArguments = [:]
             commandRules = ["+@all"]
         case ("nocommands", _), ("-@all", _):
             commands = []
+            firstArguments = [:]
             commandRules = ["-@all"]
         case ("allkeys", _): try allowKeys("*", .readWrite)
         case ("resetkeys", _):
@@ -70,7 +76,7 @@ struct ACLSelector: Hashable, Sendable {
             let numbers: [Int64?] = word.dropFirst(3).split(separator: ",", omittingEmptySubsequences: false).map { Int64($0) }
             guard numbers.allSatisfy({ $0 ?? -1 >= 0 }) else { throw RuleProblem("write db=0,1 with the numbers of databases") }
             databases = Set(numbers.compactMap(\.self))
-        case (_, "+"), (_, "-"): try allow(rest.lowercased(), rule.first == "+")
+        case (_, "+"), (_, "-"): try allow(String(decoding: Self.lowercased(rest.utf8), as: UTF8.self), rule.first == "+")
         case (_, "~"): try allowKeys(rest, .readWrite)
         case (_, "%"):
             let uses: [String: KeyUse.Access] = ["R": .read, "W": .write, "RW": .readWrite, "WR": .readWrite]
@@ -85,21 +91,43 @@ struct ACLSelector: Hashable, Sendable {
         }
     }
 
-    /// `subject` is a command such as `get`, a subcommand such as `client|list`, or a category such as `@read`.
+    /// `subject` is a command such as `get`, a subcommand such as `client|list`, a category such as `@read`, or a command with a
+    /// first argument such as `select|0`.
     private mutating func allow(_ subject: String, _ isAllowed: Bool) throws(RuleProblem) {
         let affected: [CommandSpecification]
         if subject.hasPrefix("@"), let category = CommandDescription.Category(rawValue: String(subject.dropFirst())) {
             affected = CommandTable.withSubcommands.filter { $0.categories.contains(category) }
         } else if let command = CommandTable.named(subject) {
             affected = [command] + command.subcommands
+        } else if let (name, argument) = Self.commandAndArgument(in: subject) {
+            guard isAllowed else { throw RuleProblem("a first argument can only be allowed: write -\(name) +\(name)|ARGUMENT") }
+            guard !argument.isEmpty, !argument.contains(where: { $0 <= UInt8(ascii: " ") || $0 == UInt8(ascii: "|") }) else {
+                throw RuleProblem("write one first argument without spaces, as in +select|0")
+            }
+            if let command = CommandTable.named(name) { firstArguments[ObjectIdentifier(command), default: []].insert(argument) }
+            affected = []
         } else {
             guard ForeignCommands.contains(subject) else { throw RuleProblem("there is no such command or category") }
             affected = []
         }
         let identifiers = affected.map(ObjectIdentifier.init)
         if isAllowed { commands.formUnion(identifiers) } else { commands.subtract(identifiers) }
+        for identifier in identifiers { firstArguments[identifier] = nil }
         commandRules.removeAll { $0.dropFirst() == subject || $0.dropFirst().hasPrefix(subject + "|") }
         commandRules.append((isAllowed ? "+" : "-") + subject)
+    }
+
+    /// Nil unless `subject` is a command without subcommands, followed by a bar.
+    private static func commandAndArgument(in subject: String) -> (name: String, argument: Bytes)? {
+        guard let bar = subject.firstIndex(of: "|"), !subject.hasPrefix("@"), !ForeignCommands.contains(subject) else { return nil }
+        let name: String = String(subject[..<bar])
+        guard CommandTable.named(name)?.subcommands.isEmpty ?? ForeignCommands.contains(name) else { return nil }
+        return (name, Bytes(subject[bar...].utf8.dropFirst()))
+    }
+
+    /// Changes only ASCII letters, as Redis does.
+    private static func lowercased(_ bytes: some Sequence<UInt8>) -> Bytes {
+        bytes.map { UInt8(ascii: "A")...UInt8(ascii: "Z") ~= $0 ? $0 + 32 : $0 }
     }
 
     private mutating func allowKeys(_ pattern: String, _ use: KeyUse.Access) throws(RuleProblem) {
@@ -123,7 +151,8 @@ struct ACLSelector: Hashable, Sendable {
     /// Nil if the request is allowed.
     func denial(of command: CommandSpecification, _ arguments: Arguments, in database: Database) -> ACLDenial? {
         // These are how a connection begins and ends.
-        guard commands.contains(ObjectIdentifier(command)) || command.flags.contains(.noAuth) else { return .command(command.name) }
+        guard commands.contains(ObjectIdentifier(command)) || command.flags.contains(.noAuth) || allowsFirstArgument(of: command, arguments)
+        else { return .command(command.name) }
         if let databases, let denied = Self.databases(of: command, arguments, in: database).first(where: { !databases.contains($0) }) {
             return .database(denied)
         }
@@ -139,6 +168,11 @@ struct ACLSelector: Hashable, Sendable {
             for index in names where !allowsChannel(arguments.copy(index), isPattern: isPattern) { return .channel(arguments.copy(index)) }
         }
         return nil
+    }
+
+    private func allowsFirstArgument(of command: CommandSpecification, _ arguments: Arguments) -> Bool {
+        guard arguments.count > 1, let allowed = firstArguments[ObjectIdentifier(command)] else { return false }
+        return allowed.contains { $0.count == arguments[1].count } && allowed.contains(Self.lowercased(arguments[1]))
     }
 
     /// A number that can't be read gets its error from the command.

@@ -4,12 +4,8 @@ enum ForeignCommands {
     private static let names: Set<Substring> = Set(
         """
         arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring arscan arseek
-        arset asking client|capa client|import-source clusterscan cluster|addslots cluster|addslotsrange cluster|bumpepoch
-        cluster|cancelslotmigrations cluster|count-failure-reports cluster|countkeysinslot cluster|delslots cluster|delslotsrange
-        cluster|failover cluster|flushslot cluster|flushslots cluster|forget cluster|getkeysinslot cluster|getslotmigrations cluster|help
-        cluster|info cluster|keyslot cluster|links cluster|meet cluster|migrateslots cluster|migration cluster|myid cluster|myshardid
-        cluster|nodes cluster|replicas cluster|replicate cluster|reset cluster|saveconfig cluster|set-config-epoch cluster|setslot
-        cluster|shards cluster|slaves cluster|slot-stats cluster|slots cluster|syncslots commandlog commandlog|get commandlog|help
+        arset client|capa client|import-source clusterscan cluster|cancelslotmigrations cluster|flushslot cluster|getslotmigrations
+        cluster|migrateslots cluster|migration cluster|slot-stats cluster|syncslots commandlog commandlog|get commandlog|help
         commandlog|len commandlog|reset config|rewrite debug delex digest failover hotkeys hotkeys|get hotkeys|help hotkeys|reset
         hotkeys|start hotkeys|stop increx lolwut migrate module|load module|loadex module|unload object|freq object|idletime pfdebug
         pfselftest psync replconf replicaof restore-asking script|debug slaveof sync trimslots vadd vcard vdim vemb vgetattr vinfo

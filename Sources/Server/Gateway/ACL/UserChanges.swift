@@ -15,6 +15,12 @@ package struct UserChanges: Codable, Hashable, Sendable {
 
     package var names: [String] { lines.keys.sorted() }
 
+    /// Whether the changed user has a rule such as `+select|0`, which releases below feature level 4 can't read.
+    package func hasFirstArgumentRule(for name: String) -> Bool {
+        guard let line = lines[name], let definition = try? UserDefinition(line: line) else { return false }
+        return User(definition).selectors.contains(where: \.hasFirstArgumentRule)
+    }
+
     /// A user whose line this release can't read may do nothing.
     package func applied(to files: Users) -> Users {
         lines.isEmpty ? files : files.replacing(lines.mapValues { (try? UserDefinition(line: $0)).map(User.init) })

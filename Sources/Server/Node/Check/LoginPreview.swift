@@ -19,8 +19,7 @@ package struct LoginPreview {
             sources = try text?.passwordSources() ?? []
         } catch { throw .configuration("\(error)") }
         let changes: UserChanges = try NodeUsers.copy(in: directory)
-        let needsCertificate: Bool = cluster.encryption.map { $0.clientsNeedCertificates && !$0.acceptsPlain } ?? false
-        isOpen = !needsCertificate && !changes.applied(to: users).needsLogin
+        isOpen = !cluster.needsClientCertificates && !changes.applied(to: users).needsLogin
         isDefaultOverridden = changes.names.contains("default")
         usesPasswordVariable = sources.contains(.variable(Secret.passwordVariable))
     }

@@ -3,6 +3,7 @@ import Foundation
 import Gateway
 import Logging
 import NIOCore
+import Paxos
 import RESP
 import Replica
 import Routing
@@ -12,6 +13,7 @@ import Sharding
 actor NodeUsers {
     private let path: String
     private let runtime: NodeRuntimeHandle
+    private let passwordGuard: PasswordGuard
     private let log: Logger
     private var files: Users
     private var changes: UserChanges
@@ -23,12 +25,15 @@ actor NodeUsers {
     /// Other nodes' requests may come in between.
     private static let attemptsMax: Int = 20
 
-    init(files: Users, changes: UserChanges, isNew: Bool, awaitsShards: Bool, directory: String, _ runtime: NodeRuntimeHandle, log: Logger)
-    {
+    init(
+        files: Users, changes: UserChanges, isNew: Bool, awaitsShards: Bool, directory: String, passwordGuard: PasswordGuard,
+        _ runtime: NodeRuntimeHandle, log: Logger
+    ) {
         self.files = files
         self.changes = changes
         path = Self.path(directory)
         self.runtime = runtime
+        self.passwordGuard = passwordGuard
         self.log = log
         self.isNew = isNew
         self.awaitsShards = awaitsShards
@@ -108,13 +113,20 @@ actor NodeUsers {
         for _ in 0..<Self.attemptsMax {
             let stored: String?
             do { stored = try await table.users(isLocal: false) } catch { return .refused("UNAVAILABLE \(error)") }
-            guard await !runtime.hasMapOfEarlierRelease() else {
+            guard await !runtime.hasNode(below: .v3) else {
                 return .refused("ERR a node of an earlier release would not know of the change: upgrade all nodes, or edit the users' file")
             }
+            let isUpgrading: Bool = await runtime.hasNode(below: .v4)
             if let stored { await follow(stored) }
+            if request == .reload, let refusal = passwordGuard.refusal(ofLoading: files, over: changes.applied(to: files)) {
+                return .refused(refusal)
+            }
             var next: UserChanges = changes
             let reply: Reply
             do { reply = try next.apply(request, files: files) } catch { return .refused(error.text) }
+            if isUpgrading, case .set(let name, _) = request, next.hasFirstArgumentRule(for: name) {
+                return .refused("ERR a rule with a first argument needs decree \(FeatureLevel.v4.release): upgrade all nodes first")
+            }
             let text: String = JSONText.of(next)
             switch await table.replaceUsers(stored, with: text) {
             case .failure(let failure): return .refused(failure.text)

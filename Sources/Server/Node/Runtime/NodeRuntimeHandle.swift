@@ -149,10 +149,9 @@ final class NodeRuntimeHandle: Sendable {
 
     func tellPeers(_ notice: NodeNotice) async { try? await first.eventLoop.submit { [first] in first.value.tellPeers(notice) }.get() }
 
-    /// A node without a replica of the map may not know that.
-    func hasMapOfEarlierRelease() async -> Bool {
-        let level: UInt16? = try? await first.eventLoop.submit { [first] in first.value.mapLevel }.get()
-        return 1..<FeatureLevel.v3.rawValue ~= level ?? 0
+    /// Whether some node is known to run a release below this level.
+    func hasNode(below level: FeatureLevel) async -> Bool {
+        (try? await first.eventLoop.submit { [first] in first.value.hasNode(below: level) }.get()) ?? false
     }
 
     /// May be called on any thread.
