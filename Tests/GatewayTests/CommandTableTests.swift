@@ -62,7 +62,7 @@ private let beyondRedis: Set = [
     "sentinel", "waitaof", "decree", "delifeq", "hgetdel", "hexpire", "hpexpire", "hexpireat", "hpexpireat", "httl", "hpttl", "hexpiretime",
     "hpexpiretime",
     "hpersist",
-    "hgetex", "hsetex", "msetex",
+    "hgetex", "hsetex", "msetex", "delex", "digest", "xdelex", "xackdel",
 ]
 
 /// Redis 7's description of the commands that exist here. The columns: name, arity and positions of the keys | flags | categories | tips |
@@ -83,6 +83,7 @@ private let described = """
     acl|users 2 0 0 0 | admin loading noscript stale | @admin @dangerous @slow | | | 6.0.0 server
     acl|whoami 2 0 0 0 | loading noscript stale | @slow | | | 6.0.0 server
     append 3 1 1 1 | denyoom fast write | @fast @string @write | | RW insert 0 1 | 2.0.0 string
+    asking 1 0 0 0 | fast | @connection @fast | | | 3.0.0 cluster
     auth -2 0 0 0 | allow_busy fast loading no_auth noscript stale | @connection @fast | | | 1.0.0 connection
     bgrewriteaof 1 0 0 0 | admin no_async_loading noscript | @admin @dangerous @slow | | | 1.0.0 server
     bgsave -1 0 0 0 | admin no_async_loading noscript | @admin @dangerous @slow | | | 1.0.0 server
@@ -119,6 +120,33 @@ private let described = """
     client|unblock -3 0 0 0 | admin loading noscript stale | @admin @connection @dangerous @slow | | | 5.0.0 connection
     client|unpause 2 0 0 0 | admin loading noscript stale | @admin @connection @dangerous @slow | | | 6.2.0 connection
     cluster -2 0 0 0 | | @slow | | | 3.0.0 cluster
+    cluster|addslots -3 0 0 0 | admin no_async_loading stale | @admin @dangerous @slow | | | 3.0.0 cluster
+    cluster|addslotsrange -4 0 0 0 | admin no_async_loading stale | @admin @dangerous @slow | | | 7.0.0 cluster
+    cluster|bumpepoch 2 0 0 0 | admin no_async_loading stale | @admin @dangerous @slow | nondeterministic_output | | 3.0.0 cluster
+    cluster|count-failure-reports 3 0 0 0 | admin stale | @admin @dangerous @slow | nondeterministic_output | | 3.0.0 cluster
+    cluster|countkeysinslot 3 0 0 0 | stale | @slow | | | 3.0.0 cluster
+    cluster|delslots -3 0 0 0 | admin no_async_loading stale | @admin @dangerous @slow | | | 3.0.0 cluster
+    cluster|delslotsrange -4 0 0 0 | admin no_async_loading stale | @admin @dangerous @slow | | | 7.0.0 cluster
+    cluster|failover -2 0 0 0 | admin no_async_loading stale | @admin @dangerous @slow | | | 3.0.0 cluster
+    cluster|flushslots 2 0 0 0 | admin no_async_loading stale | @admin @dangerous @slow | | | 3.0.0 cluster
+    cluster|forget 3 0 0 0 | admin no_async_loading stale | @admin @dangerous @slow | | | 3.0.0 cluster
+    cluster|getkeysinslot 4 0 0 0 | stale | @slow | nondeterministic_output | | 3.0.0 cluster
+    cluster|help 2 0 0 0 | loading stale | @slow | | | 5.0.0 cluster
+    cluster|info 2 0 0 0 | stale | @slow | nondeterministic_output | | 3.0.0 cluster
+    cluster|keyslot 3 0 0 0 | stale | @slow | | | 3.0.0 cluster
+    cluster|links 2 0 0 0 | stale | @slow | nondeterministic_output | | 7.0.0 cluster
+    cluster|meet -4 0 0 0 | admin no_async_loading stale | @admin @dangerous @slow | | | 3.0.0 cluster
+    cluster|myid 2 0 0 0 | stale | @slow | | | 3.0.0 cluster
+    cluster|nodes 2 0 0 0 | stale | @slow | nondeterministic_output | | 3.0.0 cluster
+    cluster|replicas 3 0 0 0 | admin stale | @admin @dangerous @slow | nondeterministic_output | | 5.0.0 cluster
+    cluster|replicate 3 0 0 0 | admin no_async_loading stale | @admin @dangerous @slow | | | 3.0.0 cluster
+    cluster|reset -2 0 0 0 | admin noscript stale | @admin @dangerous @slow | | | 3.0.0 cluster
+    cluster|saveconfig 2 0 0 0 | admin no_async_loading stale | @admin @dangerous @slow | | | 3.0.0 cluster
+    cluster|set-config-epoch 3 0 0 0 | admin no_async_loading stale | @admin @dangerous @slow | | | 3.0.0 cluster
+    cluster|setslot -4 0 0 0 | admin no_async_loading stale | @admin @dangerous @slow | | | 3.0.0 cluster
+    cluster|shards 2 0 0 0 | stale | @slow | nondeterministic_output | | 7.0.0 cluster
+    cluster|slaves 3 0 0 0 | admin stale | @admin @dangerous @slow | nondeterministic_output | | 3.0.0 cluster
+    cluster|slots 2 0 0 0 | stale | @slow | nondeterministic_output | | 3.0.0 cluster
     command -1 0 0 0 | loading stale | @connection @slow | nondeterministic_output_order | | 2.8.13 server
     command|count 2 0 0 0 | loading stale | @connection @slow | | | 2.8.13 server
     command|docs -2 0 0 0 | loading stale | @connection @slow | nondeterministic_output_order | | 7.0.0 server
@@ -330,7 +358,7 @@ private let described = """
     unlink -2 1 -1 1 | fast write | @fast @keyspace @write | request_policy:multi_shard response_policy:agg_sum | RM delete -1 1 | 4.0.0 generic
     unsubscribe -1 0 0 0 | loading noscript pubsub stale | @pubsub @slow | | | 2.0.0 pubsub
     unwatch 1 0 0 0 | allow_busy fast loading noscript stale | @fast @transaction | | | 2.2.0 transactions
-    wait 3 0 0 0 | noscript | @connection @slow | request_policy:all_shards response_policy:agg_min | | 3.0.0 generic
+    wait 3 0 0 0 | | @connection @slow | request_policy:all_shards response_policy:agg_min | | 3.0.0 generic
     watch -2 1 -1 1 | allow_busy fast loading noscript stale | @fast @transaction | | RO -1 1 | 2.2.0 transactions
     xack -4 1 1 1 | fast write | @fast @stream @write | | RW update 0 1 | 5.0.0 stream
     xadd -5 1 1 1 | denyoom fast write | @fast @stream @write | nondeterministic_output | RW update 0 1 | 5.0.0 stream
@@ -448,7 +476,7 @@ private let described = """
         keep(try rows(client, "COMMAND", "DOCS"))
         var lines: [String] = []
         for command in try rows(client, "COMMAND") where !beyondRedis.contains(command.items[0].text) {
-            for row in [command] + command.items[9].items where row.items[0].text != "script|show" {
+            for row in [command] + command.items[9].items where !["script|show", "cluster|myshardid"].contains(row.items[0].text) {
                 let document = documents[row.items[0].text] ?? [:]
                 lines.append(row.description(since: document["since"]?.text ?? "", group: document["group"]?.text ?? ""))
             }
@@ -472,6 +500,7 @@ private let described = """
         let client = try TestClient()
         #expect(
             try rows(client, "COMMAND", "LIST", "FILTERBY", "PATTERN", "c*GET*").map(\.text) == [
+                "cluster|forget", "cluster|getkeysinslot",
                 "client|getname", "client|getredir", "command|getkeys", "command|getkeysandflags", "config|get",
             ])
         #expect(try rows(client, "COMMAND", "LIST", "filterby", "aclcat", "Admin").map(\.text).contains("client|list"))

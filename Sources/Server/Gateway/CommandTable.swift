@@ -5,7 +5,7 @@ import RESP
 enum CommandTable {
     static let all: [CommandSpecification] = [
         ConnectionCommands.all, data, containers, TransactionCommands.all, PubSubCommands.all, ScriptCommands.all, FunctionCommands.all,
-        ACLCommands.all, ServerCommands.all, DiagnosisCommands.all, [SentinelCommands.container],
+        ACLCommands.all, ServerCommands.all, DiagnosisCommands.all, ClusterCommands.all, [SentinelCommands.container],
         [ClientCommands.container, IntrospectionCommands.command, ConfigCommands.container, DecreeCommands.container],
     ].flatMap { (commands: [CommandSpecification]) in commands }
 

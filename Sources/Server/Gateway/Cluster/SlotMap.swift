@@ -1,0 +1,88 @@
+import Hashing
+import RESP
+import Sharding
+
+/// A client's topology in the terms of Redis Cluster: one shard with all slots.
+///
+/// Libraries forget their seed addresses for those of the map. The other nodes appear as replicas, so that a client can ask them when its primary dies.
+struct SlotMap {
+    private typealias Member = ClientTopology.Member
+
+    let topology: ClientTopology
+
+    private static let bounds: [Reply] = [.integer(0), .integer(Int64(HashSlot.count - 1))]
+
+    var shardID: String { String(decoding: SHA1.hexadecimal(Array(topology.cluster.utf8)), as: UTF8.self) }
+
+    /// `CLUSTER SLOTS`
+    var slots: Reply {
+        let nodes: [Reply] = members.filter(isOnline).map { member -> Reply in
+            .array([.text(member.client.host), .integer(Int64(member.client.port)), .text(member.id), .map([])])
+        }
+        return .array([.array(Self.bounds + nodes)])
+    }
+
+    /// `CLUSTER SHARDS`
+    var shards: Reply {
+        let nodes: [Reply] = members.map { member -> Reply in
+            var fields: [(String, Reply)] = [("id", .text(member.id)), ("port", .integer(Int64(member.client.port)))]
+            fields += [("ip", .text(member.client.host)), ("endpoint", .text(member.client.host))]
+            fields.append(("role", .text(isPrimary(member) ? "master" : "replica")))
+            // Lettuce reads from no replica whose offset is 0.
+            fields.append(("replication-offset", .integer(1)))
+            fields.append(("health", .text(isOnline(member) ? "online" : "fail")))
+            return .map(fields.flatMap { [.text($0), $1] })
+        }
+        return .array([.map([.text("slots"), .array(Self.bounds), .text("nodes"), .array(nodes)])])
+    }
+
+    /// `CLUSTER NODES`
+    var nodes: String { members.map { line(of: $0) + "\n" }.joined() }
+
+    /// `CLUSTER REPLICAS`
+    func replicas(of id: String) -> Reply {
+        guard let member = members.first(where: { $0.id == id }) else { return .error("ERR Unknown node \(id)") }
+        guard isPrimary(member) else { return .error("ERR The specified node is not a master") }
+        return .array(topology.replicas.map { .text(line(of: $0)) })
+    }
+
+    /// `CLUSTER INFO`
+    var info: String {
+        let serves: Bool = topology.own.serves
+        let servedCount: Int = serves ? HashSlot.count : 0
+        let numbers: [(String, Int)] = [
+            ("slots_assigned", HashSlot.count), ("slots_ok", servedCount), ("slots_pfail", 0), ("slots_fail", HashSlot.count - servedCount),
+            ("known_nodes", members.count), ("size", 1), ("current_epoch", epoch), ("my_epoch", epoch),
+            ("stats_messages_sent", 0), ("stats_messages_received", 0),
+        ]
+        return "cluster_state:\(serves ? "ok" : "fail")\r\n" + numbers.map { "cluster_\($0):\($1)\r\n" }.joined()
+    }
+
+    /// The error that sends a command for this key to the primary.
+    func moved(_ key: [UInt8]) -> Reply { .error("MOVED \(HashSlot.of(key)) \(endpoint(of: topology.primary))") }
+
+    private var members: [Member] { [topology.primary] + topology.replicas }
+    private var epoch: Int { Int(topology.epoch) + 1 }
+
+    private func isPrimary(_ member: Member) -> Bool { member.node == topology.primary.node }
+
+    /// A node that is cut off only guesses at a primary. The client has to try that one.
+    private func isOnline(_ member: Member) -> Bool { member.serves || isPrimary(member) }
+
+    /// Redis puts no brackets around an IPv6 address.
+    private func endpoint(of member: Member) -> String { "\(member.client.host):\(member.client.port)" }
+
+    private func line(of member: Member) -> String {
+        let isOwn: Bool = member.node == topology.own.node
+        var flags: [String] = isOwn ? ["myself"] : []
+        flags.append(isPrimary(member) ? "master" : "slave")
+        if !isOnline(member) { flags.append("fail") }
+        var words: [String] = [member.id, "\(endpoint(of: member))@\(member.node.peer.port)", flags.joined(separator: ",")]
+        words.append(isPrimary(member) ? "-" : topology.primary.id)
+        // The two zeros are the times of the last ping and pong.
+        words.append("0 0 \(epoch)")
+        words.append(isOwn || isOnline(member) ? "connected" : "disconnected")
+        if isPrimary(member) { words.append("0-\(HashSlot.count - 1)") }
+        return words.joined(separator: " ")
+    }
+}
