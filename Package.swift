@@ -192,7 +192,7 @@ let package = Package(
                 .product(name: "NIOEmbedded", package: "swift-nio"),
             ]),
         tests("ClusterFile", ["ClusterFile", "Sharding", "Paxos"]),
-        tests("Node", ["Node", "ClusterFile", "Sharding"]),
+        tests("Node", ["Node", "Gateway", "ClusterFile", "Sharding"]),
         tests("Operator", ["Operator", "Node", "ClusterFile", "Hashing", "Rows", "Commands", "ShardState", "Sharding", "Paxos"]),
         tests("Decree", ["Decree", logging, lifecycle, signals]),
         tests("Bench", ["Randomness", "Processes", "RESP", "Bench", arguments]),

@@ -47,12 +47,12 @@ import Testing
         ])
     }
 
-    @Test func aTransactionStaysInItsDatabase() throws {
+    @Test func aTransactionStaysInItsDatabaseUntilItSelectsAnother() throws {
         try check([
             ("SELECT 1", Self.ok), ("WATCH a", Self.ok), ("MULTI", Self.ok), ("SET a 1", "+QUEUED\r\n"), ("DBSIZE", "+QUEUED\r\n"),
             ("SELECT 1", "+QUEUED\r\n"), ("EXEC", "*3\r\n+OK\r\n:1\r\n+OK\r\n"), ("GET a", "$1\r\n1\r\n"), ("MULTI", Self.ok),
-            ("SELECT 0", "-ERR SELECT can't choose another database inside a transaction\r\n"),
-            ("EXEC", "-EXECABORT Transaction discarded because of previous errors.\r\n"),
+            ("SELECT 0", "+QUEUED\r\n"), ("DISCARD", Self.ok), ("MULTI", Self.ok), ("INCR a", "+QUEUED\r\n"), ("SELECT 0", "+QUEUED\r\n"),
+            ("INCRBY a 7", "+QUEUED\r\n"), ("EXEC", "*3\r\n:2\r\n+OK\r\n:7\r\n"), ("GET a", "$1\r\n7\r\n"),
         ])
     }
 
@@ -83,6 +83,12 @@ import Testing
         _ = try client.ask("MSET", "a", "1", "b", "2")
         #expect(try client.ask("CLIENT", "INFO").contains(" db=7 "))
         _ = try client.ask("INFO", "keyspace")
-        #expect(try client.ask("INFO", "keyspace").contains("# Keyspace\r\ndb0:keys=1,avg_ttl=0\r\ndb7:keys=2,avg_ttl=0\r\n"))
+        for key in ["k", "h"] { _ = try client.ask("HSETEX", "new " + key, "PX", "50", "FIELDS", "1", "f", "v") }
+        _ = try [client.ask("PEXPIRE", "new h", "1000"), client.ask("SET", "new", "v", "PX", "3000")]
+        let lines = [
+            "# Keyspace", "db0:keys=1,expires=0,avg_ttl=0,keys_with_volatile_items=0",
+            "db7:keys=5,expires=2,avg_ttl=2000,keys_with_volatile_items=2", "",
+        ]
+        #expect(try client.ask("INFO", "keyspace").contains(lines.joined(separator: "\r\n")))
     }
 }

@@ -286,6 +286,15 @@ struct ScriptShard {
         #expect(try reply("'GET', 'a'", by: "b") == "-NOPERM User b has no permissions to run the 'get' command\r\n")
     }
 
+    @Test func aScriptKeepsToTheFirstArgumentsOfItsUser() throws {
+        let shard = try ScriptShard()
+        shard.engine.use(try Users(text: "user a on nopass ~* +eval +select|1 +get|a")) { _, _ in }
+        for (call, expected) in [("'SELECT', 1", "+OK"), ("'SELECT', 2", "-NOPERM"), ("'GET', 'a'", "$1"), ("'GET', 'text'", "-NOPERM")] {
+            let requests = [["EVAL", "return redis.pcall(\(call))", "0"].map { Array($0.utf8) }]
+            #expect(try shard.reply(try shard.run(Procedure(requests: requests, keys: [], user: Array("a".utf8)))).hasPrefix(expected))
+        }
+    }
+
     @Test func aTransactionWithScriptsIsCarriedOutTogether() throws {
         let shard = try ScriptShard()
         let requests = [

@@ -105,7 +105,7 @@ final class ScriptedService: CommandService, BriefTable {
         case .scan(let cursor, let count, let pattern, _, let kind, let database):
             return .outcome(page(after: Int(cursor), count, pattern, kind, in: database))
         case .count(_, let database): return .outcome(.integer(sizes[Int(database.number)]))
-        case .databaseSizes: return .outcome(.integers(sizes))
+        case .keyCounts: return .outcome(outcome(of: .keyCounts))
         case .randomKey(_, let database):
             return .outcome(.value(table.rows.rows.first { Database(of: $0.key) == database }.map { Database.name(of: $0.key) }))
         }

@@ -85,6 +85,19 @@ private final class RemoteNode: NetworkPort, TimingPort {
 }
 
 @Suite struct RemoteShardTests {
+    @Test(arguments: [false, true]) func onlyALeaderOfThisReleaseIsAskedForTTLCounts(isNew: Bool) throws {
+        let node = try RemoteNode()
+        var replies: [ServiceReply] = []
+        node.shard.execute(.query(.keyCounts), isLocal: true) { replies.append($0) }
+        let queries: [Query] = isNew ? [.databaseSizes, .keyCounts] : [.databaseSizes]
+        for (index, expected) in queries.enumerated() {
+            guard case .query(let token, expected, _) = node.takeSent().first?.message else { throw Unexpected() }
+            if isNew { node.shard.received(.level(FeatureLevel.v4.rawValue), from: n2) }
+            node.answer(token, index, from: n2)
+        }
+        #expect(replies == [.outcome(.integer(isNew ? 1 : 0))] && node.takeSent().isEmpty)
+    }
+
     @Test func aCommandFindsTheLeader() throws {
         let node = try RemoteNode()
         var replies: [ServiceReply] = []

@@ -63,7 +63,7 @@ import Testing
     ]
 
     static let queries: [Query] = [
-        .transfers, .movingRows(keys: [bytes("a"), []]), .databaseSizes, .scan(after: 1, count: 2, pattern: nil, in: nil),
+        .transfers, .movingRows(keys: [bytes("a"), []]), .databaseSizes, .keyCounts, .scan(after: 1, count: 2, pattern: nil, in: nil),
         .scan(after: 1, count: 2, pattern: bytes("a"), kind: .stream, in: Database(15)), .randomKey(seed: 1, in: Database(1) ?? .first),
         .get(key: bytes("a")), .read(GetStrings(keys: [])), .read(GetStrings(keys: [bytes("a"), [], bytes("b")])),
         .read(CountExisting(keys: [bytes("a"), bytes("a")])),

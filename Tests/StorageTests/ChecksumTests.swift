@@ -106,7 +106,7 @@ import Testing
             """)
         try replicas.open(recorder).close()
         #expect(try shell(replicas.tablePath(), sums) == before)
-        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "17\n17")
+        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "18\n18")
     }
 
     private static func history(through last: UInt64) -> [SlottedEntry] {

@@ -124,6 +124,7 @@ struct Replicas {
     var owner = Replicas.owner()
     var limits = StorageLimits()
     let executor = InlineExecutor()
+    let expiredTotals = ExpiredTotals()
 
     var path: String { directory.path + "/" + owner.shardName }
     var ledgerPath: String { path + "/ledger.sqlite" }
@@ -134,10 +135,12 @@ struct Replicas {
     }
 
     func open(_ recorder: Recorder = Recorder(), incarnation: UInt64 = 0xABC) throws(StorageError) -> OpenReplica {
-        try ReplicaDirectory(nodeDirectory: directory.path, owner: owner).open(
+        var medium = StorageMedium.operatingSystem(limits: limits)
+        medium.expiredTotals = expiredTotals
+        return try ReplicaDirectory(nodeDirectory: directory.path, owner: owner).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
             handlers: recorder.handlers,
-            medium: StorageMedium.operatingSystem(limits: limits), random: { incarnation })
+            medium: medium, random: { incarnation })
     }
 
     /// Converts a closed ledger to the schema version in which rows had no places.

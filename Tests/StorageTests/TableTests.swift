@@ -434,7 +434,7 @@ import Testing
             .count, .scan(after: 0, count: 1000, pattern: nil), .scan(after: 7, count: 3, pattern: bytes("key1*")),
             .read(GetStrings(keys: keys)),
             .randomKey(seed: 5), .read(CountExisting(keys: keys)), .databaseSizes, .randomKey(seed: 5, in: RandomCommands.database),
-            .scan(after: 0, count: 100, pattern: nil, in: RandomCommands.database), .rows(keys: keys),
+            .scan(after: 0, count: 100, pattern: nil, in: RandomCommands.database), .rows(keys: keys), .keyCounts,
         ]
         for query in queries + Self.questions(keys) {
             #expect(answer(query, replica, recorder) == (try reference.answer(query)), place)

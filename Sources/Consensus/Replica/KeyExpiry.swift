@@ -201,12 +201,8 @@ final class KeyExpiry {
         if isPaced { term.pacedInFlight += 1 }
     }
 
-    /// The keys that this replica has removed since its start, because they had expired.
-    private(set) var removedCount: Int64 = 0
-
-    func removalApplied(_ outcome: Outcome) {
+    func removalApplied() {
         if term.removals.popFirst() == true { term.pacedInFlight -= 1 }
-        if case .integer(let count) = outcome { removedCount += count }
     }
 
     // MARK: Logging the time

@@ -423,8 +423,6 @@ package final class ShardServer: CommandExecutor {
 
     package var waits: [Wait] { replica.proposals.waiting.waits + clients.waits }
 
-    package var expiredKeyCount: Int64 { replica.expiry.removedCount }
-
     package var load: ShardLoad {
         ShardLoad(
             proposals: replica.proposals.count, proposalBytes: replica.proposals.byteCount, reads: replica.reads.count,

@@ -20,6 +20,7 @@ package struct StagedChanges: Sendable {
     var removed: [Collection] = []
     /// All rows of the base are gone.
     var isCleared: Bool = false
+    var expired: ExpiredCounts = ExpiredCounts()
 
     func index(of key: Key) -> Int? { indexes.position(of: key, among: rows.count) { rows[$0].key } }
 
@@ -35,6 +36,7 @@ package struct StagedChanges: Sendable {
 
     package func commit(to table: inout some Rows, slot: UInt64) throws {
         if isCleared { table.removeAll() }
+        if !expired.isEmpty { table.note(expired: expired) }
         for change in rows {
             if change.replaces {
                 // A renamed collection is at another key, so elements are removed apart from their row.

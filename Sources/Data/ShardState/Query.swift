@@ -17,6 +17,8 @@ package enum Query: ByteForm, Sendable {
     case count
     /// The same for each database.
     case databaseSizes
+    /// The same with their TTLs, as `KeyCounts`.
+    case keyCounts
     /// Returns a random key, drawn with `seed`. All keys are about equally likely.
     case randomKey(seed: UInt64, in: Database = .first)
     /// For each key the slot of the command that wrote it last. If it does not exist, its version in `AbsentKeys`, or 0.
@@ -79,6 +81,8 @@ package enum Query: ByteForm, Sendable {
         case deferredOutcomes = 34
         case part = 35
         case logEnd = 36
+        /// Needs feature level 4.
+        case keyCounts = 40
     }
 
     private var kind: UInt8 {
@@ -89,6 +93,7 @@ package enum Query: ByteForm, Sendable {
         case .scan(_, _, _, let wanted, let database): kind = database != .first ? .scanDatabase : wanted == nil ? .scan : .scanKind
         case .count: kind = .count
         case .databaseSizes: kind = .databaseSizes
+        case .keyCounts: kind = .keyCounts
         case .randomKey(_, let database): kind = database == .first ? .randomKey : .randomKeyOfDatabase
         case .modifiedSlots: kind = .modifiedSlots
         case .transaction: kind = .transaction
@@ -122,7 +127,7 @@ package enum Query: ByteForm, Sendable {
     /// Whether the holder of a read lease must leave the query to the leader, which does more for it than to read its table.
     package var needsLeader: Bool {
         switch self {
-        case .get, .scan, .count, .databaseSizes, .randomKey, .transaction, .libraries, .transfers: false
+        case .get, .scan, .count, .databaseSizes, .keyCounts, .randomKey, .transaction, .libraries, .transfers: false
         case .read(let read): read is AwaitElements || read is StopAwaiting
         case .part(let read): read.holder != nil || read.isForWrite
         default: true
@@ -133,6 +138,7 @@ package enum Query: ByteForm, Sendable {
     package var neededLevel: UInt16 {
         if case .read(let read) = self { return read.code.level }
         if case .transaction(let transaction) = self { return transaction.commands.reduce(2) { max($0, $1.operation?.code.level ?? 2) } }
+        if case .keyCounts = self { return 4 }
         return kind <= Kind.randomKey.rawValue ? 1 : kind < Kind.preconditions.rawValue ? 2 : 3
     }
 
@@ -142,7 +148,7 @@ package enum Query: ByteForm, Sendable {
         case .read(let read): read.routedKeys
         case .modifiedSlots(let keys), .rows(let keys): .several(keys)
         case .transaction(let transaction): transaction.keys
-        case .scan, .count, .databaseSizes, .randomKey, .libraries, .movingRows, .transfers, .elements, .preconditions, .keySet,
+        case .scan, .count, .databaseSizes, .keyCounts, .randomKey, .libraries, .movingRows, .transfers, .elements, .preconditions, .keySet,
             .absentKeys, .logEnd, .deferredOutcomes, .part:
             .none
         }
@@ -159,7 +165,7 @@ package enum Query: ByteForm, Sendable {
         case .preconditions: Preconditions.byteCountMax + 2
         case .deferredOutcomes(let ids): 16 * ids.count + 5
         case .part(let read): read.byteCount
-        case .count, .databaseSizes, .randomKey, .libraries, .transfers, .keySet, .absentKeys, .logEnd: 11
+        case .count, .databaseSizes, .keyCounts, .randomKey, .libraries, .transfers, .keySet, .absentKeys, .logEnd: 11
         }
     }
 
@@ -199,7 +205,7 @@ package enum Query: ByteForm, Sendable {
                 writer.write(id.session.rawValue)
                 writer.write(id.sequence)
             }
-        case .count, .databaseSizes, .libraries, .transfers, .keySet, .absentKeys, .logEnd: break
+        case .count, .databaseSizes, .keyCounts, .libraries, .transfers, .keySet, .absentKeys, .logEnd: break
         }
     }
 
@@ -233,6 +239,7 @@ package enum Query: ByteForm, Sendable {
             self = .scan(after: after, count: count, pattern: pattern, kind: keyKind, in: database)
         case .count: self = .count
         case .databaseSizes: self = .databaseSizes
+        case .keyCounts: self = .keyCounts
         case .randomKey: self = .randomKey(seed: try reader.read())
         case .randomKeyOfDatabase: self = .randomKey(seed: try reader.read(), in: try Self.otherDatabase(try reader.read()))
         case .modifiedSlots: self = .modifiedSlots(keys: try reader.readList())

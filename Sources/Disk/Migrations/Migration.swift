@@ -41,5 +41,6 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 15, name: "V0015_transaction_parts", release: "0.3.0", sql: PackageResources.V0015_transaction_parts_sql),
         Migration(number: 16, name: "V0016_merges", release: "0.3.0", sql: PackageResources.V0016_merges_sql),
         Migration(number: 17, name: "V0017_views_by_key", release: "0.3.0", sql: PackageResources.V0017_views_by_key_sql),
+        Migration(number: 18, name: "V0018_ttl_counts", release: "0.4.0", sql: PackageResources.V0018_ttl_counts_sql),
     ]
 }

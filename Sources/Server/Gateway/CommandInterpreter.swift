@@ -26,12 +26,16 @@ final class CommandInterpreter {
                 return unknownCommand(arguments)
             }
             client.lastCommand = command
-            if !client.isUnrestricted { try checkACL(command, arguments) }
+            if !client.isUnrestricted {
+                if client.entrance == .sentinel, let refusal = SentinelPort.refusal(of: command, gateway) { return refusal }
+                try checkACL(command, arguments)
+            }
             try checkAllowedToSubscriber(command)
             if client.transaction != nil, !command.traits.contains(.isNeverQueued) { return queue.enqueue(command, arguments) }
             if command.traits.contains(.returnsString), reads?.answer(stringAt: arguments[1], client) == true { return nil }
             guard let action = try perform(command, arguments, parsed, reads) else { return nil }
-            return gateway.namesOtherNode ? gateway.sentinelClients.refusal(of: action, from: client) ?? action : action
+            guard gateway.namesOtherNode, let refusal = gateway.sentinelClients.refusal(of: action, from: client) else { return action }
+            return ClusterEmulation(gateway, client)?.redirection(of: command, arguments) ?? refusal
         } catch {
             return .error(error.text)
         }
@@ -70,6 +74,10 @@ final class CommandInterpreter {
         case .gathered(let gathered, _)?:
             later(gathered)
             return .null
+        // A connection that has closed meanwhile must leave no subscription behind.
+        case .subscription(let change, let kind)? where gateway.handlers[client.id] != nil:
+            // As in Redis, each channel has a reply, although the transaction counts only one.
+            return .written(gateway.change(change, kind, of: client).flatMap { $0.bytes(as: client.version) })
         default: return .error("ERR this command can't be part of a transaction")
         }
     }

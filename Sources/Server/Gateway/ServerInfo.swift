@@ -11,7 +11,8 @@ import Synchronization
 
 /// Writes the reply to `INFO`.
 final class ServerInfo {
-    private typealias Sections = [(section: String, fields: [(String, String)])]
+    typealias Fields = [(String, String)]
+    private typealias Sections = [(section: String, fields: Fields)]
 
     /// What only one event loop knows.
     private struct LoopNumbers {
@@ -19,6 +20,7 @@ final class ServerInfo {
         let totals: CommandTotals
         let blocked: [(keys: [[UInt8]], awaitsGroup: Bool)]
         let subscriberCount: Int
+        let watcherCount: Int
         let rate: Int
     }
 
@@ -29,11 +31,6 @@ final class ServerInfo {
 
     private static let countsMax: Int = 8
     private static let countTimeMax: TimeAmount = .milliseconds(250)
-
-    /// A script may run at any node, so it gets only what is the same at all.
-    static let forScripts: String =
-        "# Server\r\nredis_version:\(Gateway.redisVersion)\r\nredis_mode:standalone\r\n\r\n# Memory\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n"
-        + "\r\n# Replication\r\nrole:master\r\n\r\n# Cluster\r\ncluster_enabled:0\r\n"
 
     init(version: String, startedAt: NIODeadline) {
         self.version = version
@@ -51,8 +48,13 @@ final class ServerInfo {
         gateway.gather { gateway in
             LoopNumbers(
                 counters: gateway.counters, totals: gateway.clock.totals,
-                blocked: gateway.handlers.values.compactMap(\.waiting.blocked).map { ($0.keys, $0.awaitsGroup) },
+                blocked: gateway.handlers.values.compactMap { handler in
+                    if let command = handler.waiting.blocked { return (command.keys, command.awaitsGroup) }
+                    // As in Redis, a client that `CLIENT PAUSE` holds up counts as blocked.
+                    return handler.waiting.next.map(gateway.pauses) == true ? ([], false) : nil
+                },
                 subscriberCount: gateway.handlers.values.count { $0.client?.isSubscriber ?? false },
+                watcherCount: gateway.handlers.values.count { $0.client?.watched.isEmpty == false },
                 rate: gateway.rate.value(at: gateway.eventLoop.now))
         } completion: { [self] loops in
             gateway.service.info { [self] in completion(text(of: sections, loops, gateway, ofService: $0)) }
@@ -60,18 +62,18 @@ final class ServerInfo {
     }
 
     /// Asks this datacenter's replicas. `INFO` has to work while they can't answer, so their previous answer stands in after a short time.
-    func countKeys(_ gateway: Gateway, completion: @escaping ([Int64]) -> Void) {
-        var waiting: (([Int64]) -> Void)? = completion
+    func countKeys(_ gateway: Gateway, completion: @escaping (KeyCounts) -> Void) {
+        var waiting: ((KeyCounts) -> Void)? = completion
         var deadline: Scheduled<Void>?
         func finish() {
             deadline?.cancel()
-            waiting.take()?(gateway.shared.databaseSizes.withLock { $0 })
+            waiting.take()?(gateway.shared.keyCounts.withLock { $0 })
         }
         guard countsUnderway < Self.countsMax else { return finish() }
         countsUnderway += 1
-        gateway.service.execute(.databaseSizes) { [self] reply in
+        gateway.service.execute(.keyCounts) { [self] reply in
             countsUnderway -= 1
-            if case .outcome(.integers(let sizes)) = reply { gateway.shared.databaseSizes.withLock { $0 = sizes.map { $0 ?? 0 } } }
+            if case .outcome(let outcome) = reply, let counts = KeyCounts(outcome) { gateway.shared.keyCounts.withLock { $0 = counts } }
             finish()
         }
         if waiting != nil { deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.countTimeMax, finish) }
@@ -85,6 +87,7 @@ final class ServerInfo {
         let errors: Sections = [("Stats", [("total_error_replies", String(totals.errorCount))]), ("Errorstats", totals.errorFields)]
         var all = (ownSections(loops, gateway) + errors + ofService).filter { isWanted($0.section, isUsual: isUsual) }
         if isWanted("Commandstats", isUsual: isWhole) { all.append(("Commandstats", totals.fields)) }
+        if isWanted("Latencystats", isUsual: isWhole) { all.append(("Latencystats", totals.percentileFields)) }
         var text = ""
         var written = Set<String>()
         for (section, _) in all where written.insert(section).inserted {
@@ -97,74 +100,95 @@ final class ServerInfo {
     }
 
     private func ownSections(_ loops: [LoopNumbers], _ gateway: Gateway) -> Sections {
-        let shared = gateway.shared
-        let memory = gateway.shared.memory
-        let uptime = (gateway.eventLoop.now - startedAt).nanoseconds / 1_000_000_000
-        let blocked = loops.flatMap(\.blocked)
-        let counters = loops.reduce(into: GatewayCounters()) { $0.add($1.counters) }
-        let subscriberCount = loops.reduce(0) { $0 + $1.subscriberCount }
-        let tracking = shared.clients.withLock { (clientCount: $0.tracking.modes.count, keyCount: $0.tracking.keyCount) }
-        let scriptCount = gateway.scripts.cache.count
-        let databaseSizes = shared.databaseSizes.withLock { $0 }
+        let seconds: String = String(gateway.wallClockMicroseconds() / 1_000_000)
         return [
-            (
-                "Server",
-                [
-                    ("redis_version", Gateway.redisVersion), ("decree_version", version), ("redis_mode", "standalone"),
-                    ("tcp_port", String(gateway.address.port)), ("uptime_in_seconds", String(uptime)),
-                    ("uptime_in_days", String(uptime / 86_400)), ("event_loops", String(loops.count)),
-                ]
-            ),
-            (
-                "Clients",
-                [
-                    ("connected_clients", String(gateway.connectedClients)), ("maxclients", String(gateway.options.clientsMax)),
-                    ("blocked_clients", String(blocked.count)),
-                    ("total_blocking_keys", String(Set(blocked.flatMap(\.keys)).count)),
-                    ("total_blocking_keys_on_nokey", String(Set(blocked.filter(\.awaitsGroup).flatMap(\.keys)).count)),
-                    ("tracking_clients", String(tracking.clientCount)),
-                    ("pubsub_clients", String(subscriberCount)),
-                    ("unfinished_request_bytes", String(memory.unfinishedRequestBytes)),
-                    ("waiting_request_bytes", String(memory.requests.bytes)),
-                    ("waiting_reply_bytes", String(memory.waitingReplyBytes)),
-                ]
-            ),
-            (
-                "Memory",
-                [
-                    ("number_of_cached_scripts", String(scriptCount)), ("maxmemory", "0"), ("maxmemory_policy", "noeviction"),
-                ]
-            ),
-            (
-                "Persistence",
-                [("loading", "0"), ("rdb_changes_since_last_save", "0"), ("rdb_bgsave_in_progress", "0"), ("aof_enabled", "1")]
-            ),
-            ("Cluster", [("cluster_enabled", "0")]),
-            // A time of 0 means that it is not known.
-            ("Keyspace", databaseSizes.enumerated().filter { $0.element > 0 }.map { ("db\($0.offset)", "keys=\($0.element),avg_ttl=0") }),
-            (
-                "Stats",
-                [
-                    ("total_connections_received", String(counters.connections)),
-                    ("total_commands_processed", String(counters.commands)),
-                    ("instantaneous_ops_per_sec", String(loops.reduce(0) { $0 + $1.rate })),
-                    ("keyspace_hits", String(counters.hits)), ("keyspace_misses", String(counters.misses)), ("evicted_keys", "0"),
-                    ("total_net_input_bytes", String(counters.inputBytes)), ("total_net_output_bytes", String(counters.outputBytes)),
-                    ("rejected_connections", String(counters.rejectedConnections)),
-                    ("stalled_connections", String(counters.stalledConnections)),
-                    ("protocol_errors", String(counters.protocolErrors)),
-                    ("refused_plain_connections", String(counters.refusedPlain)),
-                    ("acl_access_denied_auth", String(counters.refusedAuthentications)),
-                    ("acl_access_denied_cmd", String(counters.refusedCommands)),
-                    ("acl_access_denied_key", String(counters.refusedKeys)),
-                    ("acl_access_denied_channel", String(counters.refusedChannels)),
-                    ("cut_subscribers", String(counters.cutSubscribers)),
-                    ("pubsub_channels", String(gateway.subscriptionCount(of: .channel))),
-                    ("pubsub_patterns", String(gateway.subscriptionCount(of: .pattern))),
-                    ("tracking_total_keys", String(tracking.keyCount)),
-                    ("pubsubshard_channels", String(gateway.subscriptionCount(of: .shardChannel))),
-                ]
-            ),
+            ("Server", serverFields(loops, gateway)),
+            ("Clients", clientFields(loops, gateway)),
+            ("Memory", [("number_of_cached_scripts", String(gateway.scripts.cache.count))] + FixedInfo.memory),
+            // Every acknowledged write is durable, so the last save is now.
+            ("Persistence", FixedInfo.persistence + [("rdb_last_save_time", seconds)]),
+            ("Cluster", [("cluster_enabled", gateway.settings.clusterMode == .emulated ? "1" : "0")]),
+            ("Keyspace", keyspaceFields(gateway.shared)),
+            ("Stats", statisticsFields(loops, gateway) + messageFields(gateway) + FixedInfo.statistics),
         ]
+    }
+
+    private func serverFields(_ loops: [LoopNumbers], _ gateway: Gateway) -> Fields {
+        let uptime: Int64 = (gateway.eventLoop.now - startedAt).nanoseconds / 1_000_000_000
+        return [
+            ("redis_version", Gateway.redisVersion), ("decree_version", version), ("redis_mode", gateway.settings.clusterMode.redisName),
+            ("tcp_port", String(gateway.address.port)), ("server_time_usec", String(gateway.wallClockMicroseconds())),
+            ("uptime_in_seconds", String(uptime)), ("uptime_in_days", String(uptime / 86_400)), ("event_loops", String(loops.count)),
+        ]
+    }
+
+    private func clientFields(_ loops: [LoopNumbers], _ gateway: Gateway) -> Fields {
+        let memory: ClientMemory = gateway.shared.memory
+        let blocked: [(keys: [[UInt8]], awaitsGroup: Bool)] = loops.flatMap(\.blocked)
+        let numbers: [(String, Int)] = [
+            ("connected_clients", gateway.connectedClients), ("maxclients", gateway.options.clientsMax),
+            ("blocked_clients", blocked.count),
+            ("total_blocking_keys", Set(blocked.flatMap(\.keys)).count),
+            ("total_blocking_keys_on_nokey", Set(blocked.filter(\.awaitsGroup).flatMap(\.keys)).count),
+            ("tracking_clients", gateway.shared.clients.withLock { $0.tracking.modes.count }),
+            ("pubsub_clients", loops.reduce(0) { $0 + $1.subscriberCount }),
+            ("watching_clients", loops.reduce(0) { $0 + $1.watcherCount }),
+            ("unfinished_request_bytes", memory.unfinishedRequestBytes),
+            ("waiting_request_bytes", memory.requests.bytes),
+            ("waiting_reply_bytes", memory.waitingReplyBytes),
+        ]
+        return numbers.map { ($0, String($1)) }
+    }
+
+    /// Some agents take the numbers by their positions. Those from before Redis 7.4 skip a line with a fourth number, so it appears only
+    /// once fields have TTLs.
+    private func keyspaceFields(_ shared: SharedGateway) -> Fields {
+        let counts: KeyCounts = shared.keyCounts.withLock { $0 }
+        if counts.entries.contains(where: { $0.hashesWithExpiringFields > 0 }) { shared.hasSeenFieldTTLs.store(true, ordering: .relaxed) }
+        let showsHashes: Bool = shared.hasSeenFieldTTLs.load(ordering: .relaxed)
+        return counts.entries.enumerated().filter { $1.keys > 0 }.map { number, entry in
+            let ofKeys: String = "keys=\(entry.keys),expires=\(entry.expiringKeys),avg_ttl=\(entry.averageTTL)"
+            return ("db\(number)", showsHashes ? "\(ofKeys),keys_with_volatile_items=\(entry.hashesWithExpiringFields)" : ofKeys)
+        }
+    }
+
+    private func statisticsFields(_ loops: [LoopNumbers], _ gateway: Gateway) -> Fields {
+        let counters: GatewayCounters = loops.reduce(into: GatewayCounters()) { $0.add($1.counters) }
+        let uptime: TimeAmount = gateway.eventLoop.now - startedAt
+        let traffic: TrafficRate = gateway.shared.trafficRate.withLock { rate in
+            rate.update(counters, uptime: uptime)
+            return rate
+        }
+        let totals: [(String, UInt64)] = [
+            ("total_connections_received", counters.connections), ("total_commands_processed", counters.commands),
+            ("keyspace_hits", counters.hits), ("keyspace_misses", counters.misses),
+            ("total_net_input_bytes", counters.inputBytes), ("total_net_output_bytes", counters.outputBytes),
+            ("rejected_connections", counters.rejectedConnections), ("stalled_connections", counters.stalledConnections),
+            ("protocol_errors", counters.protocolErrors), ("refused_plain_connections", counters.refusedPlain),
+            ("acl_access_denied_auth", counters.refusedAuthentications), ("acl_access_denied_cmd", counters.refusedCommands),
+            ("acl_access_denied_key", counters.refusedKeys), ("acl_access_denied_channel", counters.refusedChannels),
+            ("cut_subscribers", counters.cutSubscribers),
+            ("client_output_buffer_limit_disconnections", counters.cutSubscribers + counters.stalledConnections),
+        ]
+        let rates: Fields = [
+            ("instantaneous_ops_per_sec", String(loops.reduce(0) { $0 + $1.rate })),
+            ("instantaneous_input_kbps", traffic.input.text(decimals: 2)), ("instantaneous_output_kbps", traffic.output.text(decimals: 2)),
+        ]
+        return totals.map { ($0, String($1)) } + rates
+    }
+
+    /// Pub/Sub and client-side caching.
+    private func messageFields(_ gateway: Gateway) -> Fields {
+        let subscriptions: [(String, Int)] = [
+            ("pubsub_channels", gateway.subscriptionCount(of: .channel)), ("pubsub_patterns", gateway.subscriptionCount(of: .pattern)),
+            ("pubsubshard_channels", gateway.subscriptionCount(of: .shardChannel)),
+        ]
+        let tracking: [(String, Int)] = gateway.shared.clients.withLock {
+            [
+                ("tracking_total_keys", $0.tracking.keyCount), ("tracking_total_items", $0.tracking.itemCount),
+                ("tracking_total_prefixes", $0.tracking.prefixCount),
+            ]
+        }
+        return (subscriptions + tracking).map { ($0, String($1)) }
     }
 }

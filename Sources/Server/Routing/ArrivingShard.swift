@@ -54,7 +54,7 @@ final class ArrivingShard: CommandExecutor {
             localRoute.locate { [own] reply in
                 if case .failed = reply { completion(reply) } else { own().execute(command, isLocal: true, completion: completion) }
             }
-        case .query(.databaseSizes), .query(.libraries), .query(.transfers):
+        case .query(.databaseSizes), .query(.keyCounts), .query(.libraries), .query(.transfers):
             own().execute(command, isLocal: isLocal, connection: connection, completion: completion)
         case .query(.read(is StopAwaiting)):
             for former in route.candidates.dropFirst() { former.execute(command, isLocal: isLocal) { _ in } }

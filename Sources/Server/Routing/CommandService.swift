@@ -37,6 +37,8 @@ package protocol CommandService: AnyObject {
     func statusJSON(completion: @escaping (String) -> Void)
     /// The fields of `INFO` as name and value, in order, by section.
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void)
+    /// Sets the totals among these fields to 0.
+    func resetStatistics()
 }
 
 extension CommandService {
@@ -44,6 +46,7 @@ extension CommandService {
     package func answerAtOnce(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? { nil }
     package var transactionCounts: TransactionCounts { TransactionCounts() }
     package var waits: [Wait] { [] }
+    package func resetStatistics() {}
     package func clientAddress(ofNode name: String) -> Address? { nil }
 
     /// For a request of the node itself.
@@ -89,8 +92,8 @@ package enum ServiceRequest: Hashable, Sendable {
     case scan(cursor: UInt64, count: Int, pattern: [UInt8]?, isLocal: Bool, kind: KeyKind? = nil, in: Database = .first)
     /// The number of keys in all shards.
     case count(isLocal: Bool, in: Database = .first)
-    /// The same for each database, as this datacenter's own tables have it.
-    case databaseSizes
+    /// The `KeyCounts` of all shards, as this datacenter's own tables have them.
+    case keyCounts
     /// A random key of any shard.
     case randomKey(isLocal: Bool, in: Database = .first)
 }

@@ -44,6 +44,12 @@ package final class ShardClients: ClientPort {
         case .mutation(let mutation): client(for: mutation).write(mutation, of: connection, completion: completion)
         case .query(.read(let read)) where read is AwaitElements || read is StopAwaiting:
             client(&forLongPolls, isLongPolling: true).query(.read(read), completion: completion)
+        case .query(.keyCounts) where featureLevel < .v4:
+            // An older leader would end the stream at this query. A newer one tells its level when it is asked another.
+            main.query(.databaseSizes, of: connection) { [weak self] reply in
+                guard let self, featureLevel >= .v4, case .outcome = reply else { return completion(reply) }
+                main.query(.keyCounts, of: connection, completion: completion)
+            }
         case .query(let query): main.query(query, of: connection, completion: completion)
         }
     }

@@ -81,15 +81,24 @@ package struct SetString: WriteOperation {
         }
     }
 
-    /// `SET key value [NX | XX | IFEQ comparison] [GET] [EX seconds | PX milliseconds | EXAT seconds | PXAT milliseconds | KEEPTTL]`
+    /// `SET key value [NX | XX | IFEQ value | IFNE value | IFDEQ digest | IFDNE digest] [GET]`
+    /// `[EX seconds | PX milliseconds | EXAT seconds | PXAT milliseconds | KEEPTTL]`
     private static func parse(_ request: CommandRequest) throws(RequestError) -> ParsedCommand {
-        let options = request.count == 3 ? Options() : try options(of: request)
+        var comparison: ValueComparison?
+        let options = request.count == 3 ? Options() : try options(of: request, &comparison)
         var set = SetString(key: try request.key(1), value: try request.value(2))
+        if let comparison {
+            guard options.condition == .always else { throw .syntax }
+            let compared: CompareAndSet = CompareAndSet(
+                key: set.key, value: set.value, comparison: comparison, returnsPrevious: options.returnsPrevious,
+                timeToLive: options.timeToLive ?? .unlimited)
+            return .write(compared, options.returnsPrevious ? previous : .okOrNull)
+        }
         set.options = options
         return .write(set, options.returnsPrevious ? previous : .okOrNull)
     }
 
-    private static func options(of request: CommandRequest) throws(RequestError) -> Options {
+    private static func options(of request: CommandRequest, _ comparison: inout ValueComparison?) throws(RequestError) -> Options {
         var options = Options()
         var words = request.options(from: 3)
         while words.hasMore {
@@ -98,11 +107,13 @@ package struct SetString: WriteOperation {
             } else if let timeToLive = words.take("KEEPTTL") ? .unchanged : try words.timeToLive() {
                 guard options.timeToLive == nil else { throw .syntax }
                 options.timeToLive = timeToLive
-            } else {
-                let condition = try Condition(&words)
+            } else if let condition = try Condition(&words) {
                 // Repeating the same condition is no contradiction.
                 guard options.condition == .always || options.condition == condition else { throw .syntax }
                 options.condition = condition
+            } else {
+                guard let next = try ValueComparison(parsing: &words), next.kind == comparison?.kind ?? next.kind else { throw .syntax }
+                comparison = next
             }
         }
         return options
@@ -183,8 +194,8 @@ package struct SetString: WriteOperation {
                 try rows.put(key, value, expiry: .at(instant), slot: context.slot)
             } else if let expiry = (options.timeToLive ?? .unlimited).expiry(at: rows.time) {
                 try rows.put(key, value, expiry: expiry, slot: context.slot)
-            } else {
-                _ = try rows.remove(key)
+            } else if try rows.remove(key) {
+                rows.note(expired: ExpiredCounts(keys: 1))
             }
         }
         return .set(isApplied: isApplied, previous: previous)
@@ -221,13 +232,15 @@ package struct SetString: WriteOperation {
 }
 
 extension SetString.Condition {
-    /// `NX | XX | IFEQ comparison`
-    fileprivate init(_ words: inout CommandOptions) throws(RequestError) {
-        switch words.request.word(try words.next()) {
-        case "NX": self = .ifAbsent
-        case "XX": self = .ifPresent
-        case "IFEQ": self = .ifEqual(try words.value())
-        default: throw .syntax
+    /// `NX | XX | IFEQ value`. Nil if something else comes next.
+    fileprivate init?(_ words: inout CommandOptions) throws(RequestError) {
+        if words.take("NX") {
+            self = .ifAbsent
+        } else if words.take("XX") {
+            self = .ifPresent
+        } else {
+            guard words.take("IFEQ") else { return nil }
+            self = .ifEqual(try words.value())
         }
     }
 }

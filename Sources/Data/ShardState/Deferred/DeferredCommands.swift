@@ -112,7 +112,7 @@ package struct DeferredCommands: Sendable {
         case .scan(_, _, _, _, in: nil): return false
         case .scan(_, _, _, _, let database?), .randomKey(_, let database): return changeKeySet(of: database, wait)
         case .count: return changeKeySet(of: .first, wait)
-        case .databaseSizes: return changeKeySet(of: nil, wait)
+        case .databaseSizes, .keyCounts: return changeKeySet(of: nil, wait)
         case .read(let wait as AwaitElements) where wait.isHint: return false
         case .part: return false
         default:

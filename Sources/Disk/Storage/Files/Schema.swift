@@ -82,7 +82,7 @@ enum Schema {
         try record.run()
     }
 
-    /// Fills the checksum columns that the script has added, since SQL can't compute them.
+    /// Fills the columns that the script has added, since SQL can't compute them.
     private static func fill(
         _ connection: borrowing Connection, _ kind: DatabaseKind, after migration: Migration
     ) throws(SQLiteError) {
@@ -91,6 +91,7 @@ enum Schema {
         case (.ledger, 3): try SegmentMap.fill(connection)
         case (.ledger, 5): try StoredStarts.fill(connection)
         case (.table, 2): try RowChecksum.fill(connection)
+        case (.table, 18): try TableState.fillTTLCounts(connection)
         default: break
         }
     }

@@ -14,6 +14,7 @@ package struct StorageMedium: Sendable {
     package var prefetchPool: ThreadPool?
     /// The tables of a node share one.
     package var batchPace: BatchPace = BatchPace()
+    package var expiredTotals: ExpiredTotals = ExpiredTotals()
 
     package init(
         vfs: String?, pacedVFS: String? = nil, fileSystem: any StorageFileSystem, limits: StorageLimits = StorageLimits(),

@@ -14,12 +14,15 @@ enum TableCheck {
         var largest: UInt64 = 0
         var hash: UInt64 = 0
         var others = OtherDatabases()
+        var ttlCounts: TTLCounts = TTLCounts()
         try stored(path) { () throws(SQLiteError) in
             let rows = try connection.prepare("SELECT \(StoredRows.checkedColumns) FROM key_values")
             while try rows.step() {
                 count += 1
                 largest = max(largest, rows.unsigned(0))
-                others.add(1, of: rows.bytes(1))
+                let key: Key = rows.bytes(1)
+                others.add(1, of: key)
+                ttlCounts.replace(nil, with: RowTTL(rows.optional(7), Collection.Kind(column: rows.integer(2)), rows.bytes(6)), of: key)
                 do throws(SQLiteError) {
                     hash &+= try StoredRows.check(rows).checksum
                 } catch {
@@ -32,6 +35,9 @@ enum TableCheck {
         if others != state.others { problems.append("its databases have '\(others)' keys, and its state says '\(state.others)'") }
         if largest > state.largestID { problems.append("its largest id is \(largest), and its state says \(state.largestID)") }
         if problems.isEmpty, hash != state.rowsHash { problems.append("its rows' hash is not what its state says") }
+        if problems.isEmpty, let stated = state.ttlCounts, stated != ttlCounts {
+            problems.append("its TTLs count '\(ttlCounts)', and its state says '\(stated)'")
+        }
         try stored(path) { () throws(SQLiteError) in
             for (record, checksum) in try SessionRows.rows(connection) where RowChecksum.of(record) != checksum {
                 problems.append("the row of session \(record.id) does not match its checksum")

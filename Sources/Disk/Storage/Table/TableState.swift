@@ -10,6 +10,8 @@ struct TableState: Hashable {
     var appliedUpTo = Slot.none
     var keyCount: UInt64 = 0
     var others = OtherDatabases()
+    /// Nil for a file of an older release that is read without an upgrade.
+    var ttlCounts: TTLCounts? = TTLCounts()
     var largestID: UInt64 = 0
     /// The sum of the checksums of the keys' rows.
     var rowsHash: UInt64 = 0
@@ -34,7 +36,26 @@ struct TableState: Hashable {
             throw .damaged(path, "the state row does not say how many keys each database has")
         }
         state.others = others
+        let ttlText: String? = try stored(path) { () throws(SQLiteError) -> String? in
+            try has("ttl_counts", connection) ? connection.text("SELECT ttl_counts FROM state") : nil
+        }
+        state.ttlCounts = ttlText.flatMap { TTLCounts($0) }
+        guard ttlText == nil || state.ttlCounts != nil else { throw .damaged(path, "the state row does not say how many keys have a TTL") }
         return state
+    }
+
+    /// Counts the TTLs of a table that has not kept these counts so far.
+    static func fillTTLCounts(_ connection: borrowing Connection) throws(SQLiteError) {
+        var counts: TTLCounts = TTLCounts()
+        let rows: Statement = try connection.prepare(
+            "SELECT key, expires_at, kind, CASE kind WHEN 1 THEN value END FROM key_values WHERE expires_at IS NOT NULL")
+        while try rows.step() {
+            let ttl: RowTTL? = RowTTL(rows.optional(1), Collection.Kind(column: rows.integer(2)), rows.bytes(3))
+            counts.replace(nil, with: ttl, of: rows.bytes(0))
+        }
+        let update: Statement = try connection.prepare("UPDATE state SET ttl_counts = ?1")
+        try update.bind(counts.description, at: 1)
+        try update.run()
     }
 
     /// The columns that every release has. Nil if there is no row. The inner value is nil if the row holds values that no version writes.
@@ -88,7 +109,7 @@ struct TableState: Hashable {
 
     static let update = """
         UPDATE state SET applied_up_to = ?1, key_count = ?2, largest_id = ?3, rows_hash = ?4, stamp = ?5, is_copy = ?6, time = ?7,
-            other_databases = ?8
+            other_databases = ?8, ttl_counts = ?9
         """
 
     func update(with statement: borrowing Statement) throws(SQLiteError) {
@@ -100,6 +121,7 @@ struct TableState: Hashable {
         try statement.bind(Int64(isCopy ? 1 : 0), at: 6)
         try statement.bind(time, at: 7)
         try statement.bind(others.description, at: 8)
+        try statement.bind(ttlCounts?.description ?? "", at: 9)
         try statement.run()
     }
 }

@@ -331,6 +331,7 @@ package final class TableStore: TablePort, Sendable {
         outcomes.reserveCapacity(rest.count)
         var hashes: [TableHash] = []
         let count = try table.apply(rest, to: &outcomes, &hashes)
+        if let expired = table.takeExpiredCounts(), isAnswered { medium.expiredTotals.add(expired) }
         // The replica has to know the shard's time before it acts on these outcomes.
         if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
         let waiting = rest.dropFirst(count)

@@ -5,6 +5,9 @@ struct KeyReaders {
     private(set) var byKey: [Key: Set<UInt64>] = [:]
     private var byClient: [UInt64: Set<Key>] = [:]
 
+    /// How many pairs of a client and a key there are.
+    var pairCount: Int { byClient.values.reduce(0) { $0 + $1.count } }
+
     mutating func add(_ client: UInt64, to key: Key) {
         if byKey[key, default: []].insert(client).inserted { byClient[client, default: []].insert(key) }
     }

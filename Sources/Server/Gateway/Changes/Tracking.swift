@@ -49,6 +49,8 @@ struct Tracking {
     private(set) var writers: [UInt64: UInt64] = [:]
 
     var keyCount: Int { readers.byKey.count }
+    var itemCount: Int { readers.pairCount }
+    var prefixCount: Int { Set(broadcasts.values.joined()).count }
 
     /// Nil ends the client's tracking.
     mutating func set(_ mode: Mode?, for client: UInt64, of user: User?) {

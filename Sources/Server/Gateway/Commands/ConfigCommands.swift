@@ -2,6 +2,7 @@ import Commands
 import Loops
 import Paxos
 import RESP
+import Routing
 import Rows
 import Sharding
 import Synchronization
@@ -29,6 +30,7 @@ enum ConfigCommands {
                 gateway.counters = GatewayCounters()
                 gateway.clock.resetTimes()
             }
+            gateway.service.resetStatistics()
             return .reply(.ok)
         },
         CommandSpecification(
@@ -40,7 +42,7 @@ enum ConfigCommands {
             gateway.sharedStateChanged()
             let options = gateway.options
             gateway.shared.slowLog.withLock { $0.shorten(to: options.slowLog.length) }
-            gateway.withClients { $0.invalidate($0.tracking.surplus(over: options.trackedKeysMax)) }
+            gateway.withClients { $0.evictTrackedKeys(over: options.trackedKeysMax) }
             return .reply(.ok)
         },
     ]
@@ -48,8 +50,10 @@ enum ConfigCommands {
     /// Ascending by name. `appendonly`, `databases`, `maxmemory`, `save` and `timeout` describe this store's behaviour in Redis's terms.
     private static func parameters(of gateway: Gateway) -> [(String, String)] {
         let settings = gateway.settings
+        let socket: UnixSocket? = gateway.options.sentinel?.own.socket
         return [
             ("appendonly", "yes"),
+            ("cluster-enabled", settings.clusterMode == .emulated ? "yes" : "no"),
             ("databases", String(Database.count)),
             ("key-bytes", String(settings.keyBytesMax)),
             ("latency-monitor-threshold", String(gateway.options.slowLog.latencyMilliseconds)),
@@ -68,6 +72,8 @@ enum ConfigCommands {
             ("timeout", "0"),
             ("tracking-table-max-keys", String(gateway.options.trackedKeysMax)),
             ("transport", settings.transport.rawValue),
+            ("unixsocket", socket?.path ?? ""),
+            ("unixsocketperm", socket?.modeText ?? "0"),
             ("value-bytes", String(settings.valueBytesMax)),
         ] + gateway.options.encodings.parameters
     }

@@ -3,6 +3,7 @@ import RESP
 import Routing
 import Rows
 import Scripting
+import Sharding
 
 /// Commands about the connection itself.
 enum ConnectionCommands {
@@ -34,7 +35,7 @@ enum ConnectionCommands {
         CommandSpecification(
             "readonly", arity: 1, .quick, .cluster, categories: [.connection], since: "3.0.0",
             "Lets this connection's queries be answered by the node's own datacenter, with bounded staleness."
-        ) { _, client, _ in readLocally(true, client) },
+        ) { _, client, gateway in readLocally(ClusterEmulation(gateway, client)?.isAtPrimary != true, client) },
         CommandSpecification(
             "readwrite", arity: 1, .quick, .cluster, categories: [.connection], since: "3.0.0", "Takes READONLY back."
         ) { _, client, _ in readLocally(false, client) },
@@ -52,23 +53,22 @@ enum ConnectionCommands {
             return .reply(.simple("RESET"))
         },
         CommandSpecification(
-            "select", arity: 2, .quick, .connection, since: "1.0.0", "Changes the selected database.", scriptRole: .select,
-            prepare: checkQueuedSelect
+            "select", arity: 2, .quick, .connection, since: "1.0.0", "Changes the selected database.", scriptRole: .select
         ) { arguments, client, _ in
             client.database = try Database(selectedBy: arguments)
             return .reply(.ok)
         },
         // `WAIT replicas timeout`: a write is answered once a majority holds it.
         CommandSpecification(
-            "wait", arity: 3, [.noscript], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "3.0.0",
-            "Returns on how many other nodes each write is durable at least when it is answered."
+            "wait", arity: 3, [], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "3.0.0",
+            "Returns on how many other nodes each write is durable at least when it is answered.", scriptRole: .node
         ) { arguments, _, gateway in
             try checkWait(arguments)
             return .acknowledged(.integer(Int64(gateway.service.replicasOfEachWrite)))
         },
         CommandSpecification(
-            "waitaof", arity: 4, [.noscript], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "7.2.0",
-            "Returns 1 for the leader, and on how many other nodes each write is synced at least when it is answered."
+            "waitaof", arity: 4, [], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "7.2.0",
+            "Returns 1 for the leader, and on how many other nodes each write is synced at least when it is answered.", scriptRole: .node
         ) { arguments, _, gateway in
             try checkWait(arguments)
             guard arguments.integer(1) ?? 0 <= 1 else { throw RequestError("ERR value is out of range, value must between 0 and 1") }
@@ -93,9 +93,10 @@ enum ConnectionCommands {
         return .reply(.ok)
     }
 
-    private static func checkQueuedSelect(_ arguments: Arguments, _ client: ClientState, _: Gateway) throws -> QueuedTransaction.Part? {
-        if try Database(selectedBy: arguments) == client.database { return nil }
-        throw RequestError("ERR SELECT can't choose another database inside a transaction")
+    /// `WAIT` or `WAITAOF` in a script. It can't wait, and no disk has the script's writes before the script ends.
+    static func waitInScript(_ arguments: Arguments) -> Reply {
+        do { try checkWait(arguments) } catch { return .error(error.text) }
+        return arguments.isWord(0, "WAIT") ? .integer(0) : .array([.integer(0), .integer(0)])
     }
 
     /// `HELLO [version [AUTH user password] [SETNAME name]]`
@@ -136,7 +137,7 @@ enum ConnectionCommands {
                 .text("version"), .text(Gateway.redisVersion),
                 .text("proto"), .integer(version.rawValue),
                 .text("id"), .integer(Int64(client.id)),
-                .text("mode"), .text("standalone"),
+                .text("mode"), .text(client.entrance == .sentinel ? "sentinel" : gateway.settings.clusterMode.redisName),
                 .text("role"), .text("master"),
                 .text("modules"), .array([]),
             ]))

@@ -2,6 +2,7 @@ import Commands
 import Loops
 import RESP
 import Routing
+import ShardState
 import Synchronization
 
 /// `LATENCY` and `MEMORY`, as far as they concern the node.
@@ -111,14 +112,14 @@ enum DiagnosisCommands {
     ) -> CommandSpecification {
         CommandSpecification("memory|\(name)", arity: 2, [], .server, tips: tips, since: "4.0.0", summary) { _, _, gateway in
             .gathering { completion in
-                gateway.info.countKeys(gateway) { sizes in
+                gateway.info.countKeys(gateway) { counts in
                     gateway.service.info { sections in
                         func number(_ name: String) -> Int {
                             sections.lazy.flatMap(\.fields).first { $0.0 == name }.flatMap { Int($0.1) } ?? 0
                         }
                         let memory: ClientMemory = gateway.shared.memory
                         let clients: Int = memory.unfinishedRequestBytes + memory.requests.bytes + memory.waitingReplyBytes
-                        completion(reply((number("used_memory_peak"), number("used_memory"), clients, Int(sizes.reduce(0, +)))))
+                        completion(reply((number("used_memory_peak"), number("used_memory"), clients, Int(counts.keyCount))))
                     }
                 }
             }

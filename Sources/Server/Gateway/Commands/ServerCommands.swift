@@ -7,16 +7,12 @@ import Synchronization
 enum ServerCommands {
     static let all: [CommandSpecification] = [
         CommandSpecification(
-            "cluster", arity: -2, [], .cluster, since: "3.0.0",
-            "Is refused: clients need no map of the shards, since every node takes commands for every key."
-        ) { _, _, _ in throw RequestError("ERR This instance has cluster support disabled") },
-        CommandSpecification(
             "info", arity: -1, [.loading, .stale], .server, categories: [.dangerous],
             tips: [.anyOutput, .askAllShards, .answerSpecially], since: "1.0.0", "Returns information and statistics about the node.",
             scriptRole: .node
-        ) { arguments, _, gateway in
+        ) { arguments, client, gateway in
             let sections = Set((1..<arguments.count).map { arguments.text($0).lowercased() })
-            return .gathering { reply in gateway.info.text(of: sections, gateway) { reply(.verbatim($0)) } }
+            return SentinelRoles(gateway, client).info(sections)
         },
         save("bgrewriteaof", arity: 1),
         save("bgsave", arity: -1),
@@ -41,8 +37,8 @@ enum ServerCommands {
         },
         CommandSpecification(
             "role", arity: 1, .anytime + [.fast], .server, categories: [.admin, .dangerous], since: "2.8.12",
-            "Says that this node takes writes, as every node does."
-        ) { _, _, _ in .reply(.array([.text("master"), .integer(0), .array([])])) },
+            "Returns the role that this node has for the client. Every node takes writes."
+        ) { _, client, gateway in SentinelRoles(gateway, client).role() },
         save("save", arity: 1, [.noMulti]),
         CommandSpecification(
             "shutdown", arity: -1, [.admin, .noscript, .loading, .stale, .noMulti, .allowBusy], .server, since: "1.0.0",

@@ -43,7 +43,10 @@ struct ActionDispatcher {
         case .publish(let publication) where handler.flow.kind == .mutation && order.takesOthers:
             guard let sequence = begin(action, .mutation, .value) else { return }
             order.hold(publication, sequence)
-        case .publish(let publication): answer(after: .query, action) { [.integer(Int64(gateway.publish(publication)))] }
+        case .publish(let publication):
+            let wasHolding: Bool = replies.holdPushes()
+            answer(after: .query, action) { [.integer(Int64(gateway.publish(publication)))] }
+            if !wasHolding { replies.releasePushes() }
         // In RESP2 a message must not come before the reply to an earlier command.
         case .subscription(let change, let kind): answer(after: .alone, action) { gateway.change(change, kind, of: client) }
         case .watch(let keys): handler.transactions.watch(keys, action, self)
@@ -177,6 +180,15 @@ struct ActionDispatcher {
             gateway.service.execute(
                 .command(.mutation(.changeLibraries(.load(loaded, policy)))), connection: handler.client?.connection ?? .node
             ) { [handler] reply in
+                if reply == .outcome(.failed(.libraryExists)) || reply == .outcome(.failed(.functionExists)) {
+                    handler.gateway.service.execute(.command(.query(.libraries))) {
+                        guard case .outcome(.values(let stored)) = $0,
+                            let error = FunctionCommands.conflict(of: loaded, with: stored, policy, isRestore: !answersName)
+                        else { return handler.completed(sequence, reply, isQuery: false) }
+                        handler.completed(sequence, withOwnReply: .error(error))
+                    }
+                    return
+                }
                 guard reply == .outcome(.done) else { return handler.completed(sequence, reply, isQuery: false) }
                 handler.completed(sequence, withOwnReply: answersName ? .string(loaded.first?.name) : .ok)
             }
@@ -218,7 +230,7 @@ struct ActionDispatcher {
 
     private func kind(ofRead request: ServiceRequest) -> ClientFlow.Kind {
         switch request {
-        case .command, .localQuery, .needsOtherShard, .databaseSizes: .query
+        case .command, .localQuery, .needsOtherShard, .keyCounts: .query
         // At a leader, these requests wait for prepared transactions.
         case .scan, .count: gateway.service.shardCount > 1 ? .keyspace : .query
         case .randomKey: .keyspace

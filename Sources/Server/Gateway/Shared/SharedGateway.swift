@@ -2,6 +2,7 @@ import Commands
 package import Loops
 import NIOCore
 import RESP
+import ShardState
 package import Sharding
 import Synchronization
 
@@ -35,10 +36,12 @@ package final class SharedGateway: Sendable {
     let slowLog = Mutex(SlowLog())
     let aclLog = Mutex(ACLLog())
     let latencyEvents: Mutex<LatencyEvents> = Mutex(LatencyEvents())
-    /// Those of the clients that have asked a node for a primary.
-    let sentinelHosts: Mutex<Set<String>> = Mutex([])
-    /// The latest answer of this datacenter's replicas. Empty before the first one.
-    let databaseSizes = Mutex<[Int64]>([])
+    let sentinel: Mutex<SentinelState> = Mutex(SentinelState())
+    /// The latest answer of this datacenter's replicas. All are 0 before the first one.
+    let keyCounts: Mutex<KeyCounts> = Mutex(KeyCounts())
+    /// Whether any of these answers has counted a hash with expiring fields.
+    let hasSeenFieldTTLs: Atomic<Bool> = Atomic(false)
+    let trafficRate: Mutex<TrafficRate> = Mutex(TrafficRate())
     let lastArrival = Mutex<Int64>(0)
     let memory: ClientMemory
     /// Without one, the event loops do all the work.

@@ -85,6 +85,27 @@ struct CommandTotals {
             })
     }
 
+    /// The section `Latencystats`.
+    var percentileFields: [(String, String)] {
+        CommandTable.withSubcommands.compactMap { command in
+            guard totals.indices.contains(command.ordinal), totals[command.ordinal].count > 0 else { return nil }
+            func text(_ share: Double) -> String { microseconds(ofShare: share, command: command.ordinal).text(decimals: 3) }
+            return ("latency_percentiles_usec_\(command.name)", "p50=\(text(0.5)),p99=\(text(0.99)),p99.9=\(text(0.999))")
+        }
+    }
+
+    /// The time within which this share of the calls was answered. It is interpolated within its bucket.
+    private func microseconds(ofShare share: Double, command: Int) -> Double {
+        var rank: Double = share * Double(totals[command].count)
+        for power in 0..<Self.bucketCount {
+            let count: Double = Double(buckets[command * Self.bucketCount + power])
+            let upperBound: Int = 1 << power
+            if rank <= count { return Double(upperBound) / 2 * (1 + rank / count) }
+            rank -= count
+        }
+        return 0
+    }
+
     /// One field for each command that has been answered, as in Redis.
     var fields: [(String, String)] {
         CommandTable.withSubcommands.compactMap { command in

@@ -1,3 +1,6 @@
+// Several modules include the header of `timeval`, and the compiler may assign its fields to one of these.
+import CDispatch
+import CoreFoundation
 import Foundation
 
 /// This process's resource usage, from /proc.
@@ -33,14 +36,39 @@ struct ProcessUsage: Hashable, Sendable {
         let server = [
             ("process_id", String(getpid())), ("arch_bits", String(UInt.bitWidth)), ("os", "Linux"), ("multiplexing_api", "epoll"),
         ]
-        var resources = rusage()
-        getrusage(Int32(RUSAGE_SELF.rawValue), &resources)
-        // `redis-cli --stat` takes the first field whose name begins with `used_memory`.
-        var sizes = [("used_memory_peak", Double(resources.ru_maxrss) * 1024)]
-        if let usage = read() { sizes = [("used_memory", usage.residentBytes), ("used_memory_rss", usage.residentBytes)] + sizes }
-        let memory = sizes.flatMap { name, size in [(name, String(Int(size))), (name + "_human", String(format: "%.2fM", size / 0x1p20))] }
-        return [("Server", server), ("Memory", memory)]
+        let processor: [(String, String)] = [(RUSAGE_SELF, ""), (RUSAGE_CHILDREN, "_children")].flatMap {
+            who, suffix -> [(String, String)] in
+            let used: rusage = resources(of: who.rawValue)
+            return [("used_cpu_sys" + suffix, seconds(used.ru_stime)), ("used_cpu_user" + suffix, seconds(used.ru_utime))]
+        }
+        return [("Server", server), ("Memory", memoryFields), ("CPU", processor)]
     }
+
+    /// Unlike `read`, this takes no longer with many open files.
+    private static var memoryFields: [(String, String)] {
+        let pageBytes: Int = sysconf(Int32(_SC_PAGESIZE))
+        let residentPages: Int = text("/proc/self/statm")?.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0
+        let resident: Int = residentPages * pageBytes
+        // `redis-cli --stat` takes the first field whose name begins with `used_memory`.
+        let sizes: [(String, Int)] = [
+            ("used_memory", resident), ("used_memory_rss", resident),
+            ("used_memory_peak", max(resources(of: RUSAGE_SELF.rawValue).ru_maxrss * 1024, resident)),
+            ("total_system_memory", sysconf(Int32(_SC_PHYS_PAGES)) * pageBytes),
+        ]
+        let fields: [(String, String)] = sizes.flatMap { name, size -> [(String, String)] in
+            [(name, String(size)), (name + "_human", String(format: "%.2fM", Double(size) / 0x1p20))]
+        }
+        // Redis defines the ratio as `used_memory_rss` over `used_memory`.
+        return fields + [("mem_fragmentation_ratio", "1.00")]
+    }
+
+    private static func resources(of who: Int32) -> rusage {
+        var resources: rusage = rusage()
+        getrusage(who, &resources)
+        return resources
+    }
+
+    private static func seconds(_ time: timeval) -> String { String(format: "%ld.%06ld", time.tv_sec, time.tv_usec) }
 
     private static func text(_ path: String) -> String? {
         FileManager.default.contents(atPath: path).map { String(decoding: $0, as: UTF8.self) }

@@ -3,6 +3,8 @@ import Synchronization
 
 /// What some parts of a node learn, and its status and its HTTP port need. May be used on any thread.
 final class NodeFacts: Sendable {
+    /// Tells this start of the node from any other: 40 hexadecimal digits.
+    let runID: String = (0..<40).map { _ in String(Int.random(in: 0..<16), radix: 16) }.joined()
     private let newestBackup: Mutex<UInt64?> = Mutex(nil)
     private let currentUsers: Mutex<Users>
 

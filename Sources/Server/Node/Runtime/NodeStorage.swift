@@ -34,6 +34,7 @@ final class NodeStorage: Sendable {
         let cacheBudget: CacheBudget
         let prefetchPool: ThreadPool
         let batchPace: BatchPace = BatchPace()
+        let expiredTotals: ExpiredTotals = ExpiredTotals()
         let log: Logger
 
         func open(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, isWitness: Bool? = nil) throws(StorageError)
@@ -54,6 +55,7 @@ final class NodeStorage: Sendable {
             var medium = StorageMedium.operatingSystem(limits: limits, cacheBudget: cacheBudget)
             medium.prefetchPool = prefetchPool
             medium.batchPace = batchPace
+            medium.expiredTotals = expiredTotals
             let files = try replica.open(
                 ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
                 snapshotExecutor: queues.snapshots, readerExecutor: queues.reader, handlers: handlers(ordinal, shard.name, mailbox),
@@ -87,6 +89,8 @@ final class NodeStorage: Sendable {
     private let replicas: Mutex<[Int: Replica]>
     /// Replicas are added and removed one after the other.
     private let changes = DispatchQueue(label: "decree.replicas")
+
+    var expiredTotals: ExpiredTotals { opener.expiredTotals }
 
     /// Marks a directory that is being deleted. It can't clash with a shard's name, which never has a dot.
     private static let removedSuffix = ".removed"

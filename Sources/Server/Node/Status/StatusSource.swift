@@ -6,6 +6,7 @@ import Loops
 import Paxos
 import Replica
 import Routing
+import Rows
 import Sharding
 import Storage
 import Transport
@@ -53,16 +54,32 @@ final class StatusSource: NodeDescriber {
     }
 
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {
-        shards.gather {
-            $0.servers.reduce(0) { $0 + $1.expiredKeyCount }
-        } completion: { [self] counts in
-            gather { document, _ in completion(Self.sections(document) + [("Stats", [("expired_keys", String(counts.reduce(0, +)))])]) }
-        }
+        parts.disk.refresh()
+        gather { [self] document, _ in completion(Self.sections(document) + nodeSections(document)) }
+    }
+
+    func resetStatistics() { parts.storage.expiredTotals.reset() }
+
+    /// The ledgers stand for Redis's append-only file.
+    private func nodeSections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {
+        let expired: ExpiredCounts = parts.storage.expiredTotals.counts
+        let ledgerBytes: UInt64 = parts.disk.sizes.replicas.values.reduce(0) { $0 + $1.ledger + $1.ledgerLog }
+        let canWrite: Bool = document.shards.allSatisfy { $0.hasRoom != false && $0.stall == nil }
+        return [
+            ("Server", [("run_id", parts.facts.runID)]),
+            ("Persistence", [("aof_last_write_status", canWrite ? "ok" : "err"), ("aof_current_size", String(ledgerBytes))]),
+            ("Stats", [("expired_keys", String(expired.keys)), ("expired_fields", String(expired.fields))]),
+            // Redis's name for the same number.
+            ("Stats", [("expired_subkeys", String(expired.fields))]),
+        ]
     }
 
     private static func sections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {
         // Every node takes writes.
-        var replication = [("role", "master"), ("connected_slaves", "0")]
+        var replication = [("role", "master"), ("connected_slaves", "0"), ("repl_backlog_active", "0")]
+        // Lettuce reads from no replica whose offset is 0. A node without shards passes reads on.
+        let offset: UInt64 = max(document.shards.reduce(0) { $0 + $1.appliedUpTo }, 1)
+        replication.append(("master_repl_offset", String(offset)))
         replication += [("cluster", document.cluster), ("node", document.node), ("datacenter", document.datacenter)]
         for shard in document.shards {
             let fields: [String] = [
@@ -72,7 +89,11 @@ final class StatusSource: NodeDescriber {
                 "level=\(shard.featureLevel ?? 1)", "reads=\(shard.reads ?? "")",
                 "read_lease=\(shard.holdsReadLease == true ? "yes" : "no")",
             ]
-            replication.append((shard.name, fields.joined(separator: ",")))
+            // Monitoring agents would take such a line for that of a database or of a replica.
+            let isAmbiguous: Bool = ["db", "slave"].contains {
+                shard.name.hasPrefix($0) && shard.name.dropFirst($0.count).first?.isNumber == true
+            }
+            replication.append((isAmbiguous ? "shard_\(shard.name)" : shard.name, fields.joined(separator: ",")))
         }
         for peer in document.peers { replication.append(("peer_\(peer.node)", peer.path)) }
         let forwarded: Int = document.shards.compactMap(\.forwardedReadCount).reduce(0, +)

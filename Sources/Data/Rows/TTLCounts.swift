@@ -1,0 +1,99 @@
+/// The TTLs of one row.
+package struct RowTTL: Hashable, Sendable {
+    /// Nil if only fields expire.
+    package let keyExpiresAt: UInt64?
+    let hasExpiringFields: Bool
+
+    /// From the row's columns. Nil if nothing in the row expires. The value is needed only for a hash.
+    package init?(_ expiresAt: UInt64?, _ kind: Collection.Kind?, _ value: @autoclosure () -> Bytes) {
+        guard let expiresAt else { return nil }
+        self.init(expiresAt, hash: kind == .hash ? Collection(kind: .hash, bytes: value()) : nil)
+    }
+
+    /// For a row that is about to be written, and in which something expires.
+    package init(of content: RowContent, keyExpiresAt: UInt64?) {
+        self.keyExpiresAt = keyExpiresAt
+        hasExpiringFields = if case .collection(let hash) = content { hash.kind == .hash && !hash.details.isEmpty } else { false }
+    }
+
+    private init(_ expiresAt: UInt64, hash: Collection?) {
+        let ownTime: UInt64? = hash.flatMap { $0.details.count == 2 ? $0.details[1] : nil }
+        hasExpiringFields = ownTime != nil
+        keyExpiresAt = ownTime == 0 ? nil : ownTime ?? expiresAt
+    }
+}
+
+/// How many rows of each database have TTLs. Every write keeps the counts, so that `INFO` reads no row.
+package struct TTLCounts: Hashable, Sendable {
+    package struct Entry: Hashable, Sendable {
+        package fileprivate(set) var keyCount: Int64 = 0
+        /// The sum of these keys' expiry times.
+        fileprivate var timeSum: Int128 = 0
+        /// Hashes with a field that has a TTL.
+        package fileprivate(set) var hashCount: Int64 = 0
+
+        /// In milliseconds. 0 without keys.
+        package func averageTTL(at time: UInt64) -> Int64 {
+            keyCount > 0 ? max(Int64(clamping: timeSum / Int128(keyCount) &- Int128(time)), 0) : 0
+        }
+    }
+
+    private static let zeros: [Entry] = Array(repeating: Entry(), count: Database.count)
+
+    /// By the database's number.
+    private var entries: [Entry] = TTLCounts.zeros
+
+    package init() {}
+
+    package subscript(_ database: Database) -> Entry { entries[Int(database.number)] }
+
+    /// The sums wrap, so that a count that a disk has changed does not end the process.
+    package mutating func replace(_ old: RowTTL?, with new: RowTTL?, of key: Key) {
+        guard old != new else { return }
+        let index: Int = Int(Database(of: key).number)
+        var entry: Entry = entries[index]
+        entry.keyCount &+= (new?.keyExpiresAt == nil ? 0 : 1)
+        entry.keyCount &-= (old?.keyExpiresAt == nil ? 0 : 1)
+        entry.timeSum &+= Int128(new?.keyExpiresAt ?? 0)
+        entry.timeSum &-= Int128(old?.keyExpiresAt ?? 0)
+        if new?.hasExpiringFields == true { entry.hashCount &+= 1 }
+        if old?.hasExpiringFields == true { entry.hashCount &-= 1 }
+        entries[index] = entry
+    }
+}
+
+/// The text form: `DATABASE:KEYS:SUM:HASHES` for each database with TTLs, separated by spaces.
+extension TTLCounts: CustomStringConvertible {
+    package var description: String {
+        entries.enumerated().filter { $1 != Entry() }.map { "\($0):\($1.keyCount):\($1.timeSum):\($1.hashCount)" }.joined(separator: " ")
+    }
+
+    /// Nil if the text is not of this form.
+    package init?(_ text: String) {
+        for part in text.split(separator: " ") {
+            let numbers: [Substring] = part.split(separator: ":")
+            guard numbers.count == 4, let index = Int(numbers[0]), entries.indices.contains(index), let keyCount = Int64(numbers[1]),
+                let timeSum = Int128(numbers[2]), let hashCount = Int64(numbers[3])
+            else { return nil }
+            entries[index] = Entry(keyCount: keyCount, timeSum: timeSum, hashCount: hashCount)
+        }
+    }
+}
+
+/// How many keys and fields were removed because their TTL had run out. This is a statistic, and no replicated state.
+package struct ExpiredCounts: Hashable, Sendable {
+    package var keys: Int
+    package var fields: Int
+
+    package init(keys: Int = 0, fields: Int = 0) {
+        self.keys = keys
+        self.fields = fields
+    }
+
+    package var isEmpty: Bool { keys == 0 && fields == 0 }
+
+    package mutating func add(_ other: ExpiredCounts) {
+        keys += other.keys
+        fields += other.fields
+    }
+}

@@ -1,0 +1,58 @@
+package import Commands
+import Rows
+
+/// The answer to `Query.keyCounts`: what `INFO keyspace` says of each database.
+package struct KeyCounts: Hashable, Sendable {
+    package struct Entry: Hashable, Sendable {
+        package var keys: Int64 = 0
+        package var expiringKeys: Int64 = 0
+        /// Over `expiringKeys`, in milliseconds.
+        package var averageTTL: Int64 = 0
+        package var hashesWithExpiringFields: Int64 = 0
+
+        fileprivate mutating func add(_ other: Entry) {
+            let sum: Int128 = Int128(averageTTL) * Int128(expiringKeys) &+ Int128(other.averageTTL) * Int128(other.expiringKeys)
+            keys &+= other.keys
+            expiringKeys &+= other.expiringKeys
+            averageTTL = expiringKeys > 0 ? Int64(clamping: sum / Int128(expiringKeys)) : 0
+            hashesWithExpiringFields &+= other.hashesWithExpiringFields
+        }
+    }
+
+    /// By the database's number.
+    package private(set) var entries: [Entry] = Array(repeating: Entry(), count: Database.count)
+
+    /// The outcome has one column after the other. So it begins like the answer to `Query.databaseSizes`.
+    private static var columns: [WritableKeyPath<Entry, Int64>] { [\.keys, \.expiringKeys, \.averageTTL, \.hashesWithExpiringFields] }
+
+    package init() {}
+
+    /// While keys move, a shard has more rows than it counts as its keys. No count exceeds the number of keys.
+    init(of keyspace: Keyspace<some ReadableRows>, at time: UInt64) {
+        let counts: TTLCounts = keyspace.rows.ttlCounts
+        entries = (0..<Int64(Database.count)).compactMap { Database($0) }.map { database in
+            let size: Int64 = keyspace.size(of: database)
+            let ttls: TTLCounts.Entry = counts[database]
+            return Entry(
+                keys: size, expiringKeys: min(ttls.keyCount, size), averageTTL: ttls.averageTTL(at: time),
+                hashesWithExpiringFields: min(ttls.hashCount, size))
+        }
+    }
+
+    /// Also takes the answer to `Query.databaseSizes`. Nil for any other outcome.
+    package init?(_ outcome: Outcome) {
+        let columns: [WritableKeyPath<Entry, Int64>] = Self.columns
+        guard case .integers(let numbers) = outcome, [Database.count, Database.count * columns.count].contains(numbers.count) else {
+            return nil
+        }
+        for (index, number) in numbers.enumerated() where number != 0 {
+            entries[index % Database.count][keyPath: columns[index / Database.count]] = number ?? 0
+        }
+    }
+
+    package var outcome: Outcome { .integers(Self.columns.flatMap { column -> [Int64?] in entries.map { $0[keyPath: column] } }) }
+
+    package var keyCount: Int64 { entries.reduce(0) { $0 &+ $1.keys } }
+
+    package mutating func add(_ other: KeyCounts) { for index in entries.indices { entries[index].add(other.entries[index]) } }
+}

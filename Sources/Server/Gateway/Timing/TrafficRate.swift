@@ -1,0 +1,23 @@
+import NIOCore
+
+/// The clients' traffic in KiB a second. It is the average between two calls of `INFO`, so that no request pays for it.
+struct TrafficRate {
+    private static let intervalMin: TimeAmount = .seconds(1)
+
+    private(set) var input: Double = 0
+    private(set) var output: Double = 0
+    private var last: GatewayCounters = GatewayCounters()
+    private var lastUptime: TimeAmount = .zero
+
+    mutating func update(_ counters: GatewayCounters, uptime: TimeAmount) {
+        let interval: TimeAmount = uptime - lastUptime
+        guard interval >= Self.intervalMin else { return }
+        let seconds: Double = Double(interval.nanoseconds) / 1e9
+        // After `CONFIG RESETSTAT` the counters begin at 0.
+        func rate(_ bytes: UInt64, _ earlier: UInt64) -> Double { Double(bytes < earlier ? bytes : bytes - earlier) / 1024 / seconds }
+        input = rate(counters.inputBytes, last.inputBytes)
+        output = rate(counters.outputBytes, last.outputBytes)
+        last = counters
+        lastUptime = uptime
+    }
+}
