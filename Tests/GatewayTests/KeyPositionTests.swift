@@ -22,7 +22,7 @@ import Testing
         "xread COUNT 1 BLOCK 0 STREAMS a b 0 0", "xreadgroup GROUP g c COUNT 1 NOACK STREAMS a b 0 0",
         "xreadgroup BLOCK 0 GROUP g c STREAMS a b > >", "sort a STORE b BY w GET p LIMIT 0 1 ALPHA", "sort a GET p STORE b STORE c DESC",
         "sort_ro a BY w GET p", "memory usage a SAMPLES 1", "eval s 2 a b c", "eval_ro s 2 a b c", "fcall f 2 a b c",
-        "fcall_ro f 2 a b c", "msetex 2 a 1 b 2 NX EX 1",
+        "fcall_ro f 2 a b c", "msetex 2 a 1 b 2 NX EX 1", "xdelex a IDS 1 1", "xackdel a g IDS 1 1",
     ]
 
     /// The leader parses these; `aStoredSearchNamesItsDestination` has those whose keys can move. Channels are no keys.

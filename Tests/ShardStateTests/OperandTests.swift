@@ -37,7 +37,8 @@ import Testing
         XGROUP SETID stream group 0 ENTRIESREAD 1, XGROUP DESTROY stream group, XGROUP CREATECONSUMER stream group bob, \
         XGROUP DELCONSUMER stream group ada, XREADGROUP GROUP group ada COUNT 2 STREAMS stream >, XREADGROUP GROUP group ada STREAMS stream 0, \
         XACK stream group 1-1, XPENDING stream group, XPENDING stream group - + 2, XCLAIM stream group bob 0 1-1 IDLE 3 RETRYCOUNT 2 FORCE, \
-        XAUTOCLAIM stream group bob 0 0 COUNT 1, DUMP stream
+        XAUTOCLAIM stream group bob 0 0 COUNT 1, DUMP stream, XDELEX stream DELREF IDS 1 1-1, XACKDEL stream group ACKED IDS 2 1-1 2-0, \
+        XTRIM stream MAXLEN 1 ACKED, XADD stream DELREF MAXLEN 1 * a b, SET string a IFNE b GET PX 5, DELEX string IFNE a, DIGEST string
         """.split(separator: ", ").map(String.init)
 
     private static func filled() throws -> Shard {

@@ -2,7 +2,7 @@
 package enum Catalog {
     private static let strings: [any DataOperation] = [
         SetString(), SetStrings(), Append(), SetRange(), GetAndDelete(), DeleteIfEqual(), Increment(), IncrementDecimal(), GetStrings(),
-        SetStringsWithTTL(), GetLength(), GetRange(), CompareStrings(),
+        SetStringsWithTTL(), GetLength(), GetRange(), CompareStrings(), GetDigest(), CompareAndSet(), CompareAndDelete(),
     ]
 
     private static let bitmaps: [any DataOperation] = [ChangeBits(), CombineBits(), ReadBits(), CountBits(), FindBit()]
@@ -39,7 +39,7 @@ package enum Catalog {
 
     private static let streams: [any DataOperation] = [
         StreamAdd(), StreamRemove(), StreamTrim(), StreamRange(), StreamRead(), StreamSetID(), StreamDescribe(), GroupSetID(),
-        GroupRemove(), ConsumerChange(), GroupRead(), GroupAcknowledge(), GroupPending(), GroupClaim(), GroupClaimNext(),
+        GroupRemove(), ConsumerChange(), GroupRead(), GroupAcknowledge(), GroupPending(), GroupClaim(), GroupClaimNext(), StreamDelete(),
     ]
 
     private static let dumps: [any DataOperation] = [Dump(), Restore()]

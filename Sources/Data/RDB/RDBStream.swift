@@ -70,11 +70,13 @@ extension RDBWriter {
 extension RDBReader {
     mutating func stream(_ type: RDBType, _ take: (RDBPiece) throws -> Void) throws {
         var count: Int = 0
+        var firstID: StreamID?
         for _ in 0..<(try length()) {
             try require(length() == 16)
             let (first, pack): (StreamID, [Bytes]) = try (wholeID(), listpack())
             let entries: [WholeStream.Entry] = pack.isEmpty && skippedByteCount != nil ? [] : try Self.entries(pack, from: first)
             count += entries.count
+            firstID = firstID ?? entries.first?.id
             if !entries.isEmpty { try take(.entries(entries)) }
         }
         try require(length() == count || skippedByteCount != nil)
@@ -85,7 +87,12 @@ extension RDBReader {
             _ = try id()
             (removed, addedCount) = (try id(), try length())
         }
-        let groups = try list { try $0.group(type) }
+        // The oldest form does not say how many entries a group has read. At both ends of the stream that is known nevertheless.
+        func readCount(upTo id: StreamID) -> UInt64 {
+            guard let firstID, id < last else { return addedCount }
+            return id < firstID ? 0 : id == firstID ? 1 : .max
+        }
+        let groups = try list { try $0.group(type, estimate: readCount) }
         if type.rawValue >= RDBType.streamWithProducers.rawValue { try skipProducers() }
         try take(.streamEnd(WholeStream(last: last, removed: removed, addedCount: addedCount, groups: groups)))
     }
@@ -140,10 +147,10 @@ extension RDBReader {
         return entries
     }
 
-    private mutating func group(_ type: RDBType) throws -> WholeStream.Group {
+    private mutating func group(_ type: RDBType, estimate: (StreamID) -> UInt64) throws -> WholeStream.Group {
         let name = try text()
         let last = try id()
-        let readCount = type == .oldStream ? .max : try length()
+        let readCount = type == .oldStream ? estimate(last) : try length()
         var pending: [StreamID: WholeStream.Delivery] = [:]
         for _ in 0..<(try length()) {
             let id = try wholeID()

@@ -50,8 +50,6 @@ struct ReplyComparison {
         case (.bulk, .bulk) where traits.contains(.decimal):
             guard let first = one.text.flatMap({ Double($0) }), let second = other.text.flatMap({ Double($0) }) else { return false }
             return abs(first - second) < 1e-12
-        // Only Redis names the key and the group.
-        case (.error, .error): return one.errorCode == "NOGROUP" && other.errorCode == "NOGROUP"
         default: return false
         }
     }

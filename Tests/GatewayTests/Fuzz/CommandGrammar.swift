@@ -5,7 +5,7 @@ import Fuzzing
 /// A word in lower case is a placeholder, `A|B` is a choice, and `[…]` is optional. A comma joins the words of one choice or option.
 enum CommandGrammar {
     private static let strings: String = """
-        SET str text [NX|XX|IFEQ,text] [GET] [EX,int|PX,int|EXAT,int|PXAT,int|KEEPTTL]; SETEX|PSETEX str int text; GET|GETDEL|STRLEN str
+        SET str text [NX|XX|IFEQ,text|IFNE,text] [GET] [EX,int|PX,int|EXAT,int|PXAT,int|KEEPTTL]; SETEX|PSETEX str int text; GET|GETDEL|STRLEN str
         GETEX str [EX,int|PXAT,int|PERSIST]; MSET|MSETNX str text str text; MGET|EXISTS|DEL str any any; APPEND|GETSET|DELIFEQ str text
         INCR|DECR str; INCRBY|DECRBY str int; INCRBYFLOAT str real; GETRANGE str int int; SETRANGE str int text
         LCS str str [LEN|IDX] [MINMATCHLEN,int] [WITHMATCHLEN]; SETBIT str int 0|1; GETBIT str int; BITCOUNT str [int,int] [BIT|BYTE]
@@ -18,6 +18,7 @@ enum CommandGrammar {
 
     private static let collections: String = """
         HSET hsh text text [text,text]; HGET|HDEL|HEXISTS|HSTRLEN|HMGET hsh text; HGETALL|HLEN|HVALS hsh; HINCRBY hsh text int
+        DELEX str [IFEQ,text|IFNE,text|IFDEQ,text|IFDNE,0123456789ABCDEF]; DIGEST str
         MSETEX 2 str text any text [NX|XX] [PX,int|PXAT,int|KEEPTTL]
         HINCRBYFLOAT hsh text real; HRANDFIELD hsh [int] [WITHVALUES]; HSCAN hsh int [MATCH,glob] [COUNT,int] [NOVALUES]
         HEXPIRE|HPEXPIRE|HEXPIREAT|HPEXPIREAT hsh int [NX|XX|GT|LT] FIELDS 2 text text; HTTL|HPEXPIRETIME|HPERSIST|HGETDEL hsh FIELDS 2 text text
@@ -44,6 +45,8 @@ enum CommandGrammar {
         XREADGROUP GROUP name name [COUNT,int] [BLOCK,int] [NOACK] STREAMS stream id|>; XACK stream name id id
         XPENDING stream name [IDLE,int] [id,id,int|-,+,int] [name]; XAUTOCLAIM stream name name int id [COUNT,int] [JUSTID]
         XCLAIM stream name name int id id [IDLE,int|TIME,int] [RETRYCOUNT,int] [FORCE] [JUSTID]
+        XDELEX stream [KEEPREF|DELREF|ACKED] IDS 2 id id; XACKDEL stream name [KEEPREF|DELREF|ACKED] IDS 2 id id
+        XTRIM stream MAXLEN,int|MINID,id DELREF|ACKED; XADD stream DELREF|ACKED MAXLEN,int|MINID,~,id * text text
         XINFO STREAM stream [FULL] [COUNT,int]; XINFO GROUPS stream; XINFO CONSUMERS stream name
         """
 

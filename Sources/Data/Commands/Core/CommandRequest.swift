@@ -45,7 +45,9 @@ package final class CommandParser: Sendable {
     /// A key or a channel as the client names it.
     package func name(_ arguments: Arguments, _ index: Int) throws(RequestError) -> Bytes {
         let count = arguments[index].count
-        guard count <= keyBytesMax else { throw RequestError("ERR key of \(count) bytes is over the limit of \(keyBytesMax) (key-bytes)") }
+        guard count <= keyBytesMax else {
+            throw RequestError(limit: "ERR key of \(count) bytes is over the limit of \(keyBytesMax) (key-bytes)")
+        }
         return arguments.copy(index)
     }
 
@@ -56,7 +58,7 @@ package final class CommandParser: Sendable {
 
     func checkValue(byteCount: Int) throws(RequestError) {
         guard byteCount > valueBytesMax else { return }
-        throw RequestError("ERR value of \(byteCount) bytes is over the limit of \(valueBytesMax) (value-bytes)")
+        throw RequestError(limit: "ERR value of \(byteCount) bytes is over the limit of \(valueBytesMax) (value-bytes)")
     }
 
     private func checkSize(of parsed: ParsedCommand) throws(RequestError) {
@@ -78,15 +80,17 @@ package final class CommandParser: Sendable {
         guard byteCount > commandBytesMax, !parsed.hasProcedureFallback else { return }
         let bytesMax = parsed.operation is Restore ? restoredBytesMax : commandBytesMax
         guard byteCount > bytesMax else { return }
-        throw RequestError("ERR a \(noun) of \(byteCount) bytes is over the limit of \(bytesMax): split it")
+        throw RequestError(limit: "ERR a \(noun) of \(byteCount) bytes is over the limit of \(bytesMax): split it")
     }
 }
 
 extension RequestError {
     package static let noDatabase: RequestError = RequestError(
-        "ERR DB index is out of range: there are databases 0 to \(Database.count - 1)")
+        limit: "ERR DB index is out of range: there are databases 0 to \(Database.count - 1)")
 
-    init(_ failure: CommandFailure) { self.init(failure.errorText) }
+    init(_ failure: CommandFailure) {
+        if failure == .valueTooLarge { self.init(limit: failure.errorText) } else { self.init(failure.errorText) }
+    }
 }
 
 /// The arguments of one request, as a command's parser reads them. The command's name has index 0.

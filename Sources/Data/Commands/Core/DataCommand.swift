@@ -104,6 +104,11 @@ package struct ReplyForm: Sendable {
         return .error("INDETERMINATE the outcome is not of the command's kind")
     }
 
+    /// The same form with the command's own error text for one failure.
+    func explaining(_ failure: CommandFailure, as text: @autoclosure @escaping @Sendable () -> String) -> ReplyForm {
+        ReplyForm { if case .failed(failure) = $0 { .error(text()) } else { make($0) } }
+    }
+
     package static func value(_ make: @escaping @Sendable (Bytes?) -> Reply?) -> ReplyForm {
         ReplyForm { if case .value(let value) = $0 { make(value) } else { nil } }
     }

@@ -14,7 +14,7 @@ package struct OperandCoder {
         /// For the layout of collections: fills the three lists, or takes from them.
         case collect, distribute
         case measure, findFirstKey, findKeys, findKeyUses
-        case anchor(time: UInt64)
+        case anchor(time: UInt64, zeroesPast: Bool)
     }
 
     /// The layout of collections. The tasks that find keys use it too.
@@ -151,7 +151,9 @@ package struct OperandCoder {
 
     /// 0 unlimited, 1 unchanged, 2 milliseconds or 3 a time since 1970, as u8; then, for the last two or in the layout of collections, an i64.
     mutating func timeToLive(_ timeToLive: inout TimeToLive) {
-        if case .anchor(let time) = task { timeToLive = timeToLive.anchored(at: time) }
+        if case .anchor(let time, let zeroesPast) = task {
+            timeToLive = zeroesPast && timeToLive.expiry(at: time) == nil ? .until(0) : timeToLive.anchored(at: time)
+        }
         var (form, amount): (UInt8, Int64) =
             switch timeToLive {
             case .unlimited: (0, 0)
@@ -287,8 +289,9 @@ extension DataOperation {
     package var byteCount: Int { visited(.measure).byteCount + (code.isCollection ? 16 : 4) }
 
     /// The same with its TTLs as times since 1970, so that it has the same effect whenever it is applied.
-    package func anchored(at time: UInt64) -> Self {
-        var (copy, coder) = (self, OperandCoder(.anchor(time: time), code))
+    /// With `zeroingPast`, a time that has passed becomes 0.
+    package func anchored(at time: UInt64, zeroingPast: Bool = false) -> Self {
+        var (copy, coder) = (self, OperandCoder(.anchor(time: time, zeroesPast: zeroingPast), code))
         copy.operands(&coder)
         return copy
     }

@@ -133,10 +133,10 @@ struct GeoCell: Hashable {
     }
 
     /// The cell and those around it: first the cell itself, then north, south, east, west, and the corners. Where the map is small, fewer.
-    var surroundings: [GeoCell] {
+    func surroundings(wrappingAtPoles: Bool) -> [GeoCell] {
         var cells: [GeoCell] = []
         for (east, north) in [(0, 0), (0, 1), (0, -1), (1, 0), (-1, 0), (1, 1), (-1, 1), (1, -1), (-1, -1)] {
-            let row = Int(row) + north
+            let row: Int = wrappingAtPoles ? (Int(row) + north + sideCount) % sideCount : Int(row) + north
             guard 0..<sideCount ~= row else { continue }
             // East of the easternmost cells are the westernmost.
             let column = (Int(column) + east + sideCount) % sideCount

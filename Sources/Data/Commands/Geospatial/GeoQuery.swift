@@ -102,7 +102,8 @@ struct GeoQuery: Equatable, Sendable {
                 if takesAny, matches.count == countMax { break search }
             }
         }
-        if order != .unsorted { matches.sort { order == .nearestFirst ? $0.distance < $1.distance : $0.distance > $1.distance } }
+        if order == .unsorted { return .success(Array(GeoOrder(of: area, around: origin).sorted(matches).prefix(countMax))) }
+        matches.sort { order == .nearestFirst ? $0.distance < $1.distance : $0.distance > $1.distance }
         return .success(Array(matches.prefix(countMax)))
     }
 }
@@ -146,6 +147,6 @@ extension GeoQuery.Area {
         while steps > 0, 2 * GeoPoint.longitudeMax / Double(1 << steps) < width || 2 * GeoPoint.latitudeMax / Double(1 << steps) < height {
             steps -= 1
         }
-        return GeoCell(of: center, steps: steps).surroundings
+        return GeoCell(of: center, steps: steps).surroundings(wrappingAtPoles: false)
     }
 }

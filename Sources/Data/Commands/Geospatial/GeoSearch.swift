@@ -27,15 +27,7 @@ struct GeoSearch: ReadOperation {
         DataCommand(
             name, arity: arity, mayStore ? .slowWrite + [.movableKeys] : [.readonly], keys: .reads, .geo, since: since,
             complexity: "O(N+log(M))", summary
-        ) { try parse($0, syntax, takesStoreOption: mayStore) }
-    }
-
-    /// Wrong arguments become a reply, so that a transaction goes on after them, as in Redis. A key that is too long aborts it, as for all commands.
-    fileprivate static func parse(_ request: CommandRequest, _ syntax: GeoRequest.Syntax, takesStoreOption: Bool) throws -> ParsedCommand {
-        _ = try request.keys(1..<(syntax == .searchAndStore ? 3 : 2))
-        do { return try GeoRequest(request, syntax, takesStoreOption: takesStoreOption).command(request.parser) } catch {
-            return .reply(.error(RequestError(thrown: error).text))
-        }
+        ) { try GeoRequest($0, syntax, takesStoreOption: mayStore).command($0.parser) }
     }
 
     var code: OperationCode { .collection(120, level: 3) }
@@ -68,7 +60,7 @@ struct GeoSearchStore: ComputedWrite {
     static let commands: [DataCommand] = .single(
         "geosearchstore", arity: -8, .slowWrite, keys: .storesFromOne, .geo, since: "6.2.0", complexity: "O(N+log(M))",
         "Stores the members in a circle or a box as a sorted set."
-    ) { try GeoSearch.parse($0, .searchAndStore, takesStoreOption: false) }
+    ) { try GeoRequest($0, .searchAndStore, takesStoreOption: false).command($0.parser) }
 
     var code: OperationCode { .collection(121, level: 3) }
     var needsProcedure: Bool { true }
@@ -182,7 +174,7 @@ private struct GeoRequest {
             throw RequestError("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices")
         }
         // Each candidate is held against every edge.
-        guard count <= 1024 else { throw RequestError("ERR a polygon may have 1024 vertices: simplify it") }
+        guard count <= 1024 else { throw RequestError(limit: "ERR a polygon may have 1024 vertices: simplify it") }
         area = .polygon(try (0..<count).map { _ in try options.point() })
     }
 

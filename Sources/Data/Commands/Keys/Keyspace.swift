@@ -30,7 +30,7 @@ extension DataCommand {
             let first = try $0.integer(1, from: .min, else: "ERR invalid first DB index")
             let second = try $0.integer(2, from: .min, else: "ERR invalid second DB index")
             guard Database(first) != nil, Database(second) != nil else { throw RequestError.noDatabase }
-            guard first == second else { throw RequestError("ERR databases can't be swapped here: SELECT the other one") }
+            guard first == second else { throw RequestError(limit: "ERR databases can't be swapped here: SELECT the other one") }
             return .reply(.ok)
         },
     ]

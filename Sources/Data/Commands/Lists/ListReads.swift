@@ -79,7 +79,9 @@ struct ListFind: ReadOperation {
         while let word = options.word() {
             let number = try options.integer()
             switch word {
-            case "RANK" where number == 0 || number == .min: throw rankIsZero
+            case "RANK" where number == .min:
+                throw RequestError("ERR value is out of range, value must between \(-Int64.max) and \(Int64.max)")
+            case "RANK" where number == 0: throw rankIsZero
             case "COUNT" where number < 0: throw RequestError("ERR COUNT can't be negative")
             case "MAXLEN" where number < 0: throw RequestError("ERR MAXLEN can't be negative")
             case "RANK": find.rank = number

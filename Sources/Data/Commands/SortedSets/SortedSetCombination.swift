@@ -39,18 +39,32 @@ struct SortedSetCombination: Equatable, Sendable {
         coder.require(weights.isEmpty || weights.count == keys.count, "the weights")
     }
 
-    fileprivate func sources(in rows: some ReadableRows) throws -> [Collection?] {
-        try keys.map { key in
+    /// The sets in the order in which their scores are combined.
+    fileprivate struct Sources {
+        let collections: [Collection?]
+        let weights: [Double]
+        let isFourthLevel: Bool
+    }
+
+    fileprivate func sources(in rows: some ReadableRows, _ context: OperationContext) throws -> Sources {
+        let collections: [Collection?] = try keys.map { key in
             guard let source = try rows.collection(of: key) else { return nil }
             guard source.kind == .sortedSet || source.kind == .set else { throw WrongKind() }
             return source
         }
+        let sizes: [UInt64] = collections.map { $0?.count ?? 0 }
+        var order: [Int] = Array(keys.indices)
+        // Redis goes from the smallest set to the largest, and the order decides how a sum is rounded.
+        if context.isFourthLevel, operation != .difference { order.sort { (sizes[$0], $0) < (sizes[$1], $1) } }
+        return Sources(
+            collections: order.map { collections[$0] }, weights: order.map { weights.isEmpty ? 1 : weights[$0].number },
+            isFourthLevel: context.isFourthLevel)
     }
 
-    func scores(in rows: some ReadableRows) throws -> [Bytes: Double] {
-        let sources = try sources(in: rows)
+    func scores(in rows: some ReadableRows, _ context: OperationContext) throws -> [Bytes: Double] {
+        let sources = try sources(in: rows, context)
         var scores: [Bytes: Double] = [:]
-        for (index, source) in operation.scanned(of: sources) {
+        for (index, source) in operation.scanned(of: sources.collections) {
             try rows.forEachElement(in: MemberSubkey.all, of: source) { element in
                 let member = MemberSubkey.member(element.subkey)
                 scores[member] = try score(of: element, at: index, after: scores[member], sources, in: rows)
@@ -62,19 +76,25 @@ struct SortedSetCombination: Equatable, Sendable {
 
     /// For a member of the scanned source at `index`, to which the scanned sources before have given `earlier`. Nil if the result lacks it.
     fileprivate func score(
-        of member: Element, at index: Int, after earlier: Double?, _ sources: [Collection?], in rows: some ReadableRows
+        of member: Element, at index: Int, after earlier: Double?, _ sources: Sources, in rows: some ReadableRows
     ) throws -> Double? {
         func adding(_ value: Bytes, _ index: Int, to earlier: Double?) -> Double {
             // A member of a set has the score 1.
-            let product = (sources[index]?.kind == .set ? 1 : Score(bytes: value).number) * (weights.isEmpty ? 1 : weights[index].number)
+            let product =
+                (sources.collections[index]?.kind == .set ? 1 : Score(bytes: value).number) * sources.weights[index]
+            // Redis takes 0 times infinity for 0 only in the first source of an intersection. Later it resets a sum, and is no extreme.
+            if product.isNaN, let earlier, operation == .intersection, sources.isFourthLevel { return aggregate == .sum ? 0 : earlier }
             let score = product.isNaN ? 0 : product
+            // Of 0 and -0, Redis keeps the first.
+            if let earlier, earlier == score, aggregate == .maximum, sources.isFourthLevel { return earlier }
             return earlier.map { aggregate.combine($0, score) } ?? score
         }
         guard operation == .intersection else {
-            return try operation.includes(member.subkey, of: sources, at: index, in: rows) ? adding(member.value, index, to: earlier) : nil
+            return try operation.includes(member.subkey, of: sources.collections, at: index, in: rows)
+                ? adding(member.value, index, to: earlier) : nil
         }
         var score: Double?
-        for case (let other, let source?) in sources.enumerated() {
+        for case (let other, let source?) in sources.collections.enumerated() {
             guard let value = other == index ? member.value : try rows.element(member.subkey, of: source) else { return nil }
             score = adding(value, other, to: score)
         }
@@ -117,12 +137,13 @@ struct SortedSetCombine: ReadOperation {
     mutating func operands(_ coder: inout OperandCoder) { combination.operands(&coder) }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
-        let scores = try combination.scores(in: rows)
+        let scores = try combination.scores(in: rows, context)
         if combination.countsOnly { return .integer(min(Int64(scores.count), combination.countLimit > 0 ? combination.countLimit : .max)) }
         var answer = BoundedAnswer()
-        for entry in scores.map({ RankIndex.entry(Score($0.value), $0.key) }).sorted(by: { $0.precedes($1) }) where !answer.isTooLong {
-            answer.append(RankIndex.member(entry))
-            answer.append(RankIndex.score(entry).text)
+        let sorted: [(key: Bytes, value: Double)] = scores.sorted { $0.value == $1.value ? $0.key.precedes($1.key) : $0.value < $1.value }
+        for (member, score) in sorted where !answer.isTooLong {
+            answer.append(member)
+            answer.append(Score(score).text)
         }
         return answer.outcome
     }
@@ -158,16 +179,16 @@ struct SortedSetStoreCombined: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         // A dictionary's order differs between replicas.
-        let scores = try combination.scores(in: rows).sorted { $0.key.precedes($1.key) }
+        let scores = try combination.scores(in: rows, context).sorted { $0.key.precedes($1.key) }
         return try rows.storeSortedSet(
             scores.map { ScoredMember(member: $0.key, score: Score($0.value)) }, at: destination, slot: context.slot)
     }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         if progress.phase == 0 { return try applyIfShort(&progress, to: &rows, in: context) }
-        let sources = try combination.sources(in: rows)
+        let sources = try combination.sources(in: rows, context)
         return try SortedSetDraft.proceed(&progress, for: destination, on: &rows, slot: context.slot) { draft, progress, rows in
-            try combination.operation.scanSources(sources, &progress, in: &rows) { member, index, rows in
+            try combination.operation.scanSources(sources.collections, &progress, in: &rows) { member, index, rows in
                 let old = try rows.element(member.subkey, of: draft.set.header).map(Score.init(bytes:))
                 guard let score = try combination.score(of: member, at: index, after: old?.number, sources, in: rows) else { return }
                 try draft.put(Score(score), at: member.subkey, insteadOf: old, in: &rows)

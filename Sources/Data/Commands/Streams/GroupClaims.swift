@@ -27,7 +27,10 @@ struct GroupClaim: WriteOperation {
     static let commands: [DataCommand] = .single(
         "xclaim", arity: -6, .fastRemoval, keys: .updates, .stream, tips: [.anyOutput], since: "5.0.0", complexity: "O(N)",
         "Gives entries to another consumer."
-    ) { .write(try parse($0), .tree) }
+    ) {
+        let claim: Self = try parse($0)
+        return .write(claim, .tree.naming(group: claim.group, orKeys: [claim.key]))
+    }
 
     /// `XCLAIM key group consumer milliseconds id … [IDLE milliseconds] [TIME milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]`
     private static func parse(_ request: CommandRequest) throws(RequestError) -> GroupClaim {
@@ -80,9 +83,10 @@ struct GroupClaim: WriteOperation {
         var claimed: [Outcome] = []
         var reads = SharedReads<StreamID, Outcome>()
         for id in ids {
-            guard case .claimed(let entry) = try claim(id, &open, &rows) else { continue }
+            guard case .claimed(let entry) = try claim(id, &open, &rows, in: context) else { continue }
             if let item = reads.value(of: id, byteCount: \.byteCount, read: { answer(for: entry) }) { claimed.append(item) }
         }
+        if context.isFourthLevel { try open.changeConsumer(consumer, in: &rows) { [now = rows.time] in $0.seenAt = now } }
         try open.stream.finish(in: &rows, slot: context.slot)
         return .items(claimed)
     }
@@ -94,7 +98,8 @@ struct GroupClaim: WriteOperation {
         case removed
     }
 
-    fileprivate func claim(_ id: StreamID, _ open: inout OpenGroup, _ rows: inout some Rows) throws -> Effect {
+    fileprivate func claim(_ id: StreamID, _ open: inout OpenGroup, _ rows: inout some Rows, in context: OperationContext) throws -> Effect
+    {
         let now = rows.time
         let old = try rows.delivery(id, of: group, in: open.stream.header)
         guard let entry = try rows.entry(id, of: open.stream.header) else {
@@ -111,11 +116,13 @@ struct GroupClaim: WriteOperation {
             open.state.pendingCount += 1
             try open.save(in: &rows)
         }
-        let count = deliveryCount.map(UInt64.init(clamping:)) ?? old.map { $0.count + (returnsOnlyIDs ? 0 : 1) } ?? 1
+        // In Redis, an entry that becomes pending by force has one delivery before the claim adds its own.
+        let oldCount: UInt64? = old?.count ?? (context.isFourthLevel ? 1 : nil)
+        let count = deliveryCount.map(UInt64.init(clamping:)) ?? oldCount.map { $0 + (returnsOnlyIDs ? 0 : 1) } ?? 1
         try open.addPending(id, StreamDelivery(time: deliveryTime(at: now), count: count, consumer: consumer), in: &rows)
         try open.changeConsumer(consumer, in: &rows) {
             $0.pendingCount += 1
-            if old != nil { ($0.seenAt, $0.activeAt) = (now, now) }
+            if old != nil || context.isFourthLevel { ($0.seenAt, $0.activeAt) = (now, now) }
         }
         return .claimed(entry)
     }
@@ -171,7 +178,10 @@ struct GroupClaimNext: WriteOperation {
     static let commands: [DataCommand] = .single(
         "xautoclaim", arity: -6, .fastRemoval, keys: .deletes, .stream, tips: [.anyOutput], since: "6.2.0", complexity: "O(N)",
         "Gives entries that are idle to another consumer."
-    ) { .write(try parse($0), .tree) }
+    ) {
+        let claim: Self = try parse($0)
+        return .write(claim, .tree.naming(group: claim.group, orKeys: [claim.key]))
+    }
 
     /// `XAUTOCLAIM key group consumer milliseconds start [COUNT count] [JUSTID]`
     private static func parse(_ request: CommandRequest) throws(RequestError) -> GroupClaimNext {
@@ -216,7 +226,7 @@ struct GroupClaimNext: WriteOperation {
         var claimed: [Outcome] = []
         var removed: [Bytes?] = []
         while claimed.count + removed.count < countMax, pending.startIndex < examinedMax, let id = pending.popFirst()?.streamID {
-            switch try claim.claim(id, &open, &rows) {
+            switch try claim.claim(id, &open, &rows, in: context) {
             case .claimed(let entry): claimed.append(claim.answer(for: entry))
             case .skipped: break
             case .removed: removed.append(id.text)

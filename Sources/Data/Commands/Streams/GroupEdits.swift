@@ -24,7 +24,10 @@ struct GroupSetID: WriteOperation {
 
     static let commands: [DataCommand] = [
         .xgroup("create", arity: -5, .insert, "Creates a group.") { .write(try parse($0, createsGroup: true), .ok) },
-        .xgroup("setid", arity: -5, .update, "Sets the last ID that a group has had.") { .write(try parse($0, createsGroup: false), .ok) },
+        .xgroup("setid", arity: -5, .update, "Sets the last ID that a group has had.") {
+            let change: GroupSetID = try parse($0, createsGroup: false)
+            return .write(change, .ok.naming(group: change.group, of: change.key))
+        },
     ]
 
     /// `XGROUP <CREATE | SETID> key group <id | $> [MKSTREAM] [ENTRIESREAD count]`
@@ -132,7 +135,9 @@ struct ConsumerChange: WriteOperation {
     ]
 
     private static func parse(_ request: CommandRequest, removes: Bool) throws -> ParsedCommand {
-        try .write(ConsumerChange(key: request.key(2), removes: removes, group: request.value(3), consumer: request.value(4)), .integer)
+        let change: ConsumerChange = try ConsumerChange(
+            key: request.key(2), removes: removes, group: request.value(3), consumer: request.value(4))
+        return .write(change, ReplyForm.integer.naming(group: change.group, of: change.key))
     }
 
     var code: OperationCode { .collection(removes ? 101 : 100) }

@@ -19,7 +19,9 @@ package struct GroupRead: WriteOperation {
     ) {
         let options = try StreamReadOptions($0, isForGroup: true)
         let read = options.read
-        let command = ParsedCommand.write(read, .entries(byStream: read.keys))
+        let form: ReplyForm = .entries(byStream: read.keys)
+        let command = ParsedCommand.write(
+            read, form.naming(group: read.group, orKeys: read.keys, suffix: " in XREADGROUP with GROUP option"))
         // Pending entries need no waiting.
         return read.readsPending ? command : options.blocking(command, for: .groupEntries(read.group))
     }
@@ -261,7 +263,10 @@ struct GroupPending: ReadOperation {
     static let commands: [DataCommand] = .single(
         "xpending", arity: -3, [.readonly], keys: .reads, .stream, tips: [.anyOutput], since: "5.0.0", complexity: "O(N)",
         "Returns what consumers still have to deal with."
-    ) { .read(try parse($0), .tree) }
+    ) {
+        let pending: GroupPending = try parse($0)
+        return .read(pending, .tree.naming(group: pending.group, orKeys: [pending.key]))
+    }
 
     /// `XPENDING key group [[IDLE milliseconds] start end count [consumer]]`
     private static func parse(_ request: CommandRequest) throws(RequestError) -> GroupPending {

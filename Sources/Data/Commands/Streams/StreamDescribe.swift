@@ -40,7 +40,7 @@ struct StreamDescribe: ReadOperation {
             "xinfo|\(name)", arity: arity, [.readonly], keys: .run(2, 2, [.readOnly, .access]), .stream, tips: tips, since: "5.0.0", summary
         ) {
             let describe = try parse($0)
-            return .read(describe, .items { describe.reply(to: $0) })
+            return .read(describe, .items { describe.reply(to: $0) }.naming(group: describe.group ?? [], of: describe.key))
         }
     }
 

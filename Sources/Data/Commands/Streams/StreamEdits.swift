@@ -22,18 +22,22 @@ struct StreamAdd: SteppedWrite {
         "xadd", arity: -5, .fastWrite, keys: .updates, .stream, tips: [.anyOutput], since: "5.0.0", "Adds an entry, and returns its ID."
     ) { .write(try parse($0), .value) }
 
-    /// `XADD key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value …`
+    /// `XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value …`
     private static func parse(_ request: CommandRequest) throws(RequestError) -> StreamAdd {
         var add = StreamAdd()
         var options = request.options(from: 2)
-        while true {
+        var policy: StreamReferences.Policy?
+        while options.hasMore, !request.isWord(options.index, "*") {
             if options.take("NOMKSTREAM") {
                 add.onlyIfExists = true
-            } else {
-                guard let trimming = try StreamTrimming(parsing: &options) else { break }
+            } else if let trimming = try StreamTrimming(parsing: &options) {
                 add.trimming = trimming
+            } else {
+                guard policy == nil, let named = options.take(StreamReferences.Policy.names) else { break }
+                policy = named
             }
         }
+        add.trimming.follow(policy)
         let fieldCount = options.remainingCount - 1
         guard fieldCount >= 2, fieldCount.isMultiple(of: 2) else { throw .wrongArity("xadd") }
         let text = request.arguments.text(options.index)
@@ -47,7 +51,8 @@ struct StreamAdd: SteppedWrite {
         return add
     }
 
-    var code: OperationCode { .collection(90) }
+    var code: OperationCode { trimming.policy == .keep ? .collection(90) : .collection(148, level: 4) }
+    var variants: [StreamAdd] { [StreamAdd(), StreamAdd(trimming: StreamTrimming(policy: .delete))] }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)
@@ -121,12 +126,7 @@ struct StreamRemove: WriteOperation {
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard var stream = try OpenCollection(existing: key, .stream, in: rows) else { return .integer(0) }
         let oldCount = stream.header.count
-        for id in ids {
-            guard let entry = try rows.entry(id, of: stream.header) else { continue }
-            try stream.remove(entry, from: &rows)
-            stream.header.count -= 1
-            if id > stream.header.streamState.removed { stream.header.streamState.removed = id }
-        }
+        for id in ids { _ = try stream.removeEntry(id, from: &rows) }
         try stream.finish(in: &rows, slot: context.slot)
         return .count(oldCount - stream.header.count)
     }

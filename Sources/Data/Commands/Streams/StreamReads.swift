@@ -129,7 +129,7 @@ struct StreamReadOptions {
             }
         }
         guard options.remainingCount.isMultiple(of: 2) else {
-            let choice = isForGroup ? "an ID or '>'" : "an ID, '+', or '$'"
+            let choice = isForGroup ? "an ID or '>'" : "an ID or '$'"
             throw RequestError("ERR Unbalanced '\(request.name)' list of streams: for each stream key \(choice) must be specified.")
         }
         guard hasGroup == isForGroup else { throw RequestError("ERR Missing GROUP option for XREADGROUP") }
@@ -137,7 +137,7 @@ struct StreamReadOptions {
         let keys = try request.keys(options.index..<firstID)
         // Each mention of a stream has an answer of its own, so a short request could ask for any amount of memory.
         guard keys.count <= Self.repetitionsMax || keys.count - Set(keys).count <= Self.repetitionsMax else {
-            throw RequestError("ERR the list of streams repeats keys more than \(Self.repetitionsMax) times: name each stream once")
+            throw RequestError(limit: "ERR the list of streams repeats keys more than \(Self.repetitionsMax) times: name each stream once")
         }
         read.keys = keys
         for index in firstID..<request.count { read.ids.append(try Self.id(request.arguments.text(index), isForGroup: isForGroup)) }

@@ -33,6 +33,19 @@ extension ReplyForm {
 
     static let tree: ReplyForm = .items { Reply(tree: .items($0)) }
 
+    /// For a command that does not tell a missing key from a missing group. The outcome does not say which of several keys it was.
+    func naming(group: Bytes, orKeys keys: [Key], suffix: String = "") -> ReplyForm {
+        explaining(.noGroup, as: "NOGROUP No such key \(Self.quoted(keys: keys)) or consumer group \(Self.quoted(group))\(suffix)")
+    }
+
+    /// For a command that has another error for a missing key.
+    func naming(group: Bytes, of key: Key) -> ReplyForm {
+        explaining(.noGroup, as: "NOGROUP No such consumer group \(Self.quoted(group)) for key name \(Self.quoted(keys: [key]))")
+    }
+
+    private static func quoted(_ name: Bytes) -> String { "'\(String(decoding: name, as: UTF8.self))'" }
+    private static func quoted(keys: [Key]) -> String { keys.map { quoted(Database.name(of: $0)) }.joined(separator: " or ") }
+
     static func entries(byStream keys: [Key]) -> ReplyForm {
         .items { streams in
             var pairs: [Reply] = []

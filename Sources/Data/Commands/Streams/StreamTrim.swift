@@ -11,11 +11,15 @@ struct StreamTrim: SteppedWrite {
         "Removes the oldest entries."
     ) {
         var options = $0.options(from: 2)
-        guard let trimming = try StreamTrimming(parsing: &options), !options.hasMore else { throw RequestError.syntax }
+        let policy: StreamReferences.Policy? = options.take(StreamReferences.Policy.names)
+        guard var trimming = try StreamTrimming(parsing: &options) else { throw RequestError.syntax }
+        trimming.follow(policy ?? options.take(StreamReferences.Policy.names))
+        guard !options.hasMore else { throw RequestError.syntax }
         return .write(StreamTrim(key: try $0.key(1), trimming: trimming), .integer)
     }
 
-    var code: OperationCode { .collection(92) }
+    var code: OperationCode { trimming.policy == .keep ? .collection(92) : .collection(149, level: 4) }
+    var variants: [StreamTrim] { [StreamTrim(), StreamTrim(trimming: StreamTrimming(policy: .delete))] }
     var onlyRemoves: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {
@@ -51,6 +55,14 @@ struct StreamTrimming: Equatable {
     var limit: Int64 = 0
     /// Removes only whole blocks, so that a stream of bounded length is not trimmed at every addition.
     var isInBlocks: Bool = false
+    var policy: StreamReferences.Policy = .keep
+
+    /// Takes the policy that a request has named. As in Redis, only `KEEPREF` trims by blocks.
+    mutating func follow(_ named: StreamReferences.Policy?) {
+        guard let named, named != .keep, rule != .keepAll else { return }
+        policy = named
+        isInBlocks = false
+    }
 
     mutating func operands(_ coder: inout OperandCoder) {
         var (form, threshold): (UInt8, StreamID) =
@@ -65,6 +77,7 @@ struct StreamTrimming: Equatable {
         rule = form == 0 ? .keepAll : form == 1 ? .length(threshold.milliseconds) : .before(threshold)
         coder.number(&limit)
         coder.flag(&isInBlocks)
+        if policy != .keep { coder.choice(&policy) }
     }
 
     /// Returns false if more steps are needed. `progress.count` is how many entries it has removed.
@@ -82,12 +95,34 @@ struct StreamTrimming: Equatable {
             countMax = allowed
         }
         guard countMax > 0 else { return true }
+        guard policy == .keep else { return try trim(&stream, upTo: countMax, in: range, &progress, &rows) }
         let least = isInBlocks ? Int(Self.entriesPerBlock) : 1
         let (oldest, isLast) = try progress.removals(in: range, of: stream.header, rows, limit: countMax, atLeast: least)
         let count = wholeBlocks(oldest.count, of: stream.header)
         for entry in oldest.prefix(count) { try stream.remove(entry, from: &rows) }
         stream.header.count -= UInt64(count)
         progress.count += count
+        return isLast
+    }
+
+    /// Passes over the entries that the policy keeps. The cursor spares the next step a second look at them.
+    private func trim(
+        _ stream: inout OpenCollection, upTo countMax: Int, in range: ElementRange, _ progress: inout WriteProgress, _ rows: inout some Rows
+    ) throws -> Bool {
+        let header: Collection = stream.header
+        let references: StreamReferences = try StreamReferences(policy, of: header, in: rows)
+        var oldest: [(id: StreamID, entry: ElementRemoval)] = []
+        let isLast: Bool = try progress.scan(range, of: header, in: rows, work: Work.write + references.work) { entry in
+            let id: StreamID = entry.streamID
+            if try references.allowsRemoval(of: id, from: header, in: rows) { oldest.append((id, ElementRemoval(entry))) }
+            return oldest.count < countMax && id < references.lastRemovable
+        }
+        for (id, entry) in oldest {
+            try references.release(id, of: &stream, in: &rows)
+            try stream.remove(entry, from: &rows)
+        }
+        stream.header.count -= UInt64(oldest.count)
+        progress.count += oldest.count
         return isLast
     }
 
@@ -98,7 +133,9 @@ struct StreamTrimming: Equatable {
         return max(0, count - Int((earlierCount &+ UInt64(count)) % UInt64(Self.entriesPerBlock)))
     }
 
-    var words: CommandText {
+    var words: CommandText { "\(ruleWords) \(policy.words)" }
+
+    private var ruleWords: CommandText {
         let isApproximate: Bool = isInBlocks || limit != 0
         switch rule {
         case .keepAll: return ""

@@ -78,7 +78,10 @@ enum BulkKind: CaseIterable {
                 BulkStep(read, [one] + entries(1..<3)), BulkStep(["XCLAIM", one, "g", "c", "0"] + blocks[0..<4], entries(1..<3)),
                 BulkStep(["XREADGROUP", "GROUP", "g", "c", "STREAMS", one, "0"], [one] + entries(1..<3)), copy,
                 BulkStep(["XACK", one, "g"] + blocks[1..<2], [count(1)]),
-                BulkStep(["XGROUP", "DELCONSUMER", one, "g", "c"], [count(1)]), BulkStep(["XGROUP", "DESTROY", other, "g"], ["1"]),
+                BulkStep(["XGROUP", "DELCONSUMER", one, "g", "c"], [count(1)]),
+                BulkStep(["XACKDEL", other, "g", "ACKED", "IDS", count(1)] + blocks[1..<2], blocks[1..<2].map { _ in "1" }),
+                BulkStep(["XDELEX", other, "ACKED", "IDS", count(2)] + blocks[2..<4], blocks[2..<4].map { _ in "2" }),
+                BulkStep(["XTRIM", other, "MAXLEN", "0", "ACKED"], ["0"]), BulkStep(["XGROUP", "DESTROY", other, "g"], ["1"]),
                 BulkStep(["XDEL", one] + blocks[3..<4], [count(1)]), BulkStep(listing, entries(1..<3)),
             ]
         case .strings:

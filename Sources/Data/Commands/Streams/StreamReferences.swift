@@ -1,0 +1,64 @@
+import Rows
+
+/// What the removal of entries does about the consumer groups that still refer to them.
+struct StreamReferences {
+    /// The numbers are part of the log's format.
+    enum Policy: UInt8 {
+        /// A removed entry stays pending.
+        case keep = 0
+        case delete = 1
+        /// An entry stays until every group has read and acknowledged it.
+        case onlyAcknowledged = 2
+
+        static let names: KeyValuePairs<StaticString, Policy> = ["KEEPREF": .keep, "DELREF": .delete, "ACKED": .onlyAcknowledged]
+
+        var words: CommandText { self == .keep ? "" : self == .delete ? "DELREF" : "ACKED" }
+    }
+
+    private let policy: Policy
+    /// The groups that have pending entries.
+    private let groups: [Bytes]
+    /// No entry after this ID may be removed.
+    let lastRemovable: StreamID
+
+    init(_ policy: Policy, of stream: Collection, in rows: some ReadableRows) throws {
+        let all: [(name: Bytes, state: StreamGroup)] = try policy == .keep ? [] : rows.groups(of: stream)
+        self.policy = policy
+        groups = all.filter { $0.state.pendingCount > 0 }.map(\.name)
+        lastRemovable = policy == .onlyAcknowledged ? all.map(\.state.last).min() ?? .last : .last
+    }
+
+    /// What the references to one entry cost.
+    var work: Int { groups.count * (policy == .delete ? OpenGroup.pendingWork : Work.lookUp) }
+
+    func allowsRemoval(of id: StreamID, from stream: Collection, in rows: some ReadableRows) throws -> Bool {
+        guard policy == .onlyAcknowledged else { return true }
+        return try id <= lastRemovable && groups.allSatisfy { try rows.delivery(id, of: $0, in: stream) == nil }
+    }
+
+    /// Takes the entry out of all groups, if the policy asks for that.
+    func release(_ id: StreamID, of stream: inout OpenCollection, in rows: inout some Rows) throws {
+        guard policy == .delete else { return }
+        for group in groups { _ = try stream.acknowledge(id, for: group, in: &rows) }
+    }
+}
+
+extension OpenCollection {
+    /// False if the group does not exist, or the entry is not pending in it.
+    mutating func acknowledge(_ id: StreamID, for group: Bytes, in rows: inout some Rows) throws -> Bool {
+        guard var open: OpenGroup = try OpenGroup(group, of: self, in: rows), try open.removePending(id, from: &rows) else { return false }
+        open.state.pendingCount = open.state.pendingCount.reduced(by: 1)
+        try open.save(in: &rows)
+        self = open.stream
+        return true
+    }
+
+    /// False if the stream has no such entry.
+    mutating func removeEntry(_ id: StreamID, from rows: inout some Rows) throws -> Bool {
+        guard let entry: Element = try rows.entry(id, of: header) else { return false }
+        try remove(entry, from: &rows)
+        header.count -= 1
+        if id > header.streamState.removed { header.streamState.removed = id }
+        return true
+    }
+}
