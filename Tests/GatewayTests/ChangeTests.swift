@@ -176,6 +176,8 @@ import Testing
         broadcast.gateway.changed(change("other", .string("set")))
         #expect(try broadcast.received() == invalidated("user:1"))
         #expect(try broadcast.ask("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "us").hasPrefix("-ERR Prefix 'us' overlaps"))
+        let repeated = try broadcast.ask("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "y", "PREFIX", "x", "PREFIX", "y")
+        #expect(repeated.hasPrefix("-ERR Prefix 'y' overlaps with another provided prefix 'y'"))
         let optIn = try tracker()
         #expect(try optIn.ask("CLIENT", "TRACKING", "ON", "OPTIN") == "+OK\r\n")
         #expect(try optIn.ask("CLIENT", "TRACKING", "ON", "OPTOUT").hasPrefix("-ERR You can't switch OPTIN/OPTOUT"))

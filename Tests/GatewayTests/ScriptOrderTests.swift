@@ -28,6 +28,24 @@ import Testing
         #expect(try ScriptShard().evaluate(script).reply == ":2\r\n")
     }
 
+    @Test(arguments: [
+        ("return redis.call('WAIT', 1, 0)", ":0\r\n"), ("return redis.call('WAITAOF', 1, 1, 0)", "*2\r\n:0\r\n:0\r\n"),
+        ("return select(2, pcall(server.log)):sub(5, 14) .. select(2, pcall(redis.log)):sub(5, 13)", "$19\r\nserver.logredis.log\r\n"),
+        ("return select('#', unpack({}, -2147483648, -2147483646))", ":3\r\n"),
+        ("redis.call('RPUSH', 'l', 1, '', -1) return redis.call('SORT', 'l')[2]", "$0\r\n\r\n"),
+        ("redis.call('ZADD', 's', 'inf', 'a') return redis.call('ZINTER', 2, 's', 's', 'WEIGHTS', 1, 0, 'WITHSCORES')[2]", "$1\r\n0\r\n"),
+        (
+            """
+            redis.call('XADD', 's', 1, 'f', 1) redis.call('XGROUP', 'CREATE', 's', 'g', 0)
+            redis.call('XCLAIM', 's', 'g', 'c', 0, 1, 'FORCE') redis.call('XCLAIM', 's', 'g', 'd', 0, 9)
+            return {redis.call('XPENDING', 's', 'g', '-', '+', 1)[1][4], #redis.call('XINFO', 'CONSUMERS', 's', 'g')}
+            """, "*2\r\n:2\r\n:2\r\n"
+        ),
+    ])
+    func rareCasesAreAnsweredAsInRedis(script: String, reply: String) throws {
+        #expect(try ScriptShard().evaluate(script).reply == reply)
+    }
+
     @Test func flushingOneDatabaseDoesNotHideWhatTheScriptWroteToAnother() throws {
         let script = "redis.call('SELECT', 1) redis.call('SET', 'b', 1) redis.call('SELECT', 0) return redis.pcall('FLUSHDB')"
         #expect(try ScriptShard().evaluate(script).reply.hasPrefix("-ERR a script can't empty one database"))

@@ -72,7 +72,7 @@ import Testing
         _ = try client.ask("HELLO", "3")
         #expect(try client.ask("SUBSCRIBE", "a") == ">3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n")
         #expect(try client.ask("SET", "x", "1") == "+OK\r\n")
-        #expect(try client.ask("PUBLISH", "a", "x") == ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n:1\r\n")
+        #expect(try client.ask("PUBLISH", "a", "x") == ":1\r\n>3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n")
     }
 
     /// Whoever is told of a write finds it.
@@ -115,7 +115,9 @@ import Testing
             #expect(try client.received() == (isOvertaken ? "" : message("message", "a", "done")))
         }
         _ = try publisher.ask("MULTI")
-        #expect(try publisher.ask("SUBSCRIBE", "a") == "-ERR SUBSCRIBE can't be part of a transaction\r\n")
+        #expect(try publisher.ask("SUBSCRIBE", "a") == "+QUEUED\r\n")
+        _ = try publisher.ask("PUBLISH", "a", "own")
+        #expect(try publisher.ask("EXEC") == "*2\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n:2\r\n" + message("message", "a", "own"))
     }
 
     @Test func aSubscriberThatTakesNothingIsToldAndCutOff() throws {

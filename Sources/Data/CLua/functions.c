@@ -29,8 +29,8 @@ static int find(lua_State *lua, const char *name) {
     return 0;
 }
 
-static int refuse(lua_State *lua, const char *text) {
-    lua_pushstring(lua, text);
+static int refuse(lua_State *lua, const char *format) {
+    withTableName(lua, format);
     return lua_error(lua);
 }
 
@@ -40,19 +40,19 @@ static int takeNamed(lua_State *lua) {
     for (lua_pushnil(lua); lua_next(lua, 1); lua_pop(lua, 1)) {
         const char *name = lua_type(lua, -2) == LUA_TSTRING ? lua_tostring(lua, -2) : "";
         if (strcmp(name, "function_name") == 0) {
-            if (lua_type(lua, -1) != LUA_TSTRING) return refuse(lua, "function_name argument given to redis.register_function must be a string");
+            if (lua_type(lua, -1) != LUA_TSTRING) return refuse(lua, "function_name argument given to %s.register_function must be a string");
             lua_pushvalue(lua, -1);
             lua_setfield(lua, fields, "name");
         } else if (strcmp(name, "description") == 0) {
-            if (lua_type(lua, -1) != LUA_TSTRING) return refuse(lua, "description argument given to redis.register_function must be a string");
+            if (lua_type(lua, -1) != LUA_TSTRING) return refuse(lua, "description argument given to %s.register_function must be a string");
             lua_pushvalue(lua, -1);
             lua_setfield(lua, fields, "description");
         } else if (strcmp(name, "callback") == 0) {
-            if (!lua_isfunction(lua, -1)) return refuse(lua, "callback argument given to redis.register_function must be a function");
+            if (!lua_isfunction(lua, -1)) return refuse(lua, "callback argument given to %s.register_function must be a function");
             lua_pushvalue(lua, -1);
             lua_setfield(lua, fields, "callback");
         } else if (strcmp(name, "flags") == 0) {
-            if (!lua_istable(lua, -1)) return refuse(lua, "flags argument to redis.register_function must be a table representing function flags");
+            if (!lua_istable(lua, -1)) return refuse(lua, "flags argument to %s.register_function must be a table representing function flags");
             for (int index = 1; index <= (int)lua_objlen(lua, -1); index++) {
                 charge(lua, 5);
                 lua_rawgeti(lua, -1, index);
@@ -68,7 +68,7 @@ static int takeNamed(lua_State *lua) {
                 lua_pop(lua, 1);
             }
         } else {
-            return refuse(lua, "unknown argument given to redis.register_function");
+            return refuse(lua, "unknown argument given to %s.register_function");
         }
     }
     return 0;
@@ -77,17 +77,17 @@ static int takeNamed(lua_State *lua) {
 /// `redis.register_function(name, callback)`, or with a table of named arguments
 static int registerFunction(lua_State *lua) {
     int count = lua_gettop(lua);
-    if (count < 1 || count > 2) return refuse(lua, "wrong number of arguments to redis.register_function");
+    if (count < 1 || count > 2) return refuse(lua, "wrong number of arguments to %s.register_function");
     if (count == 1 && !lua_istable(lua, 1)) {
         return refuse(
-            lua, "calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).");
+            lua, "calling %s.register_function with a single argument is only applicable to Lua table (representing named arguments).");
     }
     lua_newtable(lua);
     if (count == 1) {
         takeNamed(lua);
     } else {
-        if (lua_type(lua, 1) != LUA_TSTRING) return refuse(lua, "first argument to redis.register_function must be a string");
-        if (!lua_isfunction(lua, 2)) return refuse(lua, "second argument to redis.register_function must be a function");
+        if (lua_type(lua, 1) != LUA_TSTRING) return refuse(lua, "first argument to %s.register_function must be a string");
+        if (!lua_isfunction(lua, 2)) return refuse(lua, "second argument to %s.register_function must be a function");
         lua_pushvalue(lua, 1);
         lua_setfield(lua, -2, "name");
         lua_pushvalue(lua, 2);
@@ -95,13 +95,13 @@ static int registerFunction(lua_State *lua) {
     }
     lua_getfield(lua, -1, "name");
     const char *name = lua_tostring(lua, -1);
-    if (!name) return refuse(lua, "redis.register_function must get a function name argument");
+    if (!name) return refuse(lua, "%s.register_function must get a function name argument");
     charge(lua, 20 + lua_objlen(lua, -1));
     if (!isName(name) || strlen(name) != lua_objlen(lua, -1)) {
         return refuse(lua, "Function names can only contain letters, numbers, or underscores(_) and must be at least one character long");
     }
     lua_getfield(lua, -2, "callback");
-    if (lua_isnil(lua, -1)) return refuse(lua, "redis.register_function must get a callback argument");
+    if (lua_isnil(lua, -1)) return refuse(lua, "%s.register_function must get a callback argument");
     lua_pop(lua, 1);
     pushRegistered(lua);
     if (find(lua, name)) return refuse(lua, "Function already exists in the library");
@@ -110,37 +110,46 @@ static int registerFunction(lua_State *lua) {
     return 0;
 }
 
-/// Moves a field of the table on top of the stack into the registry, or back.
+/// Moves a field that both tables have into the registry, or back.
 static void moveField(lua_State *lua, const char *field, int key, int isBack) {
-    if (isBack) {
-        lua_rawgeti(lua, LUA_REGISTRYINDEX, key);
-    } else {
-        lua_getfield(lua, -1, field);
-        lua_rawseti(lua, LUA_REGISTRYINDEX, key);
-        lua_pushnil(lua);
+    for (int index = 0; index < tableNameCount; index++) {
+        lua_getglobal(lua, tableNames[index]);
+        if (isBack) {
+            lua_rawgeti(lua, LUA_REGISTRYINDEX, key);
+        } else {
+            lua_getfield(lua, -1, field);
+            lua_rawseti(lua, LUA_REGISTRYINDEX, key);
+            lua_pushnil(lua);
+        }
+        lua_setfield(lua, -2, field);
+        lua_pop(lua, 1);
     }
-    lua_setfield(lua, -2, field);
+}
+
+/// A library that loads can register functions, and can't call commands.
+static void setLoading(lua_State *lua, int isLoading) {
+    moveField(lua, "call", callKey, !isLoading);
+    moveField(lua, "pcall", protectedCallKey, !isLoading);
+    for (int index = 0; index < tableNameCount; index++) {
+        lua_getglobal(lua, tableNames[index]);
+        if (isLoading) {
+            lua_pushstring(lua, tableNames[index]);
+            lua_pushcclosure(lua, registerFunction, 1);
+        } else {
+            lua_pushnil(lua);
+        }
+        lua_setfield(lua, -2, "register_function");
+        lua_pop(lua, 1);
+    }
 }
 
 void beginLoading(lua_State *lua) {
     lua_newtable(lua);
     lua_rawseti(lua, LUA_REGISTRYINDEX, functionsKey);
-    lua_getglobal(lua, "redis");
-    moveField(lua, "call", callKey, 0);
-    moveField(lua, "pcall", protectedCallKey, 0);
-    lua_pushcfunction(lua, registerFunction);
-    lua_setfield(lua, -2, "register_function");
-    lua_pop(lua, 1);
+    setLoading(lua, 1);
 }
 
-void endLoading(lua_State *lua) {
-    lua_getglobal(lua, "redis");
-    moveField(lua, "call", callKey, 1);
-    moveField(lua, "pcall", protectedCallKey, 1);
-    lua_pushnil(lua);
-    lua_setfield(lua, -2, "register_function");
-    lua_pop(lua, 1);
-}
+void endLoading(lua_State *lua) { setLoading(lua, 0); }
 
 int pushFunction(lua_State *lua, const char *name) {
     pushRegistered(lua);

@@ -94,6 +94,10 @@ int openBits(lua_State *lua);
 int openStruct(lua_State *lua);
 int openMessagePack(lua_State *lua);
 void openRedis(lua_State *lua);
+enum { tableNameCount = 2 };
+extern const char *const tableNames[tableNameCount];
+/// Pushes and returns a text in which `%s` stands for the table through which the script has called the running function.
+const char *withTableName(lua_State *lua, const char *format);
 
 /// While a library is loaded, `redis` registers functions, and reaches no keys.
 void beginLoading(lua_State *lua);

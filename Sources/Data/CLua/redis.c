@@ -2,7 +2,11 @@
 #include <math.h>
 #include <string.h>
 
-/// The table `redis`, through which scripts reach the store.
+/// The table `redis`, through which scripts reach the store. Valkey calls it `server`.
+
+const char *const tableNames[tableNameCount] = {"redis", "server"};
+
+const char *withTableName(lua_State *lua, const char *format) { return lua_pushfstring(lua, format, lua_tostring(lua, lua_upvalueindex(1))); }
 
 static int fail(lua_State *lua, const char *text) {
     lua_createtable(lua, 0, 1);
@@ -93,7 +97,7 @@ static int redisProtectedCall(lua_State *lua) { return call(lua, 0); }
 static int redisLog(lua_State *lua) {
     ScriptMachine *machine = machineOf(lua);
     int count = lua_gettop(lua);
-    if (count < 2) return fail(lua, "ERR redis.log() requires two arguments or more.");
+    if (count < 2) return fail(lua, withTableName(lua, "ERR %s.log() requires two arguments or more."));
     if (!lua_isnumber(lua, 1)) return fail(lua, "ERR First argument must be a number (log level).");
     int level = (int)lua_tointeger(lua, 1);
     if (level < 0 || level > 3) return fail(lua, "ERR Invalid log level.");
@@ -150,7 +154,7 @@ static int redisErrorReply(lua_State *lua) {
 static int redisStatusReply(lua_State *lua) { return reply(lua, "ok"); }
 
 static int redisSetVersion(lua_State *lua) {
-    if (lua_gettop(lua) != 1) return fail(lua, "ERR redis.setresp() requires one argument.");
+    if (lua_gettop(lua) != 1) return fail(lua, withTableName(lua, "ERR %s.setresp() requires one argument."));
     int version = (int)lua_tonumber(lua, 1);
     if (version != 2 && version != 3) return fail(lua, "ERR RESP version must be 2 or 3.");
     machineOf(lua)->scriptVersion = version;
@@ -161,6 +165,11 @@ static int redisSetVersion(lua_State *lua) {
 static int redisReplicateCommands(lua_State *lua) {
     lua_pushboolean(lua, 1);
     return 1;
+}
+
+/// Only checks its argument, since every write is replicated.
+static int redisSetReplication(lua_State *lua) {
+    return lua_gettop(lua) == 1 ? 0 : fail(lua, withTableName(lua, "ERR %s.set_repl() requires one argument."));
 }
 
 static int redisIgnore(lua_State *lua) {
@@ -178,29 +187,33 @@ static int redisMay(lua_State *lua) {
     if (!arguments) return fail(lua, "ERR Lua redis lib command arguments must be strings or integers");
     if (!fitInMemory(machine, arguments, count)) return fail(lua, "ERR the command's arguments are longer than a script's memory");
     int answer = machine->host.mayCall(machine->host.owner, arguments, (size_t)count);
-    if (answer == -1) return fail(lua, "ERR Invalid command passed to redis.acl_check_cmd()");
-    if (answer == -2) return fail(lua, "ERR Wrong number of args for redis.acl_check_cmd()");
+    if (answer == -1) return fail(lua, withTableName(lua, "ERR Invalid command passed to %s.acl_check_cmd()"));
+    if (answer == -2) return fail(lua, withTableName(lua, "ERR Wrong number of args for %s.acl_check_cmd()"));
     lua_pushboolean(lua, answer);
     return 1;
 }
 
-void openRedis(lua_State *lua) {
+static void openTable(lua_State *lua, const char *name) {
     const luaL_Reg functions[] = {
         {"call", redisCall}, {"pcall", redisProtectedCall}, {"log", redisLog}, {"sha1hex", redisHash}, {"error_reply", redisErrorReply},
         {"status_reply", redisStatusReply}, {"setresp", redisSetVersion}, {"replicate_commands", redisReplicateCommands},
-        {"set_repl", redisIgnore}, {"breakpoint", redisIgnore}, {"debug", redisIgnore}, {"acl_check_cmd", redisMay}, {NULL, NULL}};
+        {"set_repl", redisSetReplication}, {"breakpoint", redisIgnore}, {"debug", redisIgnore}, {"acl_check_cmd", redisMay}, {NULL, NULL}};
     const struct {
         const char *name;
         int value;
     } numbers[] = {{"LOG_DEBUG", 0}, {"LOG_VERBOSE", 1}, {"LOG_NOTICE", 2}, {"LOG_WARNING", 3}, {"REPL_NONE", 0}, {"REPL_AOF", 1},
                    {"REPL_SLAVE", 2}, {"REPL_REPLICA", 2}, {"REPL_ALL", 3}, {"REDIS_VERSION_NUM", 0x070200}};
-    luaL_register(lua, "redis", functions);
+    lua_pushstring(lua, name);
+    luaL_openlib(lua, name, functions, 1);
     for (size_t index = 0; index < sizeof numbers / sizeof *numbers; index++) {
         lua_pushinteger(lua, numbers[index].value);
         lua_setfield(lua, -2, numbers[index].name);
     }
     lua_pushliteral(lua, "7.2.0");
     lua_setfield(lua, -2, "REDIS_VERSION");
-    // Valkey's name for it.
-    lua_setglobal(lua, "server");
+    lua_pop(lua, 1);
+}
+
+void openRedis(lua_State *lua) {
+    for (int index = 0; index < tableNameCount; index++) openTable(lua, tableNames[index]);
 }

@@ -1,5 +1,5 @@
 #include "machine.h"
-#include <math.h>
+#include <limits.h>
 #include <string.h>
 
 // MARK: Tables that scripts can't change
@@ -216,7 +216,7 @@ static int unpackTable(lua_State *lua) {
     double last = lua_isnoneornil(lua, 3) ? (double)lua_objlen(lua, 1) : luaL_checknumber(lua, 3);
     if (first > last) return 0;
     double count = last - first + 1;
-    if (!(count >= 1 && count < 1e6 && fabs(first) < 1e9) || !lua_checkstack(lua, (int)count)) {
+    if (!(count >= 1 && count < 1e6 && first >= INT_MIN && last <= INT_MAX) || !lua_checkstack(lua, (int)count)) {
         return luaL_error(lua, "too many results to unpack");
     }
     charge(lua, (size_t)count);

@@ -65,7 +65,7 @@ extension StagedRows {
         var effects: [AnyWrite] = writes.filter(\.isFlush).map(\.erased)
         let flushed: Set<Database?> = Set(writes.compactMap { $0 as? Flush }.map(\.database))
         for (key, row) in changedRows {
-            let events: [KeyEvent] = lastWrites[key].map { row == nil ? $0.events(forRemoved: key) : $0.events(for: key) } ?? []
+            let events: [KeyEvent] = lastWrites[key]?.events(of: key, isRemoved: row == nil, at: time) ?? []
             let isFlushed: Bool = flushed.contains(nil) || flushed.contains(Database(of: key))
             let formerID: UInt64? = try !isFlushed && found.state(of: key)?.kind != nil ? found.collection(of: key)?.id : nil
             effects += try PutRow.all(for: key, in: self, formerID: formerID, events: knownEvents[key] ?? events).map(\.erased)

@@ -42,13 +42,15 @@ package enum LoadedLibrary: Sendable {
         let line = String(decoding: source.dropFirst(2).prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
         let words = line.split(whereSeparator: \.isWhitespace)
         guard let engine = words.first, engine.lowercased() == "lua" else {
-            throw RequestError("ERR Engine '\(words.first ?? "")' not found")
+            throw RequestError("ERR Engine '\(line.prefix { !$0.isWhitespace })' not found")
         }
         var name: Substring?
         for word in words.dropFirst() {
             guard word.lowercased().hasPrefix("name=") else { throw RequestError("ERR Invalid metadata value given: \(word)") }
             guard name == nil else { throw RequestError("ERR Invalid metadata value, name argument was given multiple times") }
-            name = word.dropFirst(5)
+            let given: Substring = word.dropFirst(5)
+            let isQuoted: Bool = given.count >= 2 && given.first == given.last && (given.first == "\"" || given.first == "'")
+            name = isQuoted ? given.dropFirst().dropLast() : given
         }
         guard let name else { throw RequestError("ERR Library name was not given") }
         guard !name.isEmpty, name.allSatisfy({ $0.isASCII && ($0 == "_" || $0.isLetter || $0.isNumber) }) else {

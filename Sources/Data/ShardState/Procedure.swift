@@ -79,6 +79,15 @@ package struct Procedure: Hashable, Sendable {
     /// The hash of its script, or the name of its function. Nil for a transaction.
     package var name: Bytes? { isTransaction ? nil : requests.first?.dropFirst().first }
 
+    /// Whether a request of its transaction selects another database. A leader below feature level 4 would stay in the first one.
+    var changesDatabase: Bool {
+        isTransaction
+            && requests.contains { request in
+                request.count == 2 && request[0].lazy.map { $0 | 0x20 }.elementsEqual("select".utf8)
+                    && !request[1].elementsEqual(String(database.number).utf8)
+            }
+    }
+
     /// What a leader is sent first. If it lacks a script, it refuses, and the next attempt has the sources.
     package var firstAttempt: Procedure {
         var procedure = self

@@ -92,8 +92,15 @@ package struct CopiedArguments: Sendable {
 package struct RequestError: Error, Hashable {
     /// The error's code and its text.
     package let text: String
+    /// The request is well formed, and meets a limit that Redis does not have.
+    package private(set) var isLimit: Bool = false
 
     package init(_ text: String) { self.text = text }
+
+    package init(limit text: String) {
+        self.text = text
+        isLimit = true
+    }
 
     /// For closures, whose thrown type is not inferred.
     package init(thrown error: any Error) { self = error as? RequestError ?? RequestError("ERR \(error)") }

@@ -222,6 +222,8 @@ final class PipelineOrder {
             return handler.completed(sequence, reply, isQuery: false)
         }
         if let reads = answer.reads { handler.replies.ring.waitingSlot(sequence)?.tracked?.scriptKeys = reads.keys }
+        let wasHolding: Bool = handler.replies.holdPushes()
+        defer { if !wasHolding { handler.replies.releasePushes() } }
         for publication in answer.publications { _ = handler.gateway.publish(publication) }
         handler.order.estimate.observe(answer.reply.count)
         if handler.transactions.completesTransaction(sequence, with: answer.reply) { return }

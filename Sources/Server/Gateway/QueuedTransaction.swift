@@ -1,4 +1,5 @@
 import Commands
+import Hashing
 import RESP
 import Rows
 import ShardState
@@ -19,9 +20,23 @@ struct QueuedTransaction {
         var isDeferred: Bool { if case .publication = self { true } else { usesConnection } }
     }
 
-    private(set) var requests: [CopiedArguments] = []
-    /// The requests as the client sent them, for the ACL checks. `EVAL` has become `EVALSHA` in `requests`.
-    private(set) var sentRequests: [CopiedArguments] = []
+    struct Request {
+        /// `EVAL` has become `EVALSHA` here.
+        let arguments: CopiedArguments
+        /// As the client sent it, for the ACL checks.
+        let sent: CopiedArguments
+        /// The database that is selected when the request runs.
+        let database: Database
+        /// What is wrong with the arguments. As in Redis, `EXEC` answers with that, and carries out the other requests.
+        let error: RequestError?
+    }
+
+    private(set) var requests: [Request] = []
+    /// The database of the next request. The connection follows a `SELECT` only after the commit.
+    var database: Database
+    /// The sources that `SCRIPT LOAD` has queued, by their hashes.
+    private(set) var loadedScripts: [Bytes: Bytes] = [:]
+    var subscribes: Bool = false
     /// The scripts that the requests call, each once.
     private(set) var sources: [Procedure.Source] = []
     private var hashes: Set<Bytes> = []
@@ -37,6 +52,10 @@ struct QueuedTransaction {
     /// A command was refused, so `EXEC` carries nothing out.
     var isAborted = false
 
+    init(in database: Database) { self.database = database }
+
+    mutating func load(script source: Bytes) { if !isAborted { loadedScripts[SHA1.hexadecimal(source)] = source } }
+
     mutating func append(_ request: ProcedureRequest, sentAs sent: CopiedArguments) {
         append(CopiedArguments(request.words), sentAs: sent, keys: request.keys, isScript: true)
         guard let source = request.source, !isAborted, hashes.insert(source.hash).inserted else { return }
@@ -45,13 +64,14 @@ struct QueuedTransaction {
         if let text = source.text, text.count > sent.byteCount { byteCount += text.count }
     }
 
-    mutating func append(_ request: CopiedArguments, sentAs sent: CopiedArguments? = nil, keys: [[UInt8]], isScript: Bool = false) {
+    mutating func append(
+        _ request: CopiedArguments, sentAs sent: CopiedArguments? = nil, keys: [[UInt8]], isScript: Bool = false, error: RequestError? = nil
+    ) {
         // An aborted transaction keeps no further request, or its memory would have no limit.
         if !isAborted {
-            requests.append(request)
-            sentRequests.append(sent ?? request)
+            requests.append(Request(arguments: request, sent: sent ?? request, database: database, error: error))
+            self.keys += keys
         }
-        if !isAborted { self.keys += keys }
         byteCount += (sent ?? request).byteCount + 16
         if isScript { hasScripts = true }
     }

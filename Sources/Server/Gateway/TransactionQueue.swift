@@ -8,7 +8,7 @@ import ShardState
 
 extension RequestError {
     static func notInTransaction(_ command: String) -> RequestError {
-        RequestError("ERR \(command.uppercased()) can't be part of a transaction")
+        RequestError(limit: "ERR \(command.uppercased()) can't be part of a transaction")
     }
 }
 
@@ -21,29 +21,10 @@ struct TransactionQueue {
     func enqueue(_ command: CommandSpecification, _ arguments: Arguments) -> Action {
         do throws(RequestError) {
             guard !command.flags.contains(.noMulti) else { throw RequestError("ERR Command not allowed inside a transaction") }
-            if case .evaluate(let reference)? = command.scriptRole {
-                try enqueueScript(arguments, reference)
-            } else if case .callFunction? = command.scriptRole {
-                let keys = try FunctionCommands.keys(arguments, client, gateway)
-                try checkOwned(keys)
-                client.transaction?.append(CopiedArguments(arguments), keys: keys, isScript: true)
-            } else {
-                let parsed = try parse(command, arguments)
-                if case .keyspace? = parsed { client.transaction?.concernsAllKeys = true }
-                if (parsed?.operation as? Flush) != nil { client.transaction?.concernsAllKeys = true }
-                if case .keyspace(let read, _, _)? = parsed, needsProcedure(read) {
-                    client.transaction?.append(CopiedArguments(arguments), keys: [], isScript: true)
-                } else if let keys = parsed.flatMap({ gateway.keysForProcedure($0, isInTransaction: true) }) {
-                    try checkOwned(keys)
-                    client.transaction?.append(CopiedArguments(arguments), keys: keys, isScript: true)
-                } else if case .command(let command, _) = try part(command, arguments, parsed) {
-                    try checkOwned(command.keys.all)
-                    client.transaction?.append(CopiedArguments(arguments), keys: command.keys.all)
-                    client.transaction?.commandByteCount += command.byteCount
-                    if case .mutation = command { client.transaction?.hasWrites = true }
-                } else {
-                    client.transaction?.append(CopiedArguments(arguments), keys: [])
-                }
+            do throws(RequestError) { try append(command, arguments) } catch {
+                // Redis would have carried out the whole transaction, so no application expects a part of it.
+                guard !error.isLimit else { throw error }
+                client.transaction?.append(CopiedArguments(arguments), keys: [], error: error)
             }
             let byteCount = client.transaction?.byteCount ?? 0
             let bound = gateway.limits.commandBytesMax
@@ -61,58 +42,90 @@ struct TransactionQueue {
         }
     }
 
+    private func append(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) {
+        let copy: CopiedArguments = CopiedArguments(arguments)
+        switch command.scriptRole {
+        case .evaluate(let reference)?:
+            let request: ProcedureRequest = try ScriptCommands.request(arguments, reference, client, gateway)
+            try checkOwned(request.keys)
+            client.transaction?.append(request, sentAs: copy)
+        case .callFunction?:
+            let keys: [Key] = try FunctionCommands.keys(arguments, client, gateway)
+            try checkOwned(keys)
+            client.transaction?.append(copy, keys: keys, isScript: true)
+        case .select?:
+            let database: Database = try Database(selectedBy: arguments)
+            client.transaction?.append(copy, keys: [])
+            client.transaction?.database = database
+        default: try appendPlain(command, arguments, copy)
+        }
+    }
+
+    private func appendPlain(_ command: CommandSpecification, _ arguments: Arguments, _ copy: CopiedArguments) throws(RequestError) {
+        let parsed: ParsedCommand? = try parse(command, arguments, in: client.requestDatabase)
+        if case .keyspace? = parsed { client.transaction?.concernsAllKeys = true }
+        if (parsed?.operation as? Flush) != nil { client.transaction?.concernsAllKeys = true }
+        if case .keyspace(let read, _, _)? = parsed, needsProcedure(read) {
+            client.transaction?.append(copy, keys: [], isScript: true)
+        } else if let keys = parsed.flatMap({ gateway.keysForProcedure($0, isInTransaction: true) }) {
+            try checkOwned(keys)
+            client.transaction?.append(copy, keys: keys, isScript: true)
+        } else if case .command(let command, _) = try part(command, arguments, parsed) {
+            try checkOwned(command.keys.all)
+            client.transaction?.append(copy, keys: command.keys.all)
+            client.transaction?.commandByteCount += command.byteCount
+            if case .mutation = command { client.transaction?.hasWrites = true }
+        } else {
+            client.transaction?.append(copy, keys: [])
+        }
+    }
+
     /// Only a procedure lists the keys that the transaction itself has written, or all keys at once.
     private func needsProcedure(_ read: KeyspaceRead) -> Bool {
         if case .keys = read { true } else { read != .count && client.transaction?.hasWrites == true }
     }
 
-    /// `EXEC` answers for a script that is not known, and carries out the rest.
-    private func enqueueScript(_ arguments: Arguments, _ reference: Script.Reference) throws(RequestError) {
-        do throws(RequestError) {
-            let request = try ScriptCommands.request(arguments, reference, client, gateway)
-            try checkOwned(request.keys)
-            client.transaction?.append(request, sentAs: CopiedArguments(arguments))
-        } catch {
-            guard error == .noScript else { throw error }
-            client.transaction?.append(CopiedArguments(arguments), keys: [], isScript: true)
-        }
-    }
-
     /// For client-side caching of a transaction without scripts.
     func readKeys(of transaction: QueuedTransaction) -> [Key] {
         transaction.requests.flatMap { request in
-            request.with { arguments -> [Key] in
+            request.arguments.with { arguments -> [Key] in
                 guard let command = try? CommandTable.command(of: arguments), !command.flags.contains(.write) else { return [] }
-                return command.usedKeys(arguments).uses.map { client.database.stored($0.key) }
+                return command.usedKeys(arguments).uses.map { request.database.stored($0.key) }
             }
         }
     }
 
-    /// Whether a procedure has to leave the request to the client's node.
-    static func needsConnection(_ request: CopiedArguments) -> Bool {
-        request.with { arguments in
-            switch (try? CommandTable.command(of: arguments))?.scriptRole {
-            case nil, .node: true
-            default: false
-            }
+    /// What the leader gets for a request if the transaction runs as a procedure, and what the client's node does after the commit. A `PING`
+    /// stands in for a request that the leader does not need.
+    static func split(_ request: QueuedTransaction.Request) -> (words: [Bytes], own: QueuedTransaction.Part?) {
+        let ping: [Bytes] = [Bytes("PING".utf8)]
+        if let error = request.error { return (ping, .reply(.error(error.text))) }
+        let role: ScriptRole? = request.arguments.with { (try? CommandTable.command(of: $0))?.scriptRole }
+        switch role {
+        case nil, .node: return (ping, .other(request.arguments))
+        case .select: return (request.arguments.all, .other(request.arguments))
+        default: return (request.arguments.all, nil)
         }
     }
 
     /// What `EXEC` does for a request that was queued.
-    func part(_ request: CopiedArguments) -> QueuedTransaction.Part {
-        request.with { arguments in
+    func part(_ request: QueuedTransaction.Request) -> QueuedTransaction.Part {
+        if let error = request.error { return .reply(.error(error.text)) }
+        return request.arguments.with { arguments in
             do throws(RequestError) {
                 guard let command = try CommandTable.command(of: arguments) else { return .reply(.error("ERR unknown command")) }
-                return try part(command, arguments, try parse(command, arguments))
+                return try part(command, arguments, try parse(command, arguments, in: request.database))
             } catch {
                 return .reply(.error(error.text))
             }
         }
     }
 
-    private func parse(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) -> ParsedCommand? {
+    private func parse(_ command: CommandSpecification, _ arguments: Arguments, in database: Database) throws(RequestError)
+        -> ParsedCommand?
+    {
         guard let data = command.data else { return nil }
-        return try gateway.parse(data, arguments, in: client.database)
+        return try gateway.parse(data, arguments, in: database)
     }
 
     private func part(
@@ -137,6 +150,6 @@ struct TransactionQueue {
     }
 
     private func checkOwned(_ keys: [[UInt8]]) throws(RequestError) {
-        if case .unowned(let failure) = gateway.service.placement(of: keys) { throw RequestError(failure.errorText) }
+        if case .unowned(let failure) = gateway.service.placement(of: keys) { throw RequestError(limit: failure.errorText) }
     }
 }

@@ -3,6 +3,7 @@ import Loops
 import NIOCore
 import Paxos
 import RESP
+import Rows
 import Scripting
 import Sharding
 import Synchronization
@@ -86,27 +87,32 @@ extension Gateway {
     }
 
     /// Nil if the client's user may do this. A refusal is counted and logged.
-    func refusal(of command: CommandSpecification, _ arguments: Arguments, from client: ClientState, in context: ACLLog.Context)
+    func refusal(
+        of command: CommandSpecification, _ arguments: Arguments, from client: ClientState, in context: ACLLog.Context,
+        database: Database? = nil
+    )
         -> RequestError?
     {
         guard let user = client.user else { return command.flags.contains(.noAuth) ? nil : RequestError("NOAUTH Authentication required.") }
-        guard let denial = user.denial(of: command, arguments, in: client.database) else { return nil }
+        guard let denial = user.denial(of: command, arguments, in: database ?? client.requestDatabase) else { return nil }
         let (reason, object) = denial.logged
         refused(reason, object, client, in: context)
         return denial.error(for: user.name)
     }
 
     /// The same for a request that was accepted earlier.
-    func refusal(of request: CopiedArguments, from client: ClientState, in context: ACLLog.Context) -> RequestError? {
+    func refusal(of request: CopiedArguments, from client: ClientState, in context: ACLLog.Context, database: Database? = nil)
+        -> RequestError?
+    {
         request.with { arguments in
-            (try? CommandTable.command(of: arguments)).flatMap { refusal(of: $0, arguments, from: client, in: context) }
+            (try? CommandTable.command(of: arguments)).flatMap { refusal(of: $0, arguments, from: client, in: context, database: database) }
         }
     }
 
     /// The same for `EXEC`.
     func refusal(of transaction: QueuedTransaction, from client: ClientState) -> RequestError? {
-        for request in transaction.sentRequests {
-            guard let refusal = refusal(of: request, from: client, in: .transaction) else { continue }
+        for request in transaction.requests {
+            guard let refusal = refusal(of: request.sent, from: client, in: .transaction, database: request.database) else { continue }
             client.unwatch()
             return RequestError("EXECABORT Transaction discarded because of: \(refusal.text)")
         }

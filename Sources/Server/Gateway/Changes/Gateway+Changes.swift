@@ -111,7 +111,7 @@ extension Gateway {
     func hasRead(_ keys: [Key], since mark: UInt64, _ client: ClientState) -> [Key] {
         withClients { clients in
             let changed: [Key] = clients.tracking.hasRead(client.id, keys, since: mark)
-            clients.invalidate(clients.tracking.surplus(over: options.trackedKeysMax))
+            clients.evictTrackedKeys(over: options.trackedKeysMax)
             return changed
         }
     }
@@ -121,7 +121,7 @@ extension Gateway {
         guard caches(keys, client) else { return false }
         withClients { clients in
             clients.tracking.reads(client.id, keys)
-            clients.invalidate(clients.tracking.surplus(over: options.trackedKeysMax))
+            clients.evictTrackedKeys(over: options.trackedKeysMax)
         }
         return true
     }

@@ -39,14 +39,15 @@ enum ClientCommands {
             "Lets the commands of this node's clients wait: all, or only those that may WRITE."
         ) { arguments, _, gateway in
             guard arguments.count <= 4 else { throw RequestError.syntax }
-            guard let span = arguments.integer(2), span < Int64.max / 1_000_000 else {
+            guard let span = arguments.integer(2) else {
                 throw RequestError("ERR timeout is not an integer or out of range")
             }
             guard span >= 0 else { throw RequestError("ERR timeout is negative") }
             guard arguments.count == 3 || arguments.isWord(3, "WRITE") || arguments.isWord(3, "ALL") else {
                 throw RequestError("ERR CLIENT PAUSE mode must be WRITE or ALL")
             }
-            gateway.pause(for: .milliseconds(span), onlyWrites: arguments.count == 4 && arguments.isWord(3, "WRITE"))
+            // No timer of the event loop takes more, and it is over 70 years.
+            gateway.pause(for: .milliseconds(min(span, .max / 4_000_000)), onlyWrites: arguments.count == 4 && arguments.isWord(3, "WRITE"))
             return .reply(.ok)
         },
         // `CLIENT REPLY <ON | OFF | SKIP>`

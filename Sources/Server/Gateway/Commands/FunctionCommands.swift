@@ -30,6 +30,7 @@ enum FunctionCommands {
             "function|flush", arity: -2, [.noscript, .write], .scripting, tips: onAllShards, since: "7.0.0", complexity: "O(N)",
             "Deletes all libraries and functions."
         ) { arguments, _, _ in
+            guard arguments.count <= 3 else { throw tooManyArguments(arguments) }
             guard ScriptCommands.isFlush(arguments) else { throw RequestError("ERR FUNCTION FLUSH only supports SYNC|ASYNC option") }
             return .mutation(.changeLibraries(.load([], .flush)), .ok)
         },
@@ -73,11 +74,28 @@ enum FunctionCommands {
     /// The keys of `FCALL`, as they are stored.
     static func keys(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> [[UInt8]] {
         let count = try Script.Call(function: arguments).keys.count
-        return try gateway.storedKeys(arguments, 3..<3 + count, in: client.database)
+        return try gateway.storedKeys(arguments, 3..<3 + count, in: client.requestDatabase)
+    }
+
+    private static func tooManyArguments(_ arguments: Arguments) -> RequestError {
+        RequestError("ERR unknown subcommand or wrong number of arguments for '\(arguments.prefix(1))'. Try FUNCTION HELP.")
     }
 
     private static func readLibraries(_ reply: @escaping @Sendable ([FunctionLibrary]) -> Reply) -> Action {
         .query(.command(.query(.libraries)), .values { reply($0.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }) })
+    }
+
+    /// Names the library or function for which a load was refused. Nil if the stored libraries no longer have it.
+    static func conflict(of loaded: [FunctionLibrary], with stored: [Bytes?], _ policy: LibraryChange.Policy, isRestore: Bool) -> String? {
+        func text(_ name: Bytes) -> String { String(decoding: name, as: UTF8.self) }
+        let names: Set<Bytes> = Set(loaded.map(\.name))
+        let existing: [FunctionLibrary] = stored.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }
+        if policy == .append, let library = existing.first(where: { names.contains($0.name) }) {
+            return isRestore ? "ERR Library \(text(library.name)) already exists" : "ERR Library '\(text(library.name))' already exists"
+        }
+        let taken: Set<String> = Set(existing.filter { !names.contains($0.name) }.flatMap(\.functions).map { text($0.name).lowercased() })
+        let functions: [String] = loaded.flatMap(\.functions).map { text($0.name) }
+        return functions.first { taken.contains($0.lowercased()) }.map { "ERR Function \($0) already exists" }
     }
 
     private static func statistics(of libraries: [FunctionLibrary]) -> Reply {
@@ -113,6 +131,7 @@ enum FunctionCommands {
 
     /// `FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE]`
     private static func restore(_ arguments: Arguments, _: ClientState, _ gateway: Gateway) throws -> Action {
+        guard arguments.count <= 4 else { throw tooManyArguments(arguments) }
         var policy = LibraryChange.Policy.append
         if arguments.count > 3 {
             if arguments.isWord(3, "FLUSH") {
@@ -123,7 +142,9 @@ enum FunctionCommands {
                 throw RequestError("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.")
             }
         }
-        if let libraries = LibraryDump.libraries(arguments.copy(2)) { return .mutation(.changeLibraries(.load(libraries, policy)), .ok) }
+        if let libraries = LibraryDump.libraries(arguments.copy(2)) {
+            return .loadLibraries(libraries.map(\.source), policy, answersName: false)
+        }
         let sources: [Bytes] = try DumpPayload.librarySources(in: arguments.copy(2), bytesMax: gateway.limits.commandBytesMax)
         return .loadLibraries(sources, policy, answersName: false)
     }

@@ -39,7 +39,7 @@ enum ScriptCommands {
             "Ends the scripts that are running. They have written nothing.", handler: kill),
         CommandSpecification(
             "script|load", arity: 3, [.noscript, .stale], .scripting, tips: [.askAllNodes, .allSucceed], since: "2.6.0",
-            complexity: "O(N)", "Keeps a script for EVALSHA, on all nodes, and returns the SHA-1 of its source."
+            complexity: "O(N)", "Keeps a script for EVALSHA, on all nodes, and returns the SHA-1 of its source.", prepare: queueLoad
         ) { arguments, _, gateway in
             guard let engine = gateway.scripts.engine else { return .error("ERR this node runs no scripts") }
             let source: Bytes = arguments.copy(2)
@@ -68,6 +68,12 @@ enum ScriptCommands {
             since: isReadOnly ? "7.0.0" : "2.6.0", complexity: "Depends on the script that is executed.", summary,
             scriptRole: .evaluate(reference)
         ) { arguments, client, gateway in .procedure(try request(arguments, reference, client, gateway)) }
+    }
+
+    /// The nodes get the script after the commit. Until then, the transaction keeps it for its own `EVALSHA`.
+    private static func queueLoad(_ arguments: Arguments, _ client: ClientState, _: Gateway) -> QueuedTransaction.Part? {
+        client.transaction?.load(script: arguments.copy(2))
+        return nil
     }
 
     static func flags(isReadOnly: Bool) -> [CommandDescription.Flag] {
@@ -99,11 +105,11 @@ enum ScriptCommands {
         case .source: source = Procedure.Source(hash: gateway.scripts.add(call.source), text: call.source)
         case .hash:
             let hash = call.source.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 + 32 : $0 }
-            source = Procedure.Source(hash: hash, text: gateway.scripts.cache.source(of: hash))
+            source = Procedure.Source(hash: hash, text: gateway.scripts.cache.source(of: hash) ?? client.transaction?.loadedScripts[hash])
         }
         guard let text = source.text else { throw .noScript }
         for key in call.keys where key.count > gateway.settings.keyBytesMax {
-            throw RequestError("ERR key of \(key.count) bytes is over the limit of \(gateway.settings.keyBytesMax) (key-bytes)")
+            throw RequestError(limit: "ERR key of \(key.count) bytes is over the limit of \(gateway.settings.keyBytesMax) (key-bytes)")
         }
         var words = [reference.isReadOnly ? readOnlyName : name, source.hash, arguments.copy(2)]
         words.reserveCapacity(arguments.count)
@@ -111,8 +117,10 @@ enum ScriptCommands {
         words += call.arguments
         let byteCount = words.reduce(text.count) { $0 + $1.count + 3 }
         let bound = gateway.limits.commandBytesMax
-        guard byteCount <= bound else { throw RequestError("ERR a script's call of \(byteCount) bytes is over the limit of \(bound)") }
-        return ProcedureRequest(words: words, source: source, keys: call.keys.map(client.database.stored))
+        guard byteCount <= bound else {
+            throw RequestError(limit: "ERR a script's call of \(byteCount) bytes is over the limit of \(bound)")
+        }
+        return ProcedureRequest(words: words, source: source, keys: call.keys.map(client.requestDatabase.stored))
     }
 
     private static let name: Bytes = Bytes("EVALSHA".utf8)

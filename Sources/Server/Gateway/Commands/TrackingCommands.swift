@@ -123,16 +123,16 @@ enum TrackingCommands {
 
     /// Without a prefix, all keys are meant.
     private static func joined(_ earlier: [[UInt8]], _ prefixes: [[UInt8]]) throws(RequestError) -> [[UInt8]] {
-        var all = earlier
-        for prefix in prefixes.isEmpty && earlier.isEmpty ? [[]] : prefixes where !all.contains(prefix) {
-            if let other = all.first(where: { $0.starts(with: prefix) || prefix.starts(with: $0) }) {
-                let new = String(decoding: prefix, as: UTF8.self)
-                let old = String(decoding: other, as: UTF8.self)
-                let (one, two, which) = earlier.contains(other) ? (new, old, "an existing") : (old, new, "another provided")
-                throw RequestError(
-                    "ERR Prefix '\(one)' overlaps with \(which) prefix '\(two)'. Prefixes for a single client must not overlap.")
-            }
-            all.append(prefix)
+        let known: Set<[UInt8]> = Set(earlier)
+        let all: [[UInt8]] = prefixes.isEmpty && earlier.isEmpty ? [[]] : earlier + prefixes.filter { !known.contains($0) }
+        // If any two prefixes overlap, two neighbours in this order do. To compare all pairs would stall the event loop.
+        let order: [Int] = all.indices.sorted { all[$0].lexicographicallyPrecedes(all[$1]) }
+        for (shorter, longer) in zip(order, order.dropFirst()) where all[longer].starts(with: all[shorter]) {
+            let new: String = String(decoding: all[max(shorter, longer)], as: UTF8.self)
+            let old: String = String(decoding: all[min(shorter, longer)], as: UTF8.self)
+            let (one, two, which) = min(shorter, longer) < earlier.count ? (new, old, "an existing") : (old, new, "another provided")
+            throw RequestError(
+                "ERR Prefix '\(one)' overlaps with \(which) prefix '\(two)'. Prefixes for a single client must not overlap.")
         }
         return all
     }

@@ -33,7 +33,7 @@ enum TransactionCommands {
             traits: .isNeverQueued
         ) { _, client, _ in
             guard client.transaction == nil else { throw RequestError("ERR MULTI calls can not be nested") }
-            client.transaction = QueuedTransaction()
+            client.transaction = QueuedTransaction(in: client.database)
             return .reply(.ok)
         },
         CommandSpecification(

@@ -24,6 +24,8 @@ final class ReplyWriter {
     private let gateway: Gateway
     private var share: Admission.Share = Admission.Share()
     private var suppression: Suppression = .noAction
+    private var holdsPushes: Bool = false
+    private var heldPushes: ByteBuffer = ByteBuffer()
 
     init(_ gateway: Gateway) {
         self.gateway = gateway
@@ -31,7 +33,7 @@ final class ReplyWriter {
     }
 
     /// The size of the replies that the client has not taken.
-    var heldBytes: Int { output.heldBytes + ring.heldBytes }
+    var heldBytes: Int { output.heldBytes + ring.heldBytes + heldPushes.readableBytes }
 
     /// Whether admission control lets the connection begin another command.
     var admitsCommand: Bool { gateway.admission.admits(share) }
@@ -128,8 +130,21 @@ final class ReplyWriter {
 
     /// Writes an encoded message ahead of the replies that are owed.
     func push(_ message: ByteBuffer) {
-        output.newest.writeImmutableBuffer(message)
-        output.cut()
+        if holdsPushes {
+            heldPushes.writeImmutableBuffer(message)
+        } else {
+            output.newest.writeImmutableBuffer(message)
+            output.cut()
+        }
+    }
+
+    /// Keeps messages back until `releasePushes`, so that a client gets its own message after the reply to the command that published it.
+    /// Returns true if an outer call does that already.
+    func holdPushes() -> Bool { exchange(&holdsPushes, with: true) }
+
+    func releasePushes() {
+        holdsPushes = false
+        if heldPushes.readableBytes > 0 { push(exchange(&heldPushes, with: ByteBuffer())) }
     }
 
     // MARK: - Closing

@@ -12,7 +12,7 @@ import ShardState
 final class TransactionExecutor {
     private unowned let handler: ClientHandler
     /// The transaction that runs as a procedure, if some of its requests need the connection. A request is nil if the leader runs it.
-    private var pendingProcedure: (sequence: Int, requests: [CopiedArguments?])?
+    private var pendingProcedure: (sequence: Int, requests: [QueuedTransaction.Part?])?
 
     init(_ handler: ClientHandler) { self.handler = handler }
 
@@ -49,7 +49,8 @@ final class TransactionExecutor {
         let watched: [WatchedKey] = client.watched
         var keys: [Key] { queued.keys + watched.map(\.key) }
         let isLogged: Bool = writes || (isPlain && order.logsRead(of: keys))
-        let mustWait: Bool = concernsAllShards || (!isPlain && (!writes || order.holdsPublications))
+        // In RESP2 a message must not come before the reply to an earlier command.
+        let mustWait: Bool = concernsAllShards || queued.subscribes || (!isPlain && (!writes || order.holdsPublications))
         var kind: ClientFlow.Kind = mustWait ? .alone : isLogged ? dispatcher.kind(ofWrite: .several(keys), commands) : .query
         // Transactions across shards are answered in any order, and so would be their messages.
         if kind == .crossShard, !isPlain { kind = .alone }
@@ -79,23 +80,24 @@ final class TransactionExecutor {
             handler.barrier = nil
             return false
         }
-        let parts: [QueuedTransaction.Part] = zip(requests, items).map { $0.map(QueuedTransaction.Part.other) ?? .reply(.written($1)) }
+        let parts: [QueuedTransaction.Part] = zip(requests, items).map { $0 ?? .reply(.written($1)) }
+        if !parts.contains(where: \.usesConnection) { handler.barrier = nil }
         completed(sequence, .outcome(.transaction([])), of: parts, isQuery: false)
         return true
     }
 
-    /// In the procedure, a `PING` stands in for each request that needs the connection.
     private func runAsProcedure(_ queued: QueuedTransaction, _ action: Action, _ dispatcher: ActionDispatcher) {
         let client: ClientState = dispatcher.client
-        let own: [CopiedArguments?] = queued.requests.map { TransactionQueue.needsConnection($0) ? $0 : nil }
+        let requests: [(words: [Bytes], own: QueuedTransaction.Part?)] = queued.requests.map(TransactionQueue.split)
+        let own: [QueuedTransaction.Part?] = requests.map(\.own)
         let keys: [Key] = queued.keys + client.watched.map(\.key)
         let isLocal: Bool = gateway.service.placement(of: queued.keys) == .oneShard
         let procedure: Procedure = Procedure(
-            watched: client.watched, requests: zip(queued.requests, own).map { $1 == nil ? $0.all : [Bytes("PING".utf8)] },
+            watched: client.watched, requests: requests.map(\.words),
             sources: queued.sources, database: client.database, isTransaction: true, replyVersion: UInt8(client.version.rawValue),
             keys: isLocal ? queued.keys.prefix(1) + client.watched.map(\.key) : keys, user: client.restrictedName)
-        let listsKeys: Bool = gateway.service.shardCount > 1 && queued.concernsAllKeys
-        guard let sequence = dispatcher.begin(action, listsKeys ? .alone : dispatcher.kind(of: procedure), .transaction) else { return }
+        let mustWait: Bool = queued.subscribes || gateway.service.shardCount > 1 && queued.concernsAllKeys
+        guard let sequence = dispatcher.begin(action, mustWait ? .alone : dispatcher.kind(of: procedure), .transaction) else { return }
         client.unwatch()
         if own.contains(where: { $0 != nil }) {
             pendingProcedure = (sequence, own)
@@ -111,6 +113,8 @@ final class TransactionExecutor {
             if hasBarrier { handler.barrier = nil }
             return handler.completed(sequence, reply, isQuery: isQuery)
         }
+        let wasHolding: Bool = handler.replies.holdPushes()
+        defer { if !wasHolding { handler.replies.releasePushes() } }
         var missing: [(index: Int, reply: GatheredReply)] = []
         // The requests without keys run now, after the commit.
         let replies: [TransactionReply] = parts.indices.map { index -> TransactionReply in

@@ -1,0 +1,40 @@
+import Gateway
+import Rows
+import ShardState
+import Testing
+
+/// Requests of a transaction that change what its later requests mean.
+@Suite struct QueuedRequestTests {
+    private func procedure(_ lines: [String]) -> Procedure {
+        Procedure(requests: lines.map { $0.split(separator: " ").map { Array($0.utf8) } }, isTransaction: true, keys: [], position: .first)
+    }
+
+    @Test func aProcedureFollowsTheSelectOfItsTransactionAndNotThatOfAScript() throws {
+        let shard = try ScriptShard()
+        let lines = ["EXISTS a", "SELECT 1", "EVAL redis.call('SELECT',0) 0", "EXISTS a"]
+        #expect(try shard.reply(try shard.run(procedure(lines))) == "*4\r\n:1\r\n+OK\r\n$-1\r\n:0\r\n")
+    }
+
+    @Test func anOlderLeaderGetsNoProcedureThatChangesItsDatabase() {
+        #expect(Mutation.procedure(procedure(["select 1"])).neededLevel == 4)
+        #expect(Mutation.procedure(procedure(["SELECT 0", "GET 1"])).neededLevel == 3)
+    }
+
+    @Test func rightsAreCheckedInTheSelectedDatabase() throws {
+        let client = try TestClient()
+        client.gateway.use(try Users(text: "user default on nopass +multi +exec +select (~a db=0 +@all) (~b db=1 +@all)"))
+        for (key, reply) in [("a", "-EXECABORT"), ("b", "*3\r\n")] {
+            for words in [["MULTI"], ["INCR", "a"], ["SELECT", "1"], ["INCR", key]] { try client.send(request(words)) }
+            _ = try client.received()
+            #expect(try client.ask("EXEC").hasPrefix(reply))
+        }
+    }
+
+    @Test func aKeyIsWatchedOnceAndFromTheFirstTime() throws {
+        let client = try TestClient()
+        _ = try (client.ask("WATCH", "a", "a"), client.ask("SET", "a", "1"), client.ask("WATCH", "a"))
+        #expect(try client.ask("CLIENT", "INFO").contains(" watch=1"))
+        _ = try (client.ask("MULTI"), client.ask("INCR", "a"))
+        #expect(try client.ask("EXEC") == "*-1\r\n")
+    }
+}
