@@ -54,6 +54,17 @@ struct WholeNodeTests {
         #expect(Simulation.run(options).violations == [], "\(options.replayCommand)")
     }
 
+    @Test func subscribersGetEveryMessageOrAnError() {
+        var options = wholeNodes(seed: 100_022, profile: .chaos)
+        options.nodeCount = 3
+        options.shardCount = 1
+        options.omissions.loadMilliseconds = 9_000
+        options.omissions.commands = SimulationOmissions.commandNames.filter { $0 != "subscribers" }
+        let result = Simulation.run(options)
+        #expect(result.violations == [], "\(options.replayCommand)")
+        #expect(result.statistics.faults["subscriber told of a loss", default: 0] > 0)
+    }
+
     /// Scripts, clients and the gateway's timers all run from the seed.
     @Test func oneSeedIsOneRun() {
         var options = wholeNodes(seed: 5, profile: .wan)
