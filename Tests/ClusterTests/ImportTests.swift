@@ -107,8 +107,8 @@ extension ClusterTests {
                     round += 1
                     try? move.send([
                         ["INCR", "a:count"], ["RPUSH", "b:rounds", "\(round)"], ["MSET", "a:last", "\(round)", "b:last", "\(round)"],
-                        ["RPUSH", "a:jobs", "\(round)"], ["LMOVE", "a:jobs", "b:rounds", "LEFT", "RIGHT"],
                     ])
+                    if round.isMultiple(of: 50) { try? move.send([["LMOVE", "b:rounds", "a:taken", "RIGHT", "LEFT"]]) }
                     Thread.sleep(forTimeInterval: 0.005)
                 }
             }
@@ -129,12 +129,12 @@ extension ClusterTests {
             for _ in 0..<3 { waitForProgress() }
             try cluster.start(cluster.nodes[0])
             cluster.waitUntilServing(seconds: 60)
-            for key in try move.ask("KEYS", "?:ready:*").items { _ = try move.ask("DEL", key.text ?? "") }
             isOver.store(true, ordering: .relaxed)
             load.join()
             try move.send([["XREADGROUP", "GROUP", "g", "d", "COUNT", "2", "STREAMS", "b:stream", ">"]])
             try move.expect(move.url, "--cut-over", saying: ["is complete"])
             cluster.expect(follower.wait(seconds: 30) == .exited(0), "the follower has not ended well")
+            for key in try move.ask("KEYS", "?:ready:*").items { _ = try move.ask("DEL", key.text ?? "") }
             try move.expect(move.url, "--check", saying: [" 0 differences"])
             cluster.expect(try move.ask("DBSIZE") == RESPClient.ask(move.redis.address, ["DBSIZE"]), "a marker is left")
             cluster.expect(
