@@ -56,9 +56,11 @@ package final class ClientHandler: ChannelDuplexHandler {
     private var isReadHeldBack: Bool = false
     private let stall: StallWatch = StallWatch()
     private let isOnlyHandler: Bool
+    let entrance: Entrance
 
     /// `isOnlyHandler`: the channel has no other handler, so replies may go directly to the socket.
-    package init(gateway: Gateway, isOnlyHandler: Bool = false) {
+    package init(gateway: Gateway, entrance: Entrance = .client, isOnlyHandler: Bool = false) {
+        self.entrance = entrance
         self.gateway = gateway
         self.isOnlyHandler = isOnlyHandler
         reader = RequestReader(gateway)
@@ -399,11 +401,16 @@ package final class ClientHandler: ChannelDuplexHandler {
         scheduleProcessing()
     }
 
-    /// The client still gets the messages that wait, and then an error that says why no more come.
     private func dropSlowSubscriber() {
         gateway.counters.cutSubscribers += 1
+        dropSubscriber(
+            with: "ERR more than \(gateway.limits.subscriberBytesMax) bytes of messages were waiting for this client: it has missed some")
+    }
+
+    /// The client still gets the messages that wait, and then an error that says why no more come.
+    func dropSubscriber(with error: String) {
         if let client { gateway.unsubscribeFromAll(client) }
-        end(with: "ERR more than \(gateway.limits.subscriberBytesMax) bytes of messages were waiting for this client: it has missed some")
+        end(with: error)
         scheduleProcessing()
     }
 

@@ -24,7 +24,7 @@ package final class Gateway: LoopMember {
     /// Copies of what is shared, which commands read without a lock.
     private(set) var options: SharedGateway.Options
     private(set) var hasMonitors = false
-    /// As a Sentinel, the node names another one.
+    /// The node can't serve, and as a Sentinel it names another one.
     private(set) var namesOtherNode: Bool = false
     /// Whether reads may be paused or refused. Asking `options` would copy them.
     private(set) var holdsBackClients: Bool = false
@@ -51,6 +51,8 @@ package final class Gateway: LoopMember {
     var localScripts: LocalScripts = LocalScripts()
     /// Sends a message to the gateways of all other nodes.
     let broadcast: (Broadcast) -> Void
+    /// Only the first loop has one. A node without one broadcasts its messages, as older releases do.
+    package var pubSub: PubSubExchange?
     /// Called after a connection has closed. Nil until the gateway stops.
     private var finishStop: (() -> Void)?
     let parser: CommandParser
@@ -107,7 +109,7 @@ package final class Gateway: LoopMember {
     private func followSharedState() {
         options = shared.options.withLock { $0 }
         clock.slowLog = options.slowLog
-        namesOtherNode = options.sentinel.map { $0.named != $0.own } ?? false
+        namesOtherNode = options.sentinel?.sendsClientsAway ?? false
         holdsBackClients = namesOtherNode || options.holdsBackClients
         let (isMonitored, isTracked) = shared.clients.withLock { (!$0.monitors.isEmpty, !$0.tracking.modes.isEmpty) }
         hasMonitors = isMonitored
@@ -125,8 +127,10 @@ package final class Gateway: LoopMember {
             counters.rejectedConnections += 1
             return nil
         }
+        // The client's end of a Unix socket has no name, so Redis shows the server's for both.
+        let remote: SocketAddress? = handler.entrance == .socket ? channel.localAddress : channel.remoteAddress
         let client = ClientState(
-            id: id, remoteAddress: Self.text(channel.remoteAddress), localAddress: Self.text(channel.localAddress),
+            id: id, entrance: handler.entrance, remoteAddress: Self.text(remote), localAddress: Self.text(channel.localAddress),
             connectedAt: eventLoop.now, user: users.unnamed)
         shared.clientCount.add(1, ordering: .relaxed)
         handlers[client.id] = handler
@@ -199,7 +203,7 @@ package final class Gateway: LoopMember {
 
     private static func text(_ address: SocketAddress?) -> String {
         guard let address else { return "" }
-        return Address(host: address.ipAddress ?? "", port: address.port ?? 0).description
+        return Address(host: address.ipAddress ?? address.pathname ?? "", port: address.port ?? 0).description
     }
 }
 

@@ -13,6 +13,8 @@ package struct GatewayCounters: Hashable, Sendable {
     package internal(set) var stalledConnections: UInt64 = 0
     /// Subscribers that were cut off because they did not take their messages.
     package internal(set) var cutSubscribers: UInt64 = 0
+    /// Subscribers that were disconnected because messages from another node were lost.
+    package internal(set) var subscribersWithLosses: UInt64 = 0
     /// Clients that did not encrypt where they have to.
     package internal(set) var refusedPlain: UInt64 = 0
     /// Wrong names and passwords.
@@ -39,7 +41,8 @@ package struct GatewayCounters: Hashable, Sendable {
     mutating func add(_ other: GatewayCounters) {
         let counters: [WritableKeyPath<GatewayCounters, UInt64>] = [
             \.connections, \.rejectedConnections, \.commands, \.protocolErrors, \.inputBytes, \.outputBytes, \.stalledConnections,
-            \.cutSubscribers, \.refusedPlain, \.refusedAuthentications, \.refusedCommands, \.refusedKeys, \.refusedChannels, \.hits,
+            \.cutSubscribers, \.subscribersWithLosses, \.refusedPlain, \.refusedAuthentications, \.refusedCommands, \.refusedKeys,
+            \.refusedChannels, \.hits,
             \.misses,
         ]
         for counter in counters { self[keyPath: counter] += other[keyPath: counter] }

@@ -74,7 +74,7 @@ extension Gateway {
     package func received(_ message: Broadcast) {
         switch message {
         case .published(let publication) where NodeNotice(publication) == .sentinelHosts:
-            sentinelClients.received( publication.payload)
+            sentinelClients.received(publication.payload)
         case .published(let publication) where NodeNotice(publication) == .users: service.administer(.node(.users(nil))) { _ in }
         // No node broadcasts its own Sentinel events, so this one is from a client of an older release.
         case .published(let publication) where publication.isSentinelEvent: break

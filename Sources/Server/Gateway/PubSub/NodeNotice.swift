@@ -3,7 +3,7 @@ package import ShardState
 
 /// A hint from one node to the others. It travels as a message on a shard channel that is no UTF-8, which a node of an earlier release ignores.
 package enum NodeNotice: String {
-    /// The hosts of clients that use a Sentinel, with spaces between them.
+    /// A `SentinelMessage`.
     case sentinelHosts = "sentinel-hosts"
     /// `ACL SETUSER` or one of its relatives has changed the users.
     case users

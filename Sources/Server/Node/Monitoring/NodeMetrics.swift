@@ -96,6 +96,7 @@ struct NodeMetrics {
                 .init(Double(counters.rejectedConnections), ("reason", "too_many")),
                 .init(Double(counters.stalledConnections), ("reason", "replies_not_taken")),
                 .init(Double(counters.cutSubscribers), ("reason", "messages_not_taken")),
+                .init(Double(counters.subscribersWithLosses), ("reason", "messages_lost")),
                 .init(Double(counters.protocolErrors), ("reason", "protocol_error")),
                 .init(Double(counters.refusedPlain), ("reason", "not_encrypted")),
             ])
