@@ -83,6 +83,17 @@ import Testing
         #expect(try TestClient(beside: client).ask("DBSIZE").hasPrefix(hasMap ? "-CLUSTERDOWN" : ":1"))
     }
 
+    @Test func aWriteAfterReadonlyMakesAClusterClientAskAgain() throws {
+        reach(2, 3)
+        let (promoted, replica) = (try TestClient(beside: client), try TestClient(beside: client))
+        _ = try [promoted.ask("READONLY"), replica.ask("READONLY")]
+        #expect(try promoted.ask("SET", "foo", "1") == "+OK\r\n")
+        _ = try ask("SLOTS")
+        #expect(try [promoted.ask("INCR", "foo"), promoted.ask("INCR", "foo")] == ["-MOVED 12182 h:7001\r\n", ":2\r\n"])
+        reach()
+        #expect(try [replica.ask("INCR", "foo"), replica.ask("GET", "foo")] == ["-MOVED 12182 h:7002\r\n", "$1\r\n2\r\n"])
+    }
+
     @Test func thePrimaryIgnoresReadonlyAndAloneCountsSubscribers() throws {
         reach(2, 3)
         let subscriber = try TestClient(beside: client)

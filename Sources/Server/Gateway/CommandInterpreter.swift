@@ -34,6 +34,9 @@ final class CommandInterpreter {
             if client.transaction != nil, !command.traits.contains(.isNeverQueued) { return queue.enqueue(command, arguments) }
             if command.traits.contains(.returnsString), reads?.answer(stringAt: arguments[1], client) == true { return nil }
             guard let action = try perform(command, arguments, parsed, reads) else { return nil }
+            if client.readsLocally, let cluster = ClusterEmulation(gateway, client), action.mayWrite {
+                return cluster.redirection(ofWriteAfterReadonly: command, arguments) ?? action
+            }
             guard gateway.namesOtherNode, let refusal = gateway.sentinelClients.refusal(of: action, from: client) else { return action }
             return ClusterEmulation(gateway, client)?.redirection(of: command, arguments) ?? refusal
         } catch {

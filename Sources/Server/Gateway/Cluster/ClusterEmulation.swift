@@ -43,5 +43,13 @@ struct ClusterEmulation {
         return .lastReply(map.moved(key))
     }
 
+    /// A cluster client writes on a `READONLY` connection only if its map is outdated. ioredis then uses any node, and would go on reading stale
+    /// data until a `MOVED` makes it ask again. Nil if the write may go on here.
+    func redirection(ofWriteAfterReadonly command: CommandSpecification, _ arguments: Arguments) -> Action? {
+        guard let map, map.topology.isAssigned, let key = command.usedKeys(arguments).uses.first?.key else { return nil }
+        if isAtPrimary { client.readsLocally = false }
+        return .reply(map.moved(key))
+    }
+
     private var map: SlotMap? { gateway.sentinelClients.knownTopology(for: client).map { SlotMap(topology: $0) } }
 }
