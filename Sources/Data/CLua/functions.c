@@ -110,6 +110,11 @@ static int registerFunction(lua_State *lua) {
     return 0;
 }
 
+/// Stands in for a function that a library can't use while it loads. The text is that of Redis.
+static int refuseWhileLoading(lua_State *lua) {
+    return luaL_error(lua, "Script attempted to access nonexistent global variable '%s'", lua_tostring(lua, lua_upvalueindex(1)));
+}
+
 /// Moves a field that both tables have into the registry, or back.
 static void moveField(lua_State *lua, const char *field, int key, int isBack) {
     for (int index = 0; index < tableNameCount; index++) {
@@ -119,7 +124,8 @@ static void moveField(lua_State *lua, const char *field, int key, int isBack) {
         } else {
             lua_getfield(lua, -1, field);
             lua_rawseti(lua, LUA_REGISTRYINDEX, key);
-            lua_pushnil(lua);
+            lua_pushstring(lua, field);
+            lua_pushcclosure(lua, refuseWhileLoading, 1);
         }
         lua_setfield(lua, -2, field);
         lua_pop(lua, 1);

@@ -48,6 +48,8 @@ final class BlockedCommand {
     private var awaitsVerdict: Bool = false
     /// The ACLs no longer allow the command.
     private var refusal: RequestError?
+    /// Sends the invalidation that `holds` has kept back.
+    private var heldInvalidation: (() -> Void)?
 
     var keys: [Key] { wait.keys }
     /// Such a client is also served when there is no such key, with an error.
@@ -146,6 +148,7 @@ final class BlockedCommand {
         isPerforming = true
         gateway.service.execute(.command(command), connection: connection) { [self] reply in
             isPerforming = false
+            defer { heldInvalidation.take()?() }
             if hasLeft { return giveBack(reply) }
             guard reply == .outcome(Self.nothing) || reply == .outcome(.value(nil)) else {
                 // The reserved element stays if the command has failed, or has taken one of another key.
@@ -172,6 +175,14 @@ final class BlockedCommand {
         guard isQueued else { return }
         isQueued = false
         gateway.service.execute(.command(.query(.read(StopAwaiting(keys: wait.keys, arrival: wait.arrival))))) { _ in }
+    }
+
+    /// Keeps an invalidation until the reply, if the command is under way and may have caused it. A mere wait holds none back.
+    func holds(invalidationOf keys: [Key]?, send: @escaping () -> Void) -> Bool {
+        guard isPerforming, heldInvalidation == nil, command.write != nil, let keys else { return false }
+        guard Set(command.keys.all).isSuperset(of: keys) else { return false }
+        heldInvalidation = send
+        return true
     }
 
     /// `CLIENT UNBLOCK`. False if the command itself is under way already.

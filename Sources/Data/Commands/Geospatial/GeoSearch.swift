@@ -127,7 +127,7 @@ private struct GeoRequest {
             center = .point(GeoPoint(middleOf: corners))
         }
         guard let center else { throw RequestError("ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for \(request.name)") }
-        guard let area else { throw RequestError("ERR exactly one of BYRADIUS and BYBOX can be specified for \(request.name)") }
+        guard let area else { throw RequestError("ERR exactly one of BYRADIUS, BYBOX and BYPOLYGON can be specified for \(request.name)") }
         guard !query.takesAny || hasCount else { throw RequestError("ERR the ANY argument requires COUNT argument") }
         if destination != nil, hasDetails {
             let name = syntax == .searchAndStore ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS"

@@ -35,7 +35,9 @@ extension Gateway {
         case .invalidation(let keys, let id, let isRedirected):
             guard let handler = handlers[id], let client = handler.client else { return }
             if client.version == .resp3 {
-                if isRedirected || handler.replies.ring.firstTracked?.holds(keys) != true { handler.push(.invalidation(of: keys)) }
+                let send: () -> Void = { handler.push(.invalidation(of: keys)) }
+                if !isRedirected, handler.waiting.blocked?.holds(invalidationOf: keys, send: send) == true { return }
+                if isRedirected || handler.replies.ring.firstTracked?.holds(keys) != true { send() }
             } else if isRedirected, client.subscriptions[.channel]?.contains(Self.invalidationChannel) ?? false {
                 handler.push(.push([.text("message"), .bulk(Self.invalidationChannel), .names(of: keys)]))
             }
