@@ -94,6 +94,13 @@ import Testing
         #expect(try [replica.ask("INCR", "foo"), replica.ask("GET", "foo")] == ["-MOVED 12182 h:7002\r\n", "$1\r\n2\r\n"])
     }
 
+    @Test func aReplicaThatBecomesThePrimaryCountsSubscribers() throws {
+        reach(2, 3)
+        let (subscriber, promoted) = (try TestClient(beside: client), try TestClient(beside: client))
+        _ = try [subscriber.ask("SUBSCRIBE", "c"), promoted.ask("READONLY"), ask("SLOTS")]
+        #expect(try promoted.ask("PUBSUB", "NUMSUB", "c").hasSuffix(":1\r\n"))
+    }
+
     @Test func thePrimaryIgnoresReadonlyAndAloneCountsSubscribers() throws {
         reach(2, 3)
         let subscriber = try TestClient(beside: client)

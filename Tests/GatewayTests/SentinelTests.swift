@@ -21,7 +21,7 @@ import Testing
         #expect(try Set(connections.map { try $0.received() }) == ["*2 h 7001"])
     }
 
-    @Test func aNodeThatReturnsGetsItsHostsBackOnlyByReset() throws {
+    @Test func aNodeThatReturnsGetsListeningHostsBackOnlyByReset() throws {
         let cluster = SentinelCluster()
         _ = try cluster.named(by: 1) + cluster.named(by: 2, to: "192.0.2.2")
         let listeners = [try cluster.connect(to: 2), try cluster.connect(to: 2, from: "192.0.2.2")]
@@ -39,6 +39,67 @@ import Testing
         #expect(try cluster.connect(to: 3).ask("SENTINEL RESET *") == ":1")
         #expect(try cluster.named(by: 1, 2, 3) == [1, 1, 1])
         #expect(try listeners[0].received().hasSuffix("c h 7003 h 7001"))
+    }
+
+    @Test(arguments: ["asks its home", "asks all", "listens", "asks the Sentinel port"])
+    func aHostReturnsUnlessItsClientsWouldSeeAFailover(habit: String) throws {
+        let cluster = SentinelCluster()
+        _ = try cluster.named(by: 1)
+        if habit == "listens" { try cluster.connect(to: 2).ask("SUBSCRIBE +switch-master") }
+        cluster.dead = [1]
+        cluster.tick(200)
+        cluster.start(1)
+        for _ in 0..<10 {
+            cluster.tick(30)
+            try cluster.connect(to: 1, habit == "asks the Sentinel port" ? .sentinel : .client).ask("SENTINEL MASTERS")
+            if habit == "asks all" { _ = try cluster.named(by: 2) }
+        }
+        #expect(try Set(cluster.named(by: 2, 3, 1)) == [habit == "asks its home" ? 1 : 3])
+    }
+
+    @Test func whatALinkLosesBeforeItsCutIsNoticedIsPassedOn() throws {
+        let cluster = SentinelCluster()
+        cluster.cuts = [[1, 2]]
+        _ = try cluster.named(by: 1)
+        cluster.tick(5)
+        #expect(try cluster.connect(to: 2, .sentinel).ask("INFO").contains("address=h:7001"))
+    }
+
+    @Test func aNodeThatHasMissedAnAssignmentIsCorrected() throws {
+        let cluster = SentinelCluster()
+        cluster.mute = [1]
+        _ = try cluster.named(by: 1)
+        cluster.mute = []
+        #expect(try cluster.named(by: 2, 3, 1) == [1, 1, 1])
+    }
+
+    @Test func everyListenerLearnsOfTheEndOfAnEarlierReleasesNode() throws {
+        let cluster = SentinelCluster()
+        cluster.mute = [3]
+        cluster.start(1)
+        cluster.tick(20)
+        _ = try cluster.named(by: 1)
+        let listener = try cluster.connect(to: 1)
+        try listener.ask("SUBSCRIBE +switch-master")
+        cluster.dead = [3]
+        cluster.tick(5)
+        #expect(try listener.received() == "*3 message +switch-master c h 7003 h 7001")
+    }
+
+    @Test(arguments: 2...5) func aNodeThatIsCutOffDoesNotInsistOnADeadPrimary(primary: Int) throws {
+        let cluster = SentinelCluster(nodeCount: 5)
+        _ = try cluster.named(by: primary)
+        let listener = try cluster.connect(to: 1)
+        try listener.ask("SUBSCRIBE +switch-master")
+        cluster.isolate(1)
+        cluster.dead = [primary]
+        var named: Set<Int> = []
+        for _ in 0..<6 {
+            cluster.tick(10)
+            named.formUnion(try cluster.named(by: 1))
+        }
+        #expect(!named.isSubset(of: [1, primary]))
+        #expect(try listener.received() == "")
     }
 
     @Test func aNodeThatStopsHandsItsHostsOverAtOnce() throws {
@@ -60,7 +121,7 @@ import Testing
         cluster.tick(100)
         #expect(try cluster.named(by: 2, 1, 3) == [2, 2, 2])
         cluster.gaps = [2: 1]
-        cluster.tick(40)
+        cluster.tick(50)
         #expect(try cluster.named(by: 2, 1, 3) == [1, 1, 1])
         #expect(try cluster.connect(to: 2).ask("SENTINEL CKQUORUM c").hasPrefix("-NOQUORUM"))
     }

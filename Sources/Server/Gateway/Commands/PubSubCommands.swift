@@ -75,7 +75,7 @@ enum PubSubCommands {
         ) {
             arguments, client, gateway in
             // Socket.IO adds up the counts of a Redis Cluster's primary and replicas. The primary's count has all subscribers.
-            guard name.hasSuffix("numsub"), client.readsLocally, ClusterEmulation(gateway, client) != nil else {
+            guard name.hasSuffix("numsub"), client.readsLocally, ClusterEmulation(gateway, client)?.isAtPrimary == false else {
                 return .reply(reply(to: arguments, gateway.shared))
             }
             return .reply(.array((2..<arguments.count).flatMap { index -> [Reply] in [.bulk(arguments.copy(index)), .integer(0)] }))

@@ -76,7 +76,7 @@ enum SentinelCommands {
     private static func agree(on subject: Subject, _ client: ClientState, _ gateway: Gateway, then answer: @escaping () -> Void) {
         guard subject != .nothing else { return answer() }
         gateway.sentinelClients.whenStarted {
-            _ = gateway.sentinelClients.topology(for: client)
+            _ = gateway.sentinelClients.topology(for: client, mayReturn: client.entrance != .sentinel)
             if subject == .replicas { SentinelRoles(gateway, client).askedForReplicas() }
             gateway.sentinelClients.whenSettled(for: client, answer)
         }

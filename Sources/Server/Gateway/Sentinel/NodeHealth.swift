@@ -17,7 +17,7 @@ struct NodeHealth {
     /// A peer without a report after this time runs an earlier release.
     private static let reportTimeMax: TimeAmount = .seconds(1)
     /// Nodes notice at different times that a shard is down or back.
-    private static let gapTimeMax: TimeAmount = .seconds(3)
+    private static let gapTimeMax: TimeAmount = .seconds(4)
     /// Peers that fall silent within this time of each other were lost by the same cut.
     private static let cutTime: TimeAmount = .seconds(2)
     private static let rotationInterval: TimeAmount = .seconds(2)
@@ -28,6 +28,7 @@ struct NodeHealth {
     private var reachedSince: [NodeID: NIODeadline] = [:]
     private var reachedAt: [NodeID: NIODeadline] = [:]
     private var lastServingPeers: Set<NodeID> = []
+    private var olderPeers: Set<NodeID> = []
     /// The node has had the reports of a majority, and has found none in so many observations since.
     private var missCount: Int?
     private var startedAt: NIODeadline?
@@ -37,6 +38,8 @@ struct NodeHealth {
 
     /// Whether some peer does not hear a node that this one hears.
     var hasCutLink: Bool { reports.values.contains { !$0.serving.isSuperset(of: ownReport?.serving ?? []) } }
+
+    var hasPeerWithGaps: Bool { reports.values.contains { $0.gapCount > 0 } }
 
     private var isWithMajority: Bool { missCount ?? .max < 2 }
 
@@ -48,6 +51,7 @@ struct NodeHealth {
         note(reached: seen.reached, now: now)
         let current: [Report] = seen.reached.compactMap { reports[$0] }
         let older: [NodeID] = reachedSince.filter { reports[$0.key] == nil && now - $0.value >= Self.reportTimeMax }.map(\.key)
+        olderPeers = olderPeers.union(older).subtracting(reports.keys)
         let isInformed: Bool = current.count + older.count == seen.reached.count
         missCount = seen.hasMajority && (isInformed || isWithMajority) ? 0 : missCount.map { $0 + 1 }
         lostAt = isWithMajority ? nil : lostAt ?? now
@@ -62,7 +66,7 @@ struct NodeHealth {
         ownReport = Report(node: seen.own.id, gapCount: seen.gapCount, serving: direct)
         let serving: Set<NodeID> = direct.union(peers).union(exchange(&lastServingPeers, with: peers))
         return SentinelView(
-            cluster: seen.cluster.name, own: seen.own, nodes: seen.cluster.nodes, reached: seen.reached,
+            cluster: seen.cluster.name, own: seen.own, nodes: seen.cluster.nodes, reached: seen.reached, olderPeers: olderPeers,
             serving: serving.intersection(seen.cluster.nodes.map(\.id)),
             decides: missCount == 0 && isInformed && 2 * (seen.reached.count + 1) > seen.cluster.nodes.count,
             isStarting: missCount == nil && !seen.isStopping && now - (startedAt ?? now) < Self.startTimeMax,
@@ -89,6 +93,8 @@ struct NodeHealth {
         let recent: [NodeDescription] = silent.filter { reachedAt[$0.id].map { lostAt - $0 <= Self.cutTime } ?? false }
         let candidates: [NodeDescription] = recent.count >= majority ? recent : recent + silent.filter { !recent.contains($0) }
         let round: Int = Int((now - lostAt).nanoseconds / Self.rotationInterval.nanoseconds)
-        return Array(candidates.dropFirst(round % (max(candidates.count - majority, 0) + 1)))
+        guard candidates.count > majority, round > 0 else { return candidates }
+        // A host's own primary has had the first turn. It may be dead too.
+        return [candidates[round % (candidates.count - majority + 1)]]
     }
 }

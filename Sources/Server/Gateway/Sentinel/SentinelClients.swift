@@ -15,13 +15,15 @@ package struct SentinelClients {
     let gateway: Gateway
 
     package var serves: Bool { gateway.shared.sentinel.withLock { $0.view?.serves ?? false } }
+    /// Whether some shard does not answer a peer.
+    package var hasPeerWithGaps: Bool { gateway.shared.sentinel.withLock { $0.health.hasPeerWithGaps } }
 
     /// One gateway gets the call once in each `SentinelObservation.interval`, for the clients of all loops.
     package func observe(_ seen: SentinelObservation) {
         guard change({ $0.observe(seen) }) else { return }
         gateway.onEveryLoop { gateway in
             for handler in gateway.handlers.values {
-                if let client = handler.client { SentinelRoles(gateway, client).renewLeases() }
+                if let client = handler.client { gateway.sentinelClients.renewLeases(of: client) }
             }
         }
     }
@@ -35,9 +37,9 @@ package struct SentinelClients {
     }
 
     /// The client asks for its primary. Nil until the node has looked at its peers.
-    func topology(for client: ClientState) -> ClientTopology? {
+    func topology(for client: ClientState, mayReturn: Bool = false) -> ClientTopology? {
         change { state in
-            if let host = state.view?.host(of: client) { state.asked(by: host) }
+            if let host = state.view?.host(of: client) { state.asked(by: host, mayReturn: mayReturn) }
         }
         return knownTopology(for: client)
     }
@@ -94,6 +96,14 @@ package struct SentinelClients {
         guard needsCluster, hasToLeave(client) else { return nil }
         return .lastReply(
             .error("READONLY this node reaches no majority, or not all shards: nothing has happened. Ask a Sentinel for another node"))
+    }
+
+    private func renewLeases(of client: ClientState) {
+        SentinelRoles(gateway, client).renewLeases()
+        guard client.isSubscriber, client.entrance == .sentinel || Self.asksSentinel(client),
+            let host = gateway.options.sentinel?.host(of: client)
+        else { return }
+        change { $0.keepPrimary(of: host) }
     }
 
     private func tellClients(_ events: SentinelEvents) {

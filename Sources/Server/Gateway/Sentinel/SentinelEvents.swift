@@ -28,11 +28,14 @@ struct SentinelEvents: Sendable {
 
     /// The nodes that the client has to leave for its primary.
     private func abandoned(by client: ClientState, _ assignment: PrimaryAssignment?) -> [NodeDescription] {
+        // A guess must not draw a listener away from a primary beyond the cut. If that one fails, the majority says so.
+        if after.isCutOff, let node = assignment?.node, node != after.own.id, !after.reached.contains(node) { return [] }
         let former: NodeDescription = formerPrimaries[after.host(of: client)] ?? before.primary(for: assignment)
         guard former.client == after.primary(for: assignment).client else { return [former] }
-        // A host without an assignment may use any node.
-        guard assignment == nil, before.serves, after.serves else { return [] }
-        return before.nodes.filter { before.serving.contains($0.id) && !after.serving.contains($0.id) }
+        guard before.serves, after.serves else { return [] }
+        let failed: [NodeDescription] = before.nodes.filter { before.serving.contains($0.id) && !after.serving.contains($0.id) }
+        // A host without an assignment may use any node, and every host may use one of an earlier release.
+        return failed.filter { assignment == nil || before.olderPeers.contains($0.id) }
     }
 
     /// At these events, Lettuce looks for replicas and Sentinels again.

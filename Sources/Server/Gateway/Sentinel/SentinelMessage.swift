@@ -4,7 +4,7 @@ import Paxos
 ///
 ///     HOST                                  has asked for a primary
 ///     primary,HOST,NODE,HOME,EPOCH,TIME     a `PrimaryAssignment`
-///     roles,AUDIENCE                        renews a lease of `SentinelRoles`
+///     roles,AUDIENCE                        renews one of `SentinelState.leases`
 ///     report,NODE,GAPS,SERVING,…            a `NodeHealth.Report`
 struct SentinelMessage {
     var hosts: [(host: String, assignment: PrimaryAssignment?)] = []

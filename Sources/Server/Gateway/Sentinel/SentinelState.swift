@@ -27,10 +27,11 @@ struct SentinelState {
     var owesEverything: Bool = false
     private(set) var view: SentinelView?
     private(set) var hosts: SentinelHosts = SentinelHosts()
-    /// When the lease of each audience of `SentinelRoles` ends.
+    /// When the lease of each audience of `SentinelRoles` ends, and each one that keeps a host away from its home.
     private(set) var leases: [String: NIODeadline] = [:]
-    private var health: NodeHealth = NodeHealth()
+    private(set) var health: NodeHealth = NodeHealth()
     private var owesReport: Bool = false
+    private var hadCutLink: Bool = false
     private var repeatsAt: NIODeadline = .distantPast
     /// Some host may have a primary that does not serve.
     private var needsReview: Bool = false
@@ -40,6 +41,8 @@ struct SentinelState {
         let formerReport: NodeHealth.Report? = health.ownReport
         let next: SentinelView = health.view(after: seen, now: now)
         if !next.reached.isSubset(of: view?.reached ?? []) { owesEverything = true }
+        // The link was cut before anybody noticed, and what it has lost since was not passed on.
+        if !exchange(&hadCutLink, with: health.hasCutLink), hadCutLink { owesEverything = true }
         if next != view { needsReview = true }
         if next.decides, needsReview { replaceFailedPrimaries(next) }
         view = next
@@ -63,24 +66,44 @@ struct SentinelState {
         let passesOn: Bool = health.hasCutLink
         for (host, assignment) in message.hosts {
             hosts.change(host) { _ in }
-            guard let assignment, hosts[host].map(assignment.supersedes) ?? true else { continue }
+            guard let assignment else { continue }
+            if let known = hosts[host], !assignment.supersedes(known) {
+                // The sender has missed a message.
+                if known.node != assignment.node { effects.message.hosts.append((host, known)) }
+                continue
+            }
             store(assignment, for: host)
             if passesOn { effects.message.hosts.append((host, assignment)) }
         }
         for audience in message.audiences { extendLease(of: audience) }
     }
 
-    /// Gives the host a primary, unless it has one.
-    mutating func asked(by host: String) {
+    /// Gives the host a primary, unless it has one. With `mayReturn`, a host gets its home back if it asks only there, and listens to no Sentinel.
+    mutating func asked(by host: String, mayReturn: Bool) {
         if hosts.entries[host] == nil { effects.message.hosts.append((host, nil)) }
         hosts.change(host) { [now] in $0.askedAt = now }
-        guard hosts[host] == nil, let view, !view.isStarting, let node = view.servingNode(near: view.own.id) else { return }
+        guard let view, !view.isStarting, let node = view.servingNode(near: view.own.id) else { return }
+        if let assignment = hosts[host] {
+            guard mayReturn, assignment.home == view.own.id else { return keepPrimary(of: host) }
+            guard view.serves, assignment.node != node.id, leases[Self.stay(of: host)] == nil else { return }
+        }
         assign(node.id, to: host, home: view.own.id)
         settle(host)
     }
 
     mutating func renewLease(of audience: String, at host: String) {
         if leases[audience] == nil { settle(host) }
+        renewLease(of: audience)
+    }
+
+    /// A client of the host would take the return to its home for a failover.
+    mutating func keepPrimary(of host: String) {
+        if let assignment = hosts[host], assignment.node != assignment.home { renewLease(of: Self.stay(of: host)) }
+    }
+
+    private static func stay(of host: String) -> String { host + "/stays" }
+
+    private mutating func renewLease(of audience: String) {
         // Some clients ask before each connection.
         guard leases[audience] ?? now < now + Self.leaseTime - .seconds(1) else { return }
         extendLease(of: audience)
@@ -121,6 +144,7 @@ struct SentinelState {
             entry.assignment = assignment
             entry.assignedAt = now
         }
+        if assignment.node != assignment.home { extendLease(of: Self.stay(of: host)) }
         needsReview = true
     }
 

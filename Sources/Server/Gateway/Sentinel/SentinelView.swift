@@ -8,6 +8,8 @@ struct SentinelView: Hashable, Sendable {
     /// In the order of the cluster file, with `own`.
     let nodes: [NodeDescription]
     let reached: Set<NodeID>
+    /// Those that ran an earlier release when they were last reached. They name themselves to every host.
+    let olderPeers: Set<NodeID>
     /// Includes the nodes that only a peer reaches.
     let serving: Set<NodeID>
     /// The node has the reports of a majority, so it may give a host another primary.

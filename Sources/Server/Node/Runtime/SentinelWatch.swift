@@ -42,7 +42,9 @@ final class SentinelWatch {
         // The connection to a killed process closes long before its silence counts.
         let reached: Set<NodeID> = heard.intersection(shards.transport?.status().filter(\.isConnected).map(\.node) ?? [])
         let isReady: Bool = !gateway.awaitsUsers && hasMajority(heard.union([node]), of: cluster)
-        if isReady, !isStopping, !reached.isEmpty { gaps.checkIfDue(reaching: heard) }
+        if isReady, !isStopping, !reached.isEmpty {
+            gaps.checkIfDue(reaching: heard, hasPeerWithGaps: gateway.sentinelClients.hasPeerWithGaps)
+        }
         gateway.sentinelClients.observe(
             SentinelObservation(
                 cluster: cluster, own: own, reached: reached, hasMajority: isReady, gapCount: gaps.count, isStopping: isStopping))

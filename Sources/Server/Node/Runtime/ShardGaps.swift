@@ -21,15 +21,15 @@ final class ShardGaps {
         self.shards = shards
     }
 
-    func checkIfDue(reaching peers: Set<NodeID>) {
+    func checkIfDue(reaching peers: Set<NodeID>, hasPeerWithGaps: Bool) {
         guard shards.loop.eventLoop.now >= nextCheck else { return }
         nextCheck = .distantFuture
         let reached: Set<NodeID> = peers.union([node])
         shards.gather {
-            Self.doubts(of: $0, reached: reached)
+            Self.doubts(of: $0, reached: reached, hasPeerWithGaps: hasPeerWithGaps)
         } completion: { [self] (loops: [[String]]) in
-            // An election is over by the next check.
-            let lasting: Set<String> = doubted.intersection(loops.joined())
+            // An election is over by the next check. A peer with gaps has waited for that already.
+            let lasting: Set<String> = hasPeerWithGaps ? Set(loops.joined()) : doubted.intersection(loops.joined())
             doubted = Set(loops.joined())
             guard !lasting.isEmpty, let router = shards.router else { return found(0) }
             router.probe(shards: lasting, within: Readiness.readTimeout) { self.found($0.count) }
@@ -41,11 +41,12 @@ final class ShardGaps {
         nextCheck = shards.loop.eventLoop.now + Self.interval
     }
 
-    private static func doubts(of shards: NodeShards, reached: Set<NodeID>) -> [String] {
+    private static func doubts(of shards: NodeShards, reached: Set<NodeID>, hasPeerWithGaps: Bool) -> [String] {
         shards.owners.indices.filter(shards.owns).compactMap { ordinal -> String? in
             let shard: ShardDescription = shards.groups.all[ordinal]
             guard let report = shards.server(ordinal)?.report else {
-                return reached.isSuperset(of: shards.groups.cluster.nodes(of: shard)) ? nil : shard.name
+                // Only its replicas see that a shard has no leader. Without a read, this node would seem better than they, and get all clients.
+                return !hasPeerWithGaps && reached.isSuperset(of: shards.groups.cluster.nodes(of: shard)) ? nil : shard.name
             }
             guard let leader = report.leader, reached.contains(leader), report.ledgerStall == nil, report.fetching == nil else {
                 return shard.name
