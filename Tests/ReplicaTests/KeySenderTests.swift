@@ -29,6 +29,19 @@ struct KeySenderTests {
         #expect(try move.target.elements(of: Self.key) == elements)
     }
 
+    @Test(arguments: [FeatureLevel.v3, .v4]) func onlyAReceiverThatKnowsOrdersGetsThem(level: FeatureLevel) throws {
+        let move = try Move()
+        move.receiverLevel = level
+        move.source.isFourthLevel = true
+        try move.source.run(.request("HSET m z 1 a 2"))
+        let order = try #require(try move.source.table.rows.collection(of: Self.key)?.order)
+        let elements = try move.source.elements(of: Self.key)
+        move.sender.start()
+        #expect(move.run { move.sender.stage == .finished })
+        #expect(try move.target.elements(of: Self.key) == elements)
+        #expect(try move.target.table.rows.collection(of: Self.key)?.order == (level == .v4 ? order : nil))
+    }
+
     @Test func aSplitEndsThoughOtherKeysComeFasterThanItsPasses() throws {
         let move = try Move()
         move.sender.start()

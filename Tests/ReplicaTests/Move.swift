@@ -16,6 +16,7 @@ final class Move: TimingPort {
     var deleted: ReferenceTable?
     private(set) var sender: KeySender!
     private var pending: [() -> Void] = []
+    var receiverLevel = FeatureLevel.v4
     var isLockedUnlessHeld = false
     var transactionsEndAt = Instant.zero
     var now = Instant.zero
@@ -34,6 +35,9 @@ final class Move: TimingPort {
             read: { [unowned self] query, completion in pending.append { [unowned self] in completion(reply { try self.read(query) }) } },
             receiver: { [unowned self] command, completion in
                 guard case .mutation(let mutation) = command else { return }
+                guard mutation.neededLevel <= receiverLevel.rawValue else {
+                    return pending.append { completion(.failed(.below(FeatureLevel(rawValue: mutation.neededLevel)))) }
+                }
                 if let bytesPerMillisecond { now = now + .milliseconds(100 + Int64(mutation.byteCount) / bytesPerMillisecond) }
                 pending.append { [unowned self] in completion(reply { try self.target.run(mutation) }) }
             }, hasLocks: { [unowned self] _ in now < transactionsEndAt })

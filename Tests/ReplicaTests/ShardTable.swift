@@ -10,6 +10,7 @@ struct ShardTable {
     private var sequence: UInt64 = 0
     /// The log's time.
     var time: UInt64 = 0
+    var isFourthLevel = false
 
     init() { _ = try? send(.openSession(timeToLive: 10_000)) }
 
@@ -26,7 +27,8 @@ struct ShardTable {
 
     private mutating func send(_ mutation: Mutation) throws -> Outcome {
         let command = SessionCommand(
-            session: Self.session, sequence: sequence, answeredBelow: max(sequence, 1), previous: 0, mutation: mutation, time: time)
+            session: Self.session, sequence: sequence, answeredBelow: max(sequence, 1), previous: 0, mutation: mutation, time: time,
+            isFourthLevel: isFourthLevel)
         return try table.apply(command, slot: table.appliedUpTo + 1, stamp: 1_000)
     }
 }

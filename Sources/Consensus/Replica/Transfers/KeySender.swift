@@ -203,9 +203,21 @@ package final class KeySender {
     }
 
     /// A retry may write the same rows twice. Later rows wait until the receiver has acknowledged these.
-    private func send(_ rows: [TransferredRow]) {
+    private func send(_ rows: [TransferredRow], withOrders: Bool = true) {
         let sentAt: Instant = timing.now
-        requests.writeToReceiver(.put(attempt: attempt, rows), onReply: { [weak self] in self?.received($0, for: rows, sentAt: sentAt) })
+        let onReply: TransferAccess.Completion = { [weak self] reply in
+            guard let self else { return }
+            if withOrders, reply == .failed(.below(.v4)) { return send(rows, withOrders: false) }
+            received(reply, for: rows, sentAt: sentAt)
+        }
+        requests.writeToReceiver(.put(attempt: attempt, withOrders ? rows : rows.map(Self.withoutOrder)), onReply: onReply)
+    }
+
+    /// A receiver below feature level 4 can't read the order of a small collection.
+    private static func withoutOrder(_ row: TransferredRow) -> TransferredRow {
+        guard case .collection(let key, var collection, let expiresAt, let isNew, let modifiedSlot) = row else { return row }
+        collection.order = nil
+        return .collection(key: key, collection, expiresAt: expiresAt, isNew: isNew, modifiedSlot: modifiedSlot)
     }
 
     private func received(_ reply: ServiceReply, for rows: [TransferredRow], sentAt: Instant) {

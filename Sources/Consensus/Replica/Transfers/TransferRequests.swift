@@ -67,7 +67,7 @@ final class TransferRequests {
     /// Of all failures, `then` gets only `locked` and `undecided`.
     private func completion(_ then: @escaping (Outcome) -> Void) -> TransferAccess.Completion {
         unlessCancelled { [self] reply in
-            if reply == .failed(.below(.v3)) || reply == .failed(.below(.v4)) { return onFailure(.needsUpgrade) }
+            if reply == .failed(.below(.v3)) { return onFailure(.needsUpgrade) }
             guard case .outcome(let outcome) = reply else { return onFailure(.transient) }
             guard case .failed(let failure) = outcome, failure != .locked, failure != .undecided else { return then(outcome) }
             onFailure(failure == .shardNotEmpty || failure == .keysElsewhere ? .refused(failure) : .transient)

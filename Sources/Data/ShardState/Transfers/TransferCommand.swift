@@ -55,7 +55,8 @@ package enum TransferCommand: Hashable, Sendable {
     var neededLevel: UInt16 {
         switch self {
         case .put(_, let parts, _) where parts.contains(where: \.hasOrder): 4
-        case .claim, .callOff, .clear, .merge, .libraries, .absentKeys, .put(_, _, ignoresExpiry: true): 3
+        case .merge(_, let step): max(3, step.neededLevel)
+        case .claim, .callOff, .clear, .libraries, .absentKeys, .put(_, _, ignoresExpiry: true): 3
         case .begin, .takeBack, .handOver, .remove, .prepare, .put, .open: 2
         }
     }
