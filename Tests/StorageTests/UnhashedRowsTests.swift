@@ -38,6 +38,34 @@ struct UnhashedRowsTests {
         }
     }
 
+    /// `decree trust` names the slot of a snapshot: its maker has taken a batch there, and the others were asked for it.
+    @Test func theSlotsOfSnapshotsOutliveTheirStrings() throws {
+        var replicas = Replicas()
+        replicas.limits.unwrittenBytesMax = 50_000
+        let recorder = Recorder()
+        let replica = try replicas.open(recorder)
+        defer { replica.close() }
+        var reference = ReferenceTable()
+        var expected: [UInt64?] = []
+        // Each string changes in four slots, and a batch is taken after them.
+        for number in UInt64(1)...41 {
+            let slotted =
+                number == 1 ? opening : entry(number, .request("SETBIT k\((number - 2) / 4) \(160_000 + number) 1"), answeredBelow: number)
+            replica.ledger.commit(LedgerWrite(number: number, entries: [slotted], chosenUpTo: slotted.slot))
+            replica.table.apply([slotted])
+            guard case .command(let bytes) = slotted.entry.content else { continue }
+            _ = try reference.apply(try SessionCommand(bytes: bytes), slot: number, stamp: slotted.entry.stamp.rawValue)
+            expected.append(hash(of: reference.rows))
+            if number % 4 == 1 { replica.snapshots.offer(atLeast: slotted.slot, isFresh: true) }
+            if number == 5 { replica.table.hashRows(at: Slot(3)) }
+        }
+        for number in UInt64(1)...41 { replica.table.hashRows(at: Slot(number)) }
+        let found = recorder.seen.rowsHashes.suffix(41).map { $0?.value }
+        #expect(found[3] == nil, "the memory for strings has a bound")
+        for number in [3, 5, 9, 39, 40] { #expect(found[number - 1] == expected[number - 1], "slot \(number)") }
+        #expect(zip(found, expected).allSatisfy { $0 == nil || $0 == $1 })
+    }
+
     /// The writes surround slot 1,024, where the whole table is hashed. Each snapshot takes a batch.
     @Test(arguments: [1, 2] as [UInt64]) func eachSlotHasTheHashOfTheReferenceTable(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)

@@ -84,7 +84,7 @@ struct AppliedTable: ~Copyable {
         let stored = StoredRows(path: path, isMapped: isRollingForward, vfs: medium.vfs)
         let memory = Memory(
             state: state, machine: machine, rows: OverlaidRows.Memory(state, machine),
-            rowsHashes: RowsHashes(state.rowsHash, at: state.appliedUpTo),
+            rowsHashes: RowsHashes(state.rowsHash, at: state.appliedUpTo, stringBytesMax: 2 * medium.limits.unwrittenBytesMax),
             writtenAbsentKeys: machine.absentKeys, writtenDeferred: machine.deferred.checksums,
             writtenParts: TransactionParts.Written(machine.deferred.parts), writtenLibraries: machine.libraries,
             writtenTransfers: machine.transfers)
@@ -403,7 +403,7 @@ struct AppliedTable: ~Copyable {
     }
 
     /// Nil if the slot has not been applied, or is too long ago.
-    func rowsHash(at slot: Slot) -> TableHash? {
+    mutating func rowsHash(at slot: Slot) -> TableHash? {
         rowsHashes.value(at: slot).map { TableHash(slot: slot, value: $0, isCopy: state.isCopy) }
     }
 

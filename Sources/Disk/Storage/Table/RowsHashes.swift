@@ -6,14 +6,18 @@ import Paxos
 struct RowsHashes: Sendable {
     /// This takes 256 KB for each busy replica, and covers about two seconds of its writes.
     static let countMax = 32_768
+    private static let answersMax: Int = 16
 
     /// Without the checksums that `unhashed` adds.
     private var values: Deque<UInt64>
-    private var unhashed: UnhashedHistory = UnhashedHistory()
+    private var unhashed: UnhashedHistory
+    /// The hashes that were asked for last. `decree trust` names one of them later, when `unhashed` may have forgotten its slot.
+    private var answers: Deque<(slot: Slot, hash: UInt64)> = []
     private var last: Slot
 
-    init(_ hash: UInt64, at slot: Slot) {
+    init(_ hash: UInt64, at slot: Slot, stringBytesMax: Int) {
         values = [hash]
+        unhashed = UnhashedHistory(bytesMax: stringBytesMax)
         last = slot
     }
 
@@ -31,11 +35,18 @@ struct RowsHashes: Sendable {
         unhashed.record(changes, at: last)
     }
 
-    /// Frees the strings that only forgotten slots need. An idle table frees all: it is asked only for its last slot.
-    mutating func trim(isIdle: Bool) { unhashed.forget(before: isIdle ? last : Slot(last.rawValue + 1 - UInt64(values.count))) }
+    /// Frees the strings that only forgotten slots need. An idle table frees all.
+    mutating func trim(isIdle: Bool) {
+        if isIdle { unhashed.forgetPastVersions() }
+        unhashed.forget(before: Slot(last.rawValue + 1 - UInt64(values.count)))
+    }
 
-    func value(at slot: Slot) -> UInt64? {
-        guard slot <= last, slot.distance(to: last) < values.count else { return nil }
-        return unhashed.sum(at: slot).map { $0 &+ values[values.count - 1 - slot.distance(to: last)] }
+    mutating func value(at slot: Slot) -> UInt64? {
+        if let answer = answers.first(where: { $0.slot == slot }) { return answer.hash }
+        guard slot <= last, slot.distance(to: last) < values.count, let sum = unhashed.sum(at: slot) else { return nil }
+        let hash: UInt64 = sum &+ values[values.count - 1 - slot.distance(to: last)]
+        if answers.count == Self.answersMax { answers.removeFirst() }
+        answers.append((slot, hash))
+        return hash
     }
 }

@@ -25,11 +25,11 @@ struct UnhashedHistory: Sendable {
         var content: Content
     }
 
-    /// Most of it is in strings that the cache has too. Beyond it, the oldest slots are forgotten.
-    private static let bytesMax: Int = 64 << 20
     /// What the list and the allocator take for a version.
     private static let versionBytes: Int = 160
 
+    /// Most of it is in strings that the cache has too. Beyond it, the oldest versions are forgotten.
+    private let bytesMax: Int
     private var current: [UInt64: (row: UnhashedRows.Row, since: Slot)] = [:]
     /// In the order in which they ended. Only the last version of each row is whole.
     private var past: Deque<Version> = []
@@ -37,7 +37,10 @@ struct UnhashedHistory: Sendable {
     private var lastVersions: [UInt64: Int] = [:]
     private var forgottenCount: Int = 0
     private var byteCount: Int = 0
-    private var firstKnown: Slot = .none
+    /// The slots that need a forgotten version: ascending, and apart from each other.
+    private var lostSlots: Deque<Range<Slot>> = []
+
+    init(bytesMax: Int) { self.bytesMax = bytesMax }
 
     /// The changes hold from `slot` on, which never goes back.
     mutating func record(_ changes: [UnhashedRows.Change], at slot: Slot) {
@@ -49,14 +52,20 @@ struct UnhashedHistory: Sendable {
             past.append(Version(id: id, seed: ended.row.seed, slots: ended.since..<slot, content: .whole(ended.row.string)))
             byteCount += ended.row.string.count
         }
-        while byteCount > Self.bytesMax { forgetFirst() }
+        while byteCount > bytesMax { forgetFirst() }
     }
 
-    mutating func forget(before slot: Slot) { while !past.isEmpty, past[0].slots.upperBound <= slot { forgetFirst() } }
+    /// Requires that `sum` is not called for an earlier slot afterwards.
+    mutating func forget(before slot: Slot) {
+        while !past.isEmpty, past[0].slots.upperBound <= slot { forgetFirst() }
+        while let lost = lostSlots.first, lost.upperBound <= slot { lostSlots.removeFirst() }
+    }
+
+    mutating func forgetPastVersions() { while !past.isEmpty { forgetFirst() } }
 
     /// The sum of the checksums that were put off at this slot. Nil if it is forgotten.
     func sum(at slot: Slot) -> UInt64? {
-        guard slot >= firstKnown else { return nil }
+        guard !lostSlots.contains(where: { $0.contains(slot) }) else { return nil }
         var sum: UInt64 = current.values.reduce(0) { $1.since <= slot ? $0 &+ $1.row.checksum : $0 }
         let wanted: Set<UInt64> = Set(past.lazy.filter { $0.slots.contains(slot) }.map(\.id))
         var strings: [UInt64: Bytes] = [:]
@@ -81,6 +90,8 @@ struct UnhashedHistory: Sendable {
         if case .whole = version.content { lastVersions[version.id] = nil }
         forgottenCount += 1
         byteCount -= version.content.byteCount
-        firstKnown = version.slots.upperBound
+        var start: Slot = version.slots.lowerBound
+        while let lost = lostSlots.last, lost.upperBound >= start { start = min(start, lostSlots.removeLast().lowerBound) }
+        lostSlots.append(start..<version.slots.upperBound)
     }
 }
