@@ -12,6 +12,7 @@ import Testing
     private final class Shard: CommandExecutor {
         let featureLevel: UInt16 = 0
         var asked: [Command] = []
+        var answeredAt = Instant.zero
         var answer: (Command) -> ServiceReply = { _ in .outcome(.done) }
 
         func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
@@ -72,7 +73,8 @@ import Testing
             ShardDescription(id: ShardID(name: name), name: name, keys: try KeyRange(text: keys), preferredLeader: nil)
         }
         let cluster = ClusterDescription(name: "demo", nodes: [Self.node], shards: shards, settings: ClusterSettings())
-        router = Router(cluster: cluster, shards: [first, second], describer: Describer(), random: { 3 })
+        let clock = RouterClock(now: { [first] in first.answeredAt }, later: { $1() })
+        router = Router(cluster: cluster, shards: [first, second], describer: Describer(), random: { 3 }, clock: clock)
     }
 
     private func reply(to request: ServiceRequest) -> ServiceReply? {
@@ -175,6 +177,14 @@ import Testing
         #expect(page(10) == .outcome(.page(next: 1 << 48, keys: [[1]])))
         first.answer = { _ in .outcome(.page(next: 0, keys: [])) }
         #expect(page(10) == .failed(.unavailable("down")))
+    }
+
+    @Test func aSlowPageEndsAtTheBorder() {
+        first.answer = { [unowned first] _ in
+            first.answeredAt = Instant.zero + .milliseconds(1000)
+            return .outcome(.page(next: 0, keys: []))
+        }
+        #expect(reply(to: .scan(cursor: 0, count: 10, pattern: nil, isLocal: false)) == .outcome(.page(next: 1 << 48, keys: [])))
     }
 
     @Test func aScanGoesThroughEveryShardOnce() {

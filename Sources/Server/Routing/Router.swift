@@ -144,7 +144,8 @@ package final class Router: CommandService {
                 let query: Query = .scan(after: step.after, count: count, pattern: pattern, kind: kind, in: database)
                 execute(.query(query), at: step.ordinal, isLocal: isLocal, connection: connection, completion: completion)
             }
-            ScanPage(count: count, cluster: { self.cluster }, read: read, completion: completion).fill(from: cursor)
+            ScanPage(count: count, begunAt: clock.now(), now: clock.now, cluster: { self.cluster }, read: read, completion: completion)
+                .fill(from: cursor)
         case .count(let isLocal, let database):
             counts(isLocal: isLocal, in: database, connection, failure: completion) { completion(.outcome(.integer($0.reduce(0, &+)))) }
         case .keyCounts: keyCounts(completion: completion)

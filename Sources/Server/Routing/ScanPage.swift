@@ -1,4 +1,5 @@
 import Commands
+import Paxos
 import Replica
 import Rows
 import ShardState
@@ -7,13 +8,16 @@ import Sharding
 /// Reads one page of `SCAN`. Shards follow each other in the order of their ranges, and a page goes on into the next shard until it is full.
 struct ScanPage {
     let count: Int
+    let begunAt: Instant
+    let now: () -> Instant
     /// The map may change between two shards, as it may between two pages.
     let cluster: () -> ClusterDescription
     let read: (ScanStep, _ count: Int, _ completion: @escaping (ServiceReply) -> Void) -> Void
     let completion: (ServiceReply) -> Void
 
-    /// Each shard may take a round trip.
     private static let shardsMax: Int = 64
+    /// Each shard may take a round trip, and some clients wait only 2 s for a reply.
+    private static let timeMax: TimeSpan = .milliseconds(1000)
 
     /// A cursor that no `SCAN` returned ends the scan, as in Redis.
     func fill(from cursor: UInt64, found: [Key] = [], shardCount: Int = 1) {
@@ -27,7 +31,9 @@ struct ScanPage {
                 return completion(.failed(.unavailable("row ids above \(ScanCursor.rowMax) can't be scanned")))
             }
             let keys: [Key] = found.isEmpty ? more : found + more
-            guard next == 0, following != 0, keys.count < count, shardCount < Self.shardsMax else { return finish(keys, next: following) }
+            guard next == 0, following != 0, keys.count < count, shardCount < Self.shardsMax, now() - begunAt < Self.timeMax else {
+                return finish(keys, next: following)
+            }
             fill(from: following, found: keys, shardCount: shardCount + 1)
         }
     }
