@@ -37,6 +37,10 @@ import Testing
             """)
     }
 
+    @Test func aLimitMayFollowThePolicy() throws {
+        try expect("XADD s MAXLEN ~ 5 ACKED LIMIT 10 1 a b => $3 1-0\nXTRIM s MAXLEN ~ 5 DELREF LIMIT 10 => :0")
+    }
+
     @Test func entriesAreDeletedWithRegardToGroups() throws {
         try expect(
             """

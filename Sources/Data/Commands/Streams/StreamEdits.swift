@@ -35,6 +35,7 @@ struct StreamAdd: SteppedWrite {
             } else {
                 guard policy == nil, let named = options.take(StreamReferences.Policy.names) else { break }
                 policy = named
+                try add.trimming.takeLimit(from: &options)
             }
         }
         add.trimming.follow(policy)
@@ -79,7 +80,7 @@ struct StreamAdd: SteppedWrite {
             stream.header.count += 1
             progress.phase = 1
         }
-        let isDone = try trimming.trim(&stream, &progress, in: &rows)
+        let isDone = try trimming.trim(&stream, &progress, in: &rows, hasAdded: true)
         try stream.finish(in: &rows, slot: context.slot)
         return isDone ? .value(state.last.text) : nil
     }

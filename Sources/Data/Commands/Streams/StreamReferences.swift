@@ -20,11 +20,14 @@ struct StreamReferences {
     private let groups: [Bytes]
     /// No entry after this ID may be removed.
     let lastRemovable: StreamID
+    /// Of the group that has the most.
+    let pendingCount: UInt64
 
     init(_ policy: Policy, of stream: Collection, in rows: some ReadableRows) throws {
         let all: [(name: Bytes, state: StreamGroup)] = try policy == .keep ? [] : rows.groups(of: stream)
         self.policy = policy
         groups = all.filter { $0.state.pendingCount > 0 }.map(\.name)
+        pendingCount = all.map(\.state.pendingCount).max() ?? 0
         lastRemovable = policy == .onlyAcknowledged ? all.map(\.state.last).min() ?? .last : .last
     }
 

@@ -14,6 +14,7 @@ struct StreamTrim: SteppedWrite {
         let policy: StreamReferences.Policy? = options.take(StreamReferences.Policy.names)
         guard var trimming = try StreamTrimming(parsing: &options) else { throw RequestError.syntax }
         trimming.follow(policy ?? options.take(StreamReferences.Policy.names))
+        try trimming.takeLimit(from: &options)
         guard !options.hasMore else { throw RequestError.syntax }
         return .write(StreamTrim(key: try $0.key(1), trimming: trimming), .integer)
     }
@@ -81,7 +82,9 @@ struct StreamTrimming: Equatable {
     }
 
     /// Returns false if more steps are needed. `progress.count` is how many entries it has removed.
-    func trim(_ stream: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows) throws -> Bool {
+    func trim(_ stream: inout OpenCollection, _ progress: inout WriteProgress, in rows: inout some Rows, hasAdded: Bool = false) throws
+        -> Bool
+    {
         let (range, countMax): (ElementRange, Int)
         let allowed = limit > 0 ? Int(clamping: limit) - progress.count : .max
         switch rule {
@@ -95,7 +98,7 @@ struct StreamTrimming: Equatable {
             countMax = allowed
         }
         guard countMax > 0 else { return true }
-        guard policy == .keep else { return try trim(&stream, upTo: countMax, in: range, &progress, &rows) }
+        guard policy == .keep else { return try trim(&stream, upTo: countMax, in: range, hasAdded: hasAdded, &progress, &rows) }
         let least = isInBlocks ? Int(Self.entriesPerBlock) : 1
         let (oldest, isLast) = try progress.removals(in: range, of: stream.header, rows, limit: countMax, atLeast: least)
         let count = wholeBlocks(oldest.count, of: stream.header)
@@ -107,15 +110,18 @@ struct StreamTrimming: Equatable {
 
     /// Passes over the entries that the policy keeps. The cursor spares the next step a second look at them.
     private func trim(
-        _ stream: inout OpenCollection, upTo countMax: Int, in range: ElementRange, _ progress: inout WriteProgress, _ rows: inout some Rows
+        _ stream: inout OpenCollection, upTo countMax: Int, in range: ElementRange, hasAdded: Bool, _ progress: inout WriteProgress,
+        _ rows: inout some Rows
     ) throws -> Bool {
         let header: Collection = stream.header
         let references: StreamReferences = try StreamReferences(policy, of: header, in: rows)
+        let passesOver: Bool = !hasAdded || header.streamState.addedCount.isMultiple(of: passInterval(references))
         var oldest: [(id: StreamID, entry: ElementRemoval)] = []
         let isLast: Bool = try progress.scan(range, of: header, in: rows, work: Work.write + references.work) { entry in
             let id: StreamID = entry.streamID
-            if try references.allowsRemoval(of: id, from: header, in: rows) { oldest.append((id, ElementRemoval(entry))) }
-            return oldest.count < countMax && id < references.lastRemovable
+            let isRemoved: Bool = try references.allowsRemoval(of: id, from: header, in: rows)
+            if isRemoved { oldest.append((id, ElementRemoval(entry))) }
+            return (isRemoved || passesOver) && oldest.count < countMax && id < references.lastRemovable
         }
         for (id, entry) in oldest {
             try references.release(id, of: &stream, in: &rows)
@@ -124,6 +130,13 @@ struct StreamTrimming: Equatable {
         stream.header.count -= UInt64(oldest.count)
         progress.count += oldest.count
         return isLast
+    }
+
+    /// With `~`, only one of this many additions looks behind the pending entries, or each would take as long as their backlog is. `limit` has
+    /// to cover the additions in between. A power of two comes round also while the backlog changes.
+    private func passInterval(_ references: StreamReferences) -> UInt64 {
+        guard references.pendingCount > Self.entriesPerBlock, limit > 1 else { return 1 }
+        return 1 << (63 - min(references.pendingCount, UInt64(limit) / 2).leadingZeroBitCount)
     }
 
     /// Rounds a number of oldest entries down to the end of a block, if only whole blocks go.
@@ -159,8 +172,13 @@ extension StreamTrimming {
         isInBlocks = isApproximate && rule != .length(0)
         // Redis has the same default, so that no command takes long.
         limit = isApproximate ? 100 * Self.entriesPerBlock : 0
+        try takeLimit(from: &options)
+    }
+
+    /// `LIMIT count`, which may also follow the policy.
+    mutating func takeLimit(from options: inout CommandOptions) throws(RequestError) {
         guard options.take("LIMIT", operands: 1) else { return }
-        guard isApproximate else { throw RequestError("ERR syntax error, LIMIT cannot be used without the special ~ option") }
+        guard limit > 0 else { throw RequestError("ERR syntax error, LIMIT cannot be used without the special ~ option") }
         limit = try options.integer(from: 0, else: "ERR The LIMIT argument must be >= 0.")
     }
 }
