@@ -200,6 +200,8 @@ private func bytes(hexadecimal text: String) -> [UInt8] {
         // A few bytes that stand for 2 GiB.
         let bomb = bytes(hexadecimal: "00c3028080000000" + "0161" + "0a000000000000000000")
         #expect(try restore(client, "a", "0", bomb).hasPrefix("-ERR the payload becomes longer than a write may be"))
+        _ = try (client.ask("MULTI"), client.ask("DEL", "a"), restore(client, "a", "0", bomb))
+        #expect(try client.ask("EXEC").hasPrefix("-EXECABORT"))
         let module = bytes(hexadecimal: "070100" + "0a000000000000000000")
         #expect(
             try restore(client, "a", "0", module)

@@ -122,7 +122,7 @@ struct RDBReader {
             if source != nil, max(count, fullCount) > textBytesMax { return try skip(count, standingFor: fullCount) }
             let bytes = try take(count)
             guard fullCount <= room else {
-                throw RequestError("ERR the payload becomes longer than a write may be, with a text of \(fullCount) bytes")
+                throw RequestError(limit: "ERR the payload becomes longer than a write may be, with a text of \(fullCount) bytes")
             }
             room -= Int(fullCount)
             return try Self.expanded(bytes, to: Int(fullCount))

@@ -99,8 +99,10 @@ package struct Restore: WriteOperation {
         let timeToLive = number == 0 ? nil : given
         let collection: FlatCollection<[Bytes]>
         let value: RDBValue
-        do { value = try DumpPayload.value(in: request.bytes(3), bytesMax: request.parser.restoredBytesMax) } catch  where !replaces {
-            throw PayloadRefusal(text: RequestError(thrown: error).text)
+        do { value = try DumpPayload.value(in: request.bytes(3), bytesMax: request.parser.restoredBytesMax) } catch {
+            let refusal: RequestError = RequestError(thrown: error)
+            guard !replaces, !refusal.isLimit else { throw refusal }
+            throw PayloadRefusal(text: refusal.text)
         }
         switch value {
         case .string(let value):
