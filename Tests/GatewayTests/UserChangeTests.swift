@@ -23,6 +23,13 @@ import Testing
         #expect(try client.ask("COPY", "a", "b", "DB", "2") == ":1\r\n")
     }
 
+    @Test(arguments: [("-decree|relay", true), ("+sentinel|reset", true), ("-xdelex", false), ("+cluster|slots", false)])
+    func aNewSubcommandNeedsNewNodes(rule: String, isNew: Bool) throws {
+        var changes = UserChanges()
+        _ = try changes.apply(.set(name: "u", rules: [rule]), files: .everybody)
+        #expect(changes.fourthLevelRule(for: "u") == (isNew ? rule : nil))
+    }
+
     @Test(arguments: [
         ("+select|0 +select|2", "0 2"), ("+@all -select +SELECT|1", "1"), ("+select +select|1", "0 1 2"), ("+select|1 -select", ""),
         ("+select|1 -@connection +select|2", "2"), ("+select|1 -@all", ""), ("+select|1 (+select|2) +debug|object", "1 2"),
@@ -31,7 +38,7 @@ import Testing
     func aRuleMayAllowOneFirstArgument(rules: String, allowed: String) throws {
         var changes = UserChanges()
         _ = try changes.apply(.set(name: "default", rules: ["-@all"] + rules.split(separator: " ").map(String.init)), files: .everybody)
-        #expect(changes.hasFirstArgumentRule(for: "default") == !allowed.isEmpty)
+        #expect((changes.fourthLevelRule(for: "default") == nil) == allowed.isEmpty)
         for users in [changes.applied(to: .everybody), try Users(text: "user default on nopass \(rules)")] {
             let client = try TestClient()
             client.gateway.use(users)

@@ -44,7 +44,15 @@ struct ACLSelector: Hashable, Sendable {
         return parts.filter { !$0.isEmpty }.joined(separator: " ")
     }
 
-    var hasFirstArgumentRule: Bool { commandRules.contains { Self.commandAndArgument(in: String($0.dropFirst())) != nil } }
+    /// A rule that releases below feature level 4 can't read: it has a first argument, or a subcommand that they do not know.
+    var fourthLevelRule: String? {
+        commandRules.first { rule in
+            let subject: String = String(rule.dropFirst())
+            return Self.commandAndArgument(in: subject) != nil || Self.fourthLevelCommands.contains(subject)
+        }
+    }
+
+    private static let fourthLevelCommands: Set<String> = ["decree|relay", "decree|resetclock", "decree|waits", "sentinel|reset"]
 
     private var allowsAllChannels: Bool { channels == ["*"] }
     var isUnrestricted: Bool { commandRules == ["+@all"] && allowsAllKeys && allowsAllChannels && databases == nil }

@@ -6,10 +6,10 @@ enum ForeignCommands {
         arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring arscan arseek
         arset client|capa client|import-source clusterscan cluster|cancelslotmigrations cluster|flushslot cluster|getslotmigrations
         cluster|migrateslots cluster|migration cluster|slot-stats cluster|syncslots commandlog commandlog|get commandlog|help
-        commandlog|len commandlog|reset config|rewrite debug delex digest failover hotkeys hotkeys|get hotkeys|help hotkeys|reset
+        commandlog|len commandlog|reset config|rewrite debug failover hotkeys hotkeys|get hotkeys|help hotkeys|reset
         hotkeys|start hotkeys|stop increx lolwut migrate module|load module|loadex module|unload object|freq object|idletime pfdebug
         pfselftest psync replconf replicaof restore-asking script|debug slaveof sync trimslots vadd vcard vdim vemb vgetattr vinfo
-        vismember vlinks vrandmember vrange vrem vsetattr vsim xackdel xcfgset xdelex xidmprecord xnack
+        vismember vlinks vrandmember vrange vrem vsetattr vsim xcfgset xidmprecord xnack
         @array @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk
         """.split(whereSeparator: \.isWhitespace))
 

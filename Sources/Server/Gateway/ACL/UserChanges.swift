@@ -15,10 +15,10 @@ package struct UserChanges: Codable, Hashable, Sendable {
 
     package var names: [String] { lines.keys.sorted() }
 
-    /// Whether the changed user has a rule such as `+select|0`, which releases below feature level 4 can't read.
-    package func hasFirstArgumentRule(for name: String) -> Bool {
-        guard let line = lines[name], let definition = try? UserDefinition(line: line) else { return false }
-        return User(definition).selectors.contains(where: \.hasFirstArgumentRule)
+    /// A rule of the changed user, such as `+select|0`, that releases below feature level 4 can't read.
+    package func fourthLevelRule(for name: String) -> String? {
+        guard let line = lines[name], let definition = try? UserDefinition(line: line) else { return nil }
+        return User(definition).selectors.compactMap(\.fourthLevelRule).first
     }
 
     /// A user whose line this release can't read may do nothing.

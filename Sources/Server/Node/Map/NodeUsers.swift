@@ -124,8 +124,8 @@ actor NodeUsers {
             var next: UserChanges = changes
             let reply: Reply
             do { reply = try next.apply(request, files: files) } catch { return .refused(error.text) }
-            if isUpgrading, case .set(let name, _) = request, next.hasFirstArgumentRule(for: name) {
-                return .refused("ERR a rule with a first argument needs decree \(FeatureLevel.v4.release): upgrade all nodes first")
+            if isUpgrading, case .set(let name, _) = request, let rule = next.fourthLevelRule(for: name) {
+                return .refused("ERR the rule \(rule.prefix(128)) needs decree \(FeatureLevel.v4.release): upgrade all nodes first")
             }
             let text: String = JSONText.of(next)
             switch await table.replaceUsers(stored, with: text) {

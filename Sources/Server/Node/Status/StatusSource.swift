@@ -89,11 +89,7 @@ final class StatusSource: NodeDescriber {
                 "level=\(shard.featureLevel ?? 1)", "reads=\(shard.reads ?? "")",
                 "read_lease=\(shard.holdsReadLease == true ? "yes" : "no")",
             ]
-            // Monitoring agents would take such a line for that of a database or of a replica.
-            let isAmbiguous: Bool = ["db", "slave"].contains {
-                shard.name.hasPrefix($0) && shard.name.dropFirst($0.count).first?.isNumber == true
-            }
-            replication.append((isAmbiguous ? "shard_\(shard.name)" : shard.name, fields.joined(separator: ",")))
+            replication.append((shard.name, fields.joined(separator: ",")))
         }
         for peer in document.peers { replication.append(("peer_\(peer.node)", peer.path)) }
         let forwarded: Int = document.shards.compactMap(\.forwardedReadCount).reduce(0, +)
