@@ -38,6 +38,14 @@ import Testing
         #expect(reply.hasPrefix("*11\r\n$9\r\nelement 1\r\n") && reply.hasSuffix("element 11\r\n+PONG\r\n"))
     }
 
+    @Test func noMessageComesBeforeTheReplyOfTheTransactionThatSubscribes() throws {
+        try client.send(push + Array("MULTI\r\nLRANGE list 0 -1\r\nSUBSCRIBE c\r\nEXEC\r\n".utf8))
+        try work()
+        #expect(try other.ask("PUBLISH", "c", "news") == ":1\r\n")
+        try work()
+        #expect(try client.received().hasSuffix("news\r\n"))
+    }
+
     @Test func aClientThatHasClosedItsSideIsAnswered() throws {
         try client.send(push + push)
         client.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)

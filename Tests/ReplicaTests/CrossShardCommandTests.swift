@@ -9,7 +9,9 @@ import Testing
 @Suite struct CrossShardCommandTests {
     /// Plays both shards. The first prepare is queued for 20 s, and all are refused for a while after that.
     private final class Shards: CommandExecutor, CrossShardPort, NodeDescriber {
-        let featureLevel = FeatureLevel.newest.rawValue
+        var featureLevel = FeatureLevel.newest.rawValue
+        var refusedCount = 0
+        var isAskedForRows = false
         var now = Instant.zero
         var refusesUntil = Instant.zero
         var pending: [(delay: TimeSpan, body: () -> Void)] = []
@@ -19,6 +21,11 @@ import Testing
             if case .mutation(.twoPhase(.prepare)) = command {
                 now = max(now, .zero + .milliseconds(20_000))
                 reply = now < refusesUntil ? .failed(.busy("barred")) : .outcome(.transaction([.integer(7), .integer(1)]))
+            }
+            if case .query(.part(let read)) = command, read.wantsRows { isAskedForRows = true }
+            if command.neededLevel > featureLevel {
+                refusedCount += 1
+                reply = .failed(.below(.v4))
             }
             pending.append((.zero, { completion(reply) }))
         }
@@ -33,6 +40,24 @@ import Testing
     @Test(arguments: [1_000, 4_000] as [Int64]) func aCommandThatWasQueuedForLongStillWaitsForAHandOver(milliseconds: Int64) throws {
         let shards = Shards()
         shards.refusesUntil = .zero + .milliseconds(20_000 + milliseconds)
+        let reply = try reply(to: Command(request: ["DEL", "a", "x"].map { Array($0.utf8) }), from: shards)
+        #expect(reply == (milliseconds == 1_000 ? .outcome(.integer(2)) : .failed(.busy("barred"))))
+    }
+
+    /// A replica of release 0.3.0 would stop at the prepare.
+    @Test(arguments: [false, true]) func aShardBelowTheLevelOfItsPartIsAskedForRowsInstead(writes: Bool) throws {
+        let shards = Shards()
+        shards.featureLevel = 3
+        let commands = try ["a", "x"].map { key in
+            let words = writes ? ["XDELEX", key, "IDS", "1", "1"] : ["DIGEST", key]
+            return try Command(request: words.map { Array($0.utf8) })
+        }
+        let whole = Transaction(conditions: [], commands: commands)
+        _ = try reply(to: writes ? .mutation(.transaction(whole)) : .query(.transaction(whole)), from: shards)
+        #expect(shards.refusedCount > 0 && shards.isAskedForRows)
+    }
+
+    private func reply(to command: Command, from shards: Shards) throws -> ServiceReply? {
         let described = try [("low", "..m"), ("high", "m..")].map {
             ShardDescription(id: ShardID(name: $0), name: $0, keys: try KeyRange(text: $1), preferredLeader: nil)
         }
@@ -41,12 +66,12 @@ import Testing
             describer: shards, random: { 3 }, clock: RouterClock(now: { shards.now }, later: { shards.pending.append(($0, $1)) }))
         router.coordinate(with: shards)
         var reply: ServiceReply?
-        router.execute(.command(try Command(request: ["DEL", "a", "x"].map { Array($0.utf8) }))) { reply = $0 }
+        router.execute(.command(command)) { reply = $0 }
         for _ in 0..<10_000 where reply == nil && !shards.pending.isEmpty {
             let (delay, body) = shards.pending.removeFirst()
             shards.now = shards.now + delay
             body()
         }
-        #expect(reply == (milliseconds == 1_000 ? .outcome(.integer(2)) : .failed(.busy("barred"))))
+        return reply
     }
 }

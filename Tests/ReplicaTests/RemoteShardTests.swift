@@ -98,6 +98,28 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(replies == [.outcome(.integer(isNew ? 1 : 0))] && node.takeSent().isEmpty)
     }
 
+    @Test(arguments: [false, true]) func aNewCommandAndItsConnectionWaitForTheLevel(isNew: Bool) throws {
+        let node = try RemoteNode()
+        var replies: [ServiceReply] = []
+        let queries: [Query] = [.request("DIGEST k"), .request("LLEN k"), .request("LLEN other")]
+        for (query, connection) in zip(queries, [1, 1, 2] as [UInt64]) {
+            node.shard.execute(.query(query), isLocal: false, connection: ConnectionID(rawValue: connection)) { replies.append($0) }
+        }
+        func sent() -> [Query] { node.takeSent().compactMap { if case .query(_, let query, _) = $0.message { query } else { nil } } }
+        guard case .query(let token, _, _) = node.sent.first?.message else { throw Unexpected() }
+        #expect(sent() == [.featureLevel, queries[2]])
+        node.shard.received(.answer(token: token, isNew ? .integer(4) : .integers([])), from: n2)
+        #expect(sent() == (isNew ? [queries[0], queries[1]] : [queries[1]]))
+        #expect(replies == (isNew ? [] : [.failed(.below(.v4))]))
+    }
+
+    @Test func aLeaderSaysItsLevel() throws {
+        let shard = try LoneShard()
+        #expect(shard.ask(.write(SetString(key: [1], value: [1]))) != nil)
+        shard.hear(.query(token: 3, .featureLevel), from: 9)
+        #expect(shard.sent.map(\.message).contains(.answer(token: 3, .integer(Int64(FeatureLevel.newest.rawValue)))))
+    }
+
     @Test func aCommandFindsTheLeader() throws {
         let node = try RemoteNode()
         var replies: [ServiceReply] = []

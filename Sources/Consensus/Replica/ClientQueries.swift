@@ -49,6 +49,8 @@ final class ClientQueries {
             blockedClients?.leave(origin, stop)
             loopback.send(.answer(token: token, .done), to: origin)
         case .modifiedSlots where replica.status.level == .v1, .part where replica.status.level < .v3: takeBelowLevel(token, from: origin)
+        case .modifiedSlots where query == .featureLevel && replica.status.level >= .v4 && replica.status.leads != nil:
+            loopback.send(.answer(token: token, .integer(Int64(replica.status.level.rawValue))), to: origin)
         case .logEnd: backups.findEnd(for: token) { [loopback] in loopback.send($0, to: origin) }
         default:
             let id: QueryID = QueryID(node: origin, token: token)

@@ -320,8 +320,8 @@ package final class ShardServer: CommandExecutor {
 
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         guard !isClosed else { return completion(.failed(.replicaRemoved)) }
-        // An older leader would end the stream at a command that it does not know.
-        if !isLocal, levelGate.holds(command, replica.status) {
+        // An older leader would end the stream at a command that it does not know. A witness or a lock sends a local read there too.
+        if levelGate.holds(command, replica.status), !isLocal || command.awaitsFourthLevel {
             levelGate.take(command, of: connection, completion: completion)
             return timing.requestIteration()
         }

@@ -14,6 +14,9 @@ package enum Command: Hashable, Sendable {
         }
     }
 
+    /// Whether only a group of feature level 4 may get it. For the counts of keys, the shard's client has an older query to fall back on.
+    package var awaitsFourthLevel: Bool { neededLevel >= 4 && self != .query(.keyCounts) }
+
     package var keys: CommandKeys {
         switch self {
         case .query(let query): query.keys

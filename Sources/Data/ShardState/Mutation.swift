@@ -82,9 +82,10 @@ package enum Mutation: Sendable {
         case .transaction(let transaction): transaction.neededLevel
         case .transfer(let command): command.neededLevel
         case .openSession, .keepSession, .compareTables: 1
-        case .procedure(let procedure): procedure.changesDatabase ? 4 : procedure.position == nil ? 2 : 3
+        case .procedure(let procedure): procedure.needsFourthLevel ? 4 : procedure.position == nil ? 2 : 3
         case .changeLibraries, .compareRows: 2
         case .removeExpired(_, let skipsUsed): skipsUsed ? 4 : 2
+        case .twoPhase(.prepare(let prepare)): max(prepare.transaction.neededLevel, 3)
         case .watchAbsent, .twoPhase: 3
         case .step(_, let unlocksFlushes): unlocksFlushes ? 4 : 3
         case .resetClock, .cancel: 4

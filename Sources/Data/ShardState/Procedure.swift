@@ -60,6 +60,9 @@ package struct Procedure: Hashable, Sendable {
     package private(set) var isFirstAttempt: Bool = false
     /// Stands for a client that tracks keys. The reply then names it, and the keys that have been read. Nil below feature level 3.
     package var tracker: UInt64?
+    /// Its transaction changes the database, or has a command of feature level 4. Below that level, a leader would carry out only the other
+    /// requests. The byte form lacks this, since the client's node checks it.
+    package var needsFourthLevel: Bool = false
 
     package init(
         watched: [WatchedKey] = [], requests: [[[UInt8]]], sources: [Source] = [], database: Database = .first, isTransaction: Bool = false,
@@ -78,15 +81,6 @@ package struct Procedure: Hashable, Sendable {
 
     /// The hash of its script, or the name of its function. Nil for a transaction.
     package var name: Bytes? { isTransaction ? nil : requests.first?.dropFirst().first }
-
-    /// Whether a request of its transaction selects another database. A leader below feature level 4 would stay in the first one.
-    var changesDatabase: Bool {
-        isTransaction
-            && requests.contains { request in
-                request.count == 2 && request[0].lazy.map { $0 | 0x20 }.elementsEqual("select".utf8)
-                    && !request[1].elementsEqual(String(database.number).utf8)
-            }
-    }
 
     /// What a leader is sent first. If it lacks a script, it refuses, and the next attempt has the sources.
     package var firstAttempt: Procedure {

@@ -134,10 +134,14 @@ package enum Query: ByteForm, Sendable {
         }
     }
 
+    /// A leader answers this with the group's feature level from level 4 on. Older releases can read it, and answer with an empty list.
+    package static let featureLevel: Query = .modifiedSlots(keys: [])
+
     /// The feature level at which every node that may lead can answer the query.
     package var neededLevel: UInt16 {
         if case .read(let read) = self { return read.code.level }
         if case .transaction(let transaction) = self { return transaction.commands.reduce(2) { max($0, $1.operation?.code.level ?? 2) } }
+        if case .part(let read) = self { return max(Query.transaction(read.transaction).neededLevel, 3) }
         if case .keyCounts = self { return 4 }
         return kind <= Kind.randomKey.rawValue ? 1 : kind < Kind.preconditions.rawValue ? 2 : 3
     }

@@ -5,6 +5,8 @@ import RESP
 final class CommandInterpreter {
     let gateway: Gateway
     let client: ClientState
+    /// As in Redis, a transaction that has subscribed still carries out its other requests.
+    private var runsQueuedRequest: Bool = false
 
     init(gateway: Gateway, client: ClientState) {
         self.gateway = gateway
@@ -72,6 +74,8 @@ final class CommandInterpreter {
 
     /// Carries out a command that was queued and does not concern keys. If the reply comes later, `later` gets it, and null stands in for it.
     func reply(to arguments: Arguments, later: (GatheredReply) -> Void) -> Reply {
+        runsQueuedRequest = true
+        defer { runsQueuedRequest = false }
         switch interpret(arguments) {
         case .reply(let reply)?, .lastReply(let reply)?, .acknowledged(let reply)?: return reply
         case .gathered(let gathered, _)?:
@@ -94,7 +98,9 @@ final class CommandInterpreter {
     }
 
     private func checkAllowedToSubscriber(_ command: CommandSpecification) throws(RequestError) {
-        guard client.version == .resp2, client.isSubscriber, !command.traits.contains(.servesSubscribers) else { return }
+        guard client.version == .resp2, client.isSubscriber, !runsQueuedRequest, !command.traits.contains(.servesSubscribers) else {
+            return
+        }
         throw RequestError(
             "ERR Can't execute '\(command.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
         )

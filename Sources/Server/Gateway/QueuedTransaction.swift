@@ -37,6 +37,8 @@ struct QueuedTransaction {
     /// The sources that `SCRIPT LOAD` has queued, by their hashes.
     private(set) var loadedScripts: [Bytes: Bytes] = [:]
     var subscribes: Bool = false
+    /// For `Procedure.needsFourthLevel`.
+    var needsFourthLevel: Bool = false
     /// The scripts that the requests call, each once.
     private(set) var sources: [Procedure.Source] = []
     private var hashes: Set<Bytes> = []

@@ -57,6 +57,7 @@ struct TransactionQueue {
             let database: Database = try Database(selectedBy: arguments)
             client.transaction?.append(copy, keys: [])
             client.transaction?.database = database
+            if database != client.database { client.transaction?.needsFourthLevel = true }
         default: try appendPlain(command, arguments, copy)
         }
     }
@@ -74,6 +75,7 @@ struct TransactionQueue {
             try checkOwned(command.keys.all)
             client.transaction?.append(copy, keys: command.keys.all)
             client.transaction?.commandByteCount += command.byteCount
+            if command.awaitsFourthLevel { client.transaction?.needsFourthLevel = true }
             if case .mutation = command { client.transaction?.hasWrites = true }
         } else {
             client.transaction?.append(copy, keys: [])

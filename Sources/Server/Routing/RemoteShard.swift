@@ -11,6 +11,7 @@ package final class RemoteShard {
     private let network: any NetworkPort
     private let timing: any TimingPort
     private let clients: ShardClients
+    private let gate: RemoteLevelGate
     private var timer: WakeTimer = WakeTimer()
     /// The node that was last known to lead. Nil until this node learns of a leader.
     package private(set) var leader: NodeID?
@@ -23,6 +24,7 @@ package final class RemoteShard {
         self.timing = timing
         let shard = settings.shard.id
         clients = ShardClients(settings, timing) { network.send($0, to: $1, shard: shard) }
+        gate = RemoteLevelGate(clients, waitingMax: settings.limits.writesMax, shardName: settings.shard.name)
         clients.leaderIs(nil, isNotMember: true)
         clients.onChanges = { [unowned self] in onChanges($0) }
     }
@@ -76,7 +78,7 @@ extension RemoteShard: CommandExecutor {
 
     /// The leader's answer is never older than one from a table here would be.
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        clients.execute(command, of: connection, completion: completion)
+        gate.execute(command, of: connection, completion: completion)
         timing.requestIteration()
     }
 

@@ -20,6 +20,8 @@ final class ReplyWriter {
     /// Nil until the gateway has admitted the connection.
     var client: ClientState?
     private(set) var output: ReplyOutput
+    /// The reply that is owed to a transaction which subscribes. Messages wait for it, since a client of RESP2 would take one for that reply.
+    var subscribingSequence: Int?
 
     private let gateway: Gateway
     private var share: Admission.Share = Admission.Share()
@@ -77,6 +79,10 @@ final class ReplyWriter {
             ended(ring.fill(sequence, with: answer))
         }
         while let slot = ring.popAnswered() { write(slot.answer, for: slot) }
+        if sequence == subscribingSequence {
+            subscribingSequence = nil
+            if !holdsPushes { releasePushes() }
+        }
     }
 
     private func ended(_ command: CommandUnderway?) {
@@ -130,7 +136,7 @@ final class ReplyWriter {
 
     /// Writes an encoded message ahead of the replies that are owed.
     func push(_ message: ByteBuffer) {
-        if holdsPushes {
+        if holdsPushes || subscribingSequence != nil {
             heldPushes.writeImmutableBuffer(message)
         } else {
             output.newest.writeImmutableBuffer(message)

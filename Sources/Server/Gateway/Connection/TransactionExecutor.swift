@@ -55,6 +55,7 @@ final class TransactionExecutor {
         // Transactions across shards are answered in any order, and so would be their messages.
         if kind == .crossShard, !isPlain { kind = .alone }
         guard let sequence = dispatcher.begin(action, kind, .transaction, isReadOnly: kind != .alone && !writes) else { return }
+        if queued.subscribes { handler.replies.subscribingSequence = sequence }
         client.unwatch()
         // MULTI, SELECT and the like take effect as soon as they are taken. They must not come before this transaction's own commands.
         if parts.contains(where: \.usesConnection) { handler.barrier = .transaction }
@@ -92,12 +93,14 @@ final class TransactionExecutor {
         let own: [QueuedTransaction.Part?] = requests.map(\.own)
         let keys: [Key] = queued.keys + client.watched.map(\.key)
         let isLocal: Bool = gateway.service.placement(of: queued.keys) == .oneShard
-        let procedure: Procedure = Procedure(
+        var procedure: Procedure = Procedure(
             watched: client.watched, requests: requests.map(\.words),
             sources: queued.sources, database: client.database, isTransaction: true, replyVersion: UInt8(client.version.rawValue),
             keys: isLocal ? queued.keys.prefix(1) + client.watched.map(\.key) : keys, user: client.restrictedName)
+        procedure.needsFourthLevel = queued.needsFourthLevel
         let mustWait: Bool = queued.subscribes || gateway.service.shardCount > 1 && queued.concernsAllKeys
         guard let sequence = dispatcher.begin(action, mustWait ? .alone : dispatcher.kind(of: procedure), .transaction) else { return }
+        if queued.subscribes { handler.replies.subscribingSequence = sequence }
         client.unwatch()
         if own.contains(where: { $0 != nil }) {
             pendingProcedure = (sequence, own)

@@ -27,7 +27,7 @@ final class CrossShardCommand: CoordinatedTask {
     private var concernsAllKeys: Bool
     private var attemptCount: Int = 0
     private var conflictCount: Int = 0
-    /// The answer of a read has not fit into a vote. A run gets the rows beforehand.
+    /// The answer of a read has not fit into a vote, or a shard is below the feature level of its part. A run reads and writes only rows.
     private var needsRun: Bool = false
     /// A leader has refused a prepare, as it does while a script claims a key. Only a lock waits for a script.
     private var hasMetScript: Bool = false
@@ -256,6 +256,9 @@ final class CrossShardCommand: CoordinatedTask {
         let isOver: Bool = attemptCount >= Self.attemptsMin && coordinator.clock.now() >= deadline
         switch setback {
         case .final(let reply) where reply.isTooLarge && !mayWrite && preparesRead && !needsRun:
+            needsRun = true
+            beginAttempt()
+        case .final(let reply) where reply == .failed(.below(.v4)) && !needsRun:
             needsRun = true
             beginAttempt()
         case .final(let reply): finish(reply)
