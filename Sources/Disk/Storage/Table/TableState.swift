@@ -47,8 +47,12 @@ struct TableState: Hashable {
     /// Counts the TTLs of a table that has not kept these counts so far.
     static func fillTTLCounts(_ connection: borrowing Connection) throws(SQLiteError) {
         var counts: TTLCounts = TTLCounts()
+        // The index costs a random page for each row. Unless few rows have a TTL, one pass through the table reads much less.
+        let areFew: Bool =
+            try connection.integer("SELECT 16 * count(*) < (SELECT key_count FROM state) FROM key_values WHERE expires_at IS NOT NULL") == 1
+        let source: String = areFew ? "key_values" : "key_values NOT INDEXED"
         let rows: Statement = try connection.prepare(
-            "SELECT key, expires_at, kind, CASE kind WHEN 1 THEN value END FROM key_values WHERE expires_at IS NOT NULL")
+            "SELECT key, expires_at, kind, CASE kind WHEN 1 THEN value END FROM \(source) WHERE expires_at IS NOT NULL")
         while try rows.step() {
             let ttl: RowTTL? = RowTTL(rows.optional(1), Collection.Kind(column: rows.integer(2)), rows.bytes(3))
             counts.replace(nil, with: ttl, of: rows.bytes(0))
