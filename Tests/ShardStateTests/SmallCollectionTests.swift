@@ -150,10 +150,18 @@ import Testing
 
     @Test func anOrderMovesOnlyToAShardOfItsLevel() throws {
         try set(names)
-        let levels = try [row("h"), row("h").summary].map {
-            Mutation.transfer(.put(attempt: 1, [.collection(key: [], $0, expiresAt: nil, isNew: true)])).neededLevel
+        let puts = try [row("h"), row("h").summary].map {
+            TransferCommand.put(attempt: 1, [.collection(key: [], $0, expiresAt: nil, isNew: true)])
         }
-        #expect(levels == [4, 3])
+        #expect(puts.map { Mutation.transfer($0).neededLevel } == [4, 3])
+        #expect(puts.map { Mutation.transfer(.merge(of: 1, $0)).neededLevel } == [4, 3])
+    }
+
+    @Test func aScanDoesNotReadLongValuesTwice() throws {
+        try run("HSET h", names.flatMap { [$0, String(repeating: "x", count: 10 * Work.bytesOfUnit)] })
+        let limit = WorkLimit(1000)
+        _ = try table.machine.answer(.request("HSCAN h 0 COUNT 1"), from: StagedRows(over: table.rows, limit: limit), at: time)
+        #expect(1000 - limit.room < 15 * names.count, "each reading of a field costs 11")
     }
 
     @Test(arguments: ["", "1", "0000000000", "OOOOO", String(repeating: "0", count: 100)]) func aWrongOrderLosesNoField(text: String) throws

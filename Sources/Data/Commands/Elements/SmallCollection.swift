@@ -79,7 +79,8 @@ extension ReadableRows {
             return nil
         }
         var members: [Element] = []
-        try forEachElement(in: MemberSubkey.all, of: collection) { member in
+        // Values may have megabytes, and the first long one ends the search.
+        try forEachElement(in: MemberSubkey.all, of: collection, expected: 2) { member in
             guard max(MemberSubkey.memberLength(member.subkey), member.value.count) <= SmallCollection.stringBytesMax,
                 isShort || MemberSubkey.integer(member.subkey) != nil
             else { return false }
