@@ -58,6 +58,38 @@ private struct Move: Sendable {
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
+    func aScanDestroysNoKeysOnEitherSide() async throws {
+        try await withCluster { cluster in
+            let move = try Move(cluster)
+            defer { move.redis.stop() }
+            try move.expect("redis://\(cluster.nodes[1].client)", "--merge", ends: 64, saying: ["the same cluster"])
+
+            // The source has room for its 30 MB, but not for all their dumps.
+            try move.send(
+                [["CONFIG", "SET", "rdbcompression", "no", "maxmemory", "52mb", "maxmemory-policy", "allkeys-lru"]]
+                    + (0..<511).map { ["SET", "a:\($0)", "1"] } + (0..<120).map { ["SETRANGE", "b:\($0)", "250000", "1"] }
+                    + [["ACL", "SETUSER", "default", "-@dangerous"]])
+            try move.expect(move.url, "--plan")
+            cluster.expect(try RESPClient.ask(move.redis.address, ["DBSIZE"]) == .integer(631), "the scan has evicted keys")
+
+            // The source forbids INFO, and comes back empty.
+            for index in 0..<120 { try move.send([["DEL", "b:\(index)"]]) }
+            let follower = try ChildProcess(move.arguments(move.url), standardError: cluster.directory + "/import.log")
+            cluster.expect(Deadline(60).wait { (try? move.ask("EXISTS", "a:0")) == .integer(1) }, "no copy")
+            follower.killAndWait()
+            let folder = cluster.directory + "/again"
+            try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: false)
+            let again = try RedisServer(in: folder)
+            defer { again.stop() }
+            _ = try RESPClient.ask(again.address, ["ACL", "SETUSER", "default", "-@dangerous"])
+            let path = cluster.directory + "/import/import.json"
+            try String(contentsOfFile: path, encoding: .utf8).replacingOccurrences(of: "\(move.redis.address)", with: "\(again.address)")
+                .write(toFile: path, atomically: true, encoding: .utf8)
+            try move.expect("redis://\(again.address)", "--cut-over", ends: 69, saying: ["has restarted"])
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
     func anImportFollowsPopsAndRepairsKeysThatHaveExpiredWithoutIt() async throws {
         try await withCluster { cluster in
             let move = try Move(cluster)

@@ -41,6 +41,12 @@ private struct TwoSources: Sendable {
         wait("no link") { try send(2, "INFO", "replication").text?.contains("master_link_status:up") == true }
     }
 
+    /// Makes the second server a replica of the first.
+    func replicate() throws {
+        try send(1, "REPLICAOF", "127.0.0.1", "\(servers[0].address.port)")
+        wait("no link") { try send(1, "INFO", "replication").text?.contains("master_link_status:up") == true }
+    }
+
     func stop() { for server in servers { server.stop() } }
 
     func wait(_ failure: String, until holds: () throws -> Bool) { cluster.expect(Deadline(60).wait { (try? holds()) == true }, failure) }
@@ -86,6 +92,59 @@ private struct TwoSources: Sendable {
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
+    func anImportIsNotCutOverAtAFormerPrimary() async throws {
+        try await withCluster { cluster in
+            let sources = try TwoSources(cluster, areCluster: false)
+            defer { sources.stop() }
+            try sources.replicate()
+            try FileManager.default.createSymbolicLink(atPath: sources.folder(1), withDestinationPath: sources.folder(0))
+            let follower = try sources.follow(0)
+            defer { follower.killAndWait() }
+            try sources.send(0, "SET", "a:key", "1")
+            sources.wait("no replica") { try sources.send(1, "GET", "a:key").text == "1" }
+            try sources.send(1, "REPLICAOF", "NO", "ONE")
+            try sources.send(1, "SET", "a:key", "2")
+            try sources.expect(1, "--cut-over", ends: 69, saying: "stop that import")
+            follower.killAndWait()
+            sources.servers[0].stop()
+            try sources.follow(1).killAndWait()
+            try sources.send(1, "SET", "a:key", "3")
+            // The import remembers the promoted replica.
+            try sources.expect(0, "--cut-over", saying: "is complete")
+            cluster.expect(try sources.ask("GET", "a:key").text == "3", "a change is lost")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
+    func aScanIsNotCutOverAtAReplicaWithoutItsPrimary() async throws {
+        try await withCluster { cluster in
+            let sources = try TwoSources(cluster, areCluster: false)
+            defer { sources.stop() }
+            for index in 0..<2 { try sources.send(index, "ACL", "SETUSER", "default", "-psync", "-sync") }
+            try sources.send(1, "REPLICAOF", "127.0.0.1", "\(sources.servers[0].address.port)")
+            try sources.expect(1, "--cut-over", ends: 69, saying: "has lost its primary")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
+    func anInterruptedCutOverEndsAllPrimaries() async throws {
+        try await withCluster { cluster in
+            let sources = try TwoSources(cluster, areCluster: true)
+            defer { sources.stop() }
+            for (index, key) in ["a:{b}", "a:{a}"].enumerated() { try sources.send(index, "SET", key, "1") }
+            let follower = try sources.follow(0, options: [])
+            sources.wait("no copy") { try sources.ask("EXISTS", "a:{a}", "a:{b}") == .integer(2) }
+            follower.killAndWait()
+            let stranger = "redis://\(cluster.nodes[0].client)"
+            try sources.expect(0, "--abandon", "--from", stranger, ends: 78, saying: "has an unfinished import")
+            let path = sources.folder(0) + "/slots-0/import.json"
+            try String(contentsOfFile: path, encoding: .utf8).replacingOccurrences(of: "\"writing\"", with: "\"finishing\"")
+                .write(toFile: path, atomically: true, encoding: .utf8)
+            try sources.expect(0, saying: "the cluster has 2 keys")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3)), .enabled(if: RedisServer.program != nil, "no Redis"))
     func oneCommandImportsARedisClusterThoughAPrimaryForbidsReplicas() async throws {
         try await withCluster { cluster in
             let sources = try TwoSources(cluster, areCluster: true)
@@ -122,8 +181,7 @@ extension ClusterTests {
             try FileManager.default.moveItem(atPath: sources.folder(0), toPath: sources.folder(1))
             try sources.expect(1, "--cut-over", ends: 78, saying: "has an unfinished import")
             try FileManager.default.moveItem(atPath: sources.folder(1), toPath: sources.folder(0))
-            try sources.send(1, "REPLICAOF", "127.0.0.1", "\(sources.servers[0].address.port)")
-            sources.wait("no link") { try sources.send(1, "INFO", "replication").text?.contains("master_link_status:up") == true }
+            try sources.replicate()
             try sources.send(0, "INCR", "a:count")
             let follower = try sources.follow(0)
             sources.wait("the import stands still") { try sources.ask("GET", "a:count").text == "1" }

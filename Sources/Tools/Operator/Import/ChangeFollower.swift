@@ -45,10 +45,9 @@ struct ChangeFollower {
                 let end: Int = try Self.end(of: link)
                 try follow(link) { $0 >= end }
             }
-            if cutOver.isDue(isQuiet: isWanted && writeCount == count && writer.state.repair == nil) {
-                if writer.state.share != nil { try writer.checkSlots(try link.server.share(), of: link.server) }
-                return
-            }
+            let isQuiet: Bool = isWanted && writeCount == count && writer.state.repair == nil
+            if isQuiet, writer.state.share != nil { try writer.checkSlots(try link.server.share(), of: link.server) }
+            if cutOver.isDue(isQuiet: isQuiet) { return }
             guard isWanted, writeCount != count else { continue }
             busyRounds += 1
             if busyRounds == 3 { printNow("the cut-over waits: \(link.server.address) still takes writes. Stop its clients") }

@@ -91,7 +91,12 @@ package final class ClusterImport {
     }
 
     private func snapshot(of server: SourceServer, to path: String) throws -> (ReplicationStream, ImportState.Replication)? {
-        try server.snapshot(to: path) { progress.print("has received \(PeriodicLine.size($0))") }
+        if let taken = try server.snapshot(to: path, progress: { progress.print("has received \(PeriodicLine.size($0))") }) { return taken }
+        // Scans would overwrite the cluster's keys with their older values.
+        guard !target.includes(server) else {
+            throw ExitFailure.usage("--from: \(server.address) leads to the same cluster as --endpoint. Name the server of Redis")
+        }
+        return nil
     }
 
     /// The import owns its writer, which keeps the reader's closure. No reader is used after the import has ended.
@@ -128,6 +133,9 @@ package final class ClusterImport {
         let folder: ImportFolder = try ImportFolder(folderPath)
         if try !folder.tryToLock() {
             guard options.cutsOver else { throw ExitFailure.unavailable("another import is using \(folderPath)") }
+            if case .server(let server) = source, !options.isWithoutSource, let state = try folder.readState() {
+                try SourceHistory(named: server, state: state).checkRunningImport()
+            }
             printNow("waits for the running import to cut over")
             try folder.askForCutOver()
             guard folder.hasImport else { throw ExitFailure.unavailable("the other import has ended: see its output") }
@@ -239,14 +247,10 @@ package final class ClusterImport {
 
     /// Lets a server take the source's place if it has the source's history, or its slots in the same Redis Cluster.
     private func adopting(_ server: SourceServer, _ state: ImportState) throws -> ImportState {
-        guard !state.isOf(server.address.description) else { return state }
+        guard member != nil else { return try SourceHistory(named: server, state: state).adopted() }
         var adopted: ImportState = state
-        adopted.promotedSource = server.address.description
-        guard member == nil else { return adopted }
-        guard let id = state.replication?.id else { return state }
-        do { return try server.hasHistory(id) ? adopted : state } catch {
-            throw ExitFailure.unavailable("\(folderPath) has an import of \(state.source), and this source can't be asked: \(error)")
-        }
+        if !state.isOf(server.address.description) { adopted.promotedSource = server.address.description }
+        return adopted
     }
 
     /// Gets the snapshot of a new import. Returns the stream of the changes after it, unless the server had to be scanned.
@@ -276,23 +280,24 @@ package final class ClusterImport {
             return
         }
         let cutOver: CutOver = CutOver(isOwnOption: options.cutsOver, folder: member?.group.folder ?? folderPath, member: member)
+        let current: SourceServer = options.isWithoutSource || member != nil ? server : SourceHistory(named: server, state: state).current
         let writer: ImportWriter
         if state.scanCount == nil, let replication = state.replication {
             let offset: Int = state.done.part < ChangeFollower.firstPart ? 0 : state.repair?.offset ?? state.done.offset
             let spool: ChangeSpool = try ChangeSpool(folder: folder.path, from: offset)
-            let link: ReplicaLink? = options.isWithoutSource ? nil : ReplicaLink(server, replication, spool: spool, stream: stream)
-            writer = try copySnapshot(of: server, state, folder, reader)
+            let link: ReplicaLink? = options.isWithoutSource ? nil : ReplicaLink(current, replication, spool: spool, stream: stream)
+            writer = try copySnapshot(of: current, state, folder, reader)
             var follower: ChangeFollower = try ChangeFollower(reader, writer, spool, snapshotPath: folder.snapshotPath)
             guard let link else { return try follower.drain() }
             try follower.follow(link, cutOver)
             if writer.state.share == nil { try checkMigrations(of: link.server, writer.state) }
         } else {
-            writer = try copySnapshot(of: server, state, folder, reader)
-            let follower: ScanFollower = ScanFollower(server: server, folder: folder, reader: reader, writer: writer)
+            writer = try copySnapshot(of: current, state, folder, reader)
+            let follower: ScanFollower = ScanFollower(server: current, folder: folder, reader: reader, writer: writer)
             try follower.drain()
             guard !options.isWithoutSource else { return }
             try follower.follow(cutOver, first: start)
-            if writer.state.share == nil { try checkMigrations(of: server, writer.state) }
+            if writer.state.share == nil { try checkMigrations(of: current, writer.state) }
         }
     }
 
@@ -357,6 +362,7 @@ package final class ClusterImport {
         if let state {
             try ending.abandon(state, of: name, in: folder)
         } else if case let parts = try RedisClusterImport.parts(of: folder), !parts.isEmpty {
+            try RedisClusterImport.check(source, fits: folder)
             for part in parts { if let state = try part.readState() { try ending.abandon(state, of: state.source, in: part) } }
             try RedisClusterImport.remove(from: folder)
             name = "the Redis Cluster"

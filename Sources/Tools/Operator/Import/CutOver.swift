@@ -6,7 +6,7 @@ struct CutOver {
     let folder: String
     let member: PrimaryGroup.Member?
 
-    var isWanted: Bool { isOwnOption || ImportFolder.isCutOverAskedFor(in: folder) }
+    var isWanted: Bool { isOwnOption || member?.isEnding == true || ImportFolder.isCutOverAskedFor(in: folder) }
 
     /// `isQuiet` says that the source takes no writes, and that the cluster has all its changes.
     func isDue(isQuiet: Bool) -> Bool {

@@ -50,6 +50,8 @@ final class ImportTarget {
         cluster.owners.map(\.keys).map { $0.lower + ($0.contains($0.lower + name + [0xFF]) ? [] : [0]) + name }
     }
 
+    func includes(_ server: SourceServer) -> Bool { (try? identity.check(server.connect(), seconds: 10)) != nil }
+
     /// One of several connections to the same node.
     func client(_ index: Int) throws(QueryError) -> NodeClient {
         while clients.count <= index {

@@ -263,6 +263,7 @@ final class ImportWriter {
             for mark in transaction.marks { markers[mark.lane] = mark.position }
             state.hasMarkers = true
             // A change may fail because its key has expired here. The repair replaces its keys.
+            try watch?.checkLapse(of: self)
             if let repair = state.repair, repair.streamDatabase == nil, state.done.part >= ChangeFollower.firstPart { return nil }
             for case (let request, .error(let text)) in zip(requests, results) {
                 do { try refuse(request.subject, text) } catch {

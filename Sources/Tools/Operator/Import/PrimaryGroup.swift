@@ -13,6 +13,9 @@ final class PrimaryGroup: Sendable {
             group.start.wait()
         }
 
+        /// Another primary may be cut over already, so this one has to end too.
+        var isEnding: Bool { group.progress.withLock { $0.quiet.count == group.count } }
+
         /// Returns whether all primaries have been quiet at once. One quiet primary does not show that the application has stopped.
         func report(isQuiet: Bool) -> Bool {
             group.progress.withLock { progress in

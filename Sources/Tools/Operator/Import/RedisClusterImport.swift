@@ -21,6 +21,8 @@ struct RedisClusterImport {
     private let options: ImportOptions
     private let isNew: Bool
     private var record: Record
+    /// An earlier run has cut over some primaries. The others were quiet then, and following only them would lose changes.
+    private var isEnding: Bool = false
 
     /// Nil unless the folder has such an import, or one has to begin. The folder is locked.
     init?(_ seed: SourceServer, _ folder: ImportFolder, _ target: ImportTarget, _ options: ImportOptions) throws {
@@ -31,7 +33,8 @@ struct RedisClusterImport {
         if !options.beginsAnew, let earlier: Record = try ImportFolder.read(folder.primariesPath), !earlier.isFinished || options.cutsOver {
             record = earlier
             isNew = false
-            if !options.isWithoutSource, !earlier.isFinished { try findPrimaries() }
+            isEnding = try Self.parts(of: folder).contains { [.finishing, .finished].contains(try $0.readState()?.phase) }
+            if !options.isWithoutSource, !isEnding { try findPrimaries() }
             return
         }
         guard options.takesAllPrimaries, !options.isWithoutSource, try options.state(in: folder) == nil, let share = try seed.share(),
@@ -59,6 +62,16 @@ struct RedisClusterImport {
                 + "name another --data, or end that one with --cut-over or --abandon")
     }
 
+    /// Throws if the folder's import is of another source. A server that does not answer may be one of its nodes.
+    static func check(_ source: ClusterImport.Source, fits folder: ImportFolder) throws {
+        guard let record: Record = try? ImportFolder.read(folder.primariesPath) else { return }
+        if case .server(let server) = source {
+            if record.primaries.contains(where: { $0.address == server.address.description }) { return }
+            do { if try server.share()?.nodes.contains(where: record.nodes.contains) == true { return } } catch { return }
+        }
+        throw unfinished(record, in: folder)
+    }
+
     /// Frees the folder for an import of another kind.
     static func vacate(_ folder: ImportFolder, _ options: ImportOptions) throws {
         if !options.beginsAnew, let record: Record = try ImportFolder.read(folder.primariesPath), !record.isFinished {
@@ -81,12 +94,13 @@ struct RedisClusterImport {
     /// Returns the number of skipped keys and commands.
     mutating func run() throws -> Int {
         printNow("imports the Redis Cluster of the primaries \(SlotShare.list(record.primaries))")
+        if isEnding, !record.isFinished { printNow("ends the cut-over that was interrupted. It copies no changes that came after it") }
         if isNew {
             folder.removeState()
             try Self.remove(from: folder)
         }
         let group: PrimaryGroup = PrimaryGroup(count: record.primaries.count, folder: folder.path)
-        for (index, server) in try record.primaries.map(seed.server).enumerated() {
+        for (index, server) in try record.primaries.map(seed.server(of:)).enumerated() {
             start(PrimaryGroup.Member(group: group, index: index), server)
         }
         do { try group.waitUntilReady() } catch {
@@ -110,6 +124,7 @@ struct RedisClusterImport {
         var own: ImportOptions = options
         own.flushes = false
         own.merges = true
+        if isEnding { own.isWithoutSource = true }
         let path: String = "\(folder.path)/\(Self.prefix)\(record.primaries[member.index].slots.first?.lowerBound ?? 0)"
         Thread.detachNewThread { [own, access = target.access, waitSeconds = target.waitSeconds] in
             StandardOutput.$prefix.withValue("\(server.address): ") {

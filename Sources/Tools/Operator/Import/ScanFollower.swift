@@ -66,6 +66,10 @@ struct ScanFollower {
                     writeMark = start.writeMark
                     isQuiet = scan.changeCount == 0
                 }
+                if isWanted, isQuiet {
+                    try server.requireLink()
+                    try checkSlots()
+                }
             } catch let error as QueryError {
                 guard !isWanted else {
                     throw ExitFailure.unavailable(
@@ -74,7 +78,7 @@ struct ScanFollower {
                 printNow("has lost the source, and tries again: \(error)")
             }
             endedAt = .now
-            if cutOver.isDue(isQuiet: isWanted && isQuiet) { return try checkSlots() }
+            if cutOver.isDue(isQuiet: isWanted && isQuiet) { return }
             guard isWanted, !isQuiet else { continue }
             busyRounds += 1
             if busyRounds == 2 { printNow("the cut-over waits: \(server.address) still takes writes. Stop its clients") }

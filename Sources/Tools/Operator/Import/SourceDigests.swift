@@ -12,6 +12,8 @@ struct SourceDigests {
 
     /// The server's `run_id`. Empty if it names none.
     var runID: Bytes = []
+    /// The ID of the scan's connection, or 0. A server counts these from its start.
+    var clientID: Int64 = 0
     /// The source of each library, by its name.
     var libraries: [Bytes: Bytes] = [:]
     var databases: [UInt64: [Bytes: Digest]] = [:]
@@ -19,6 +21,10 @@ struct SourceDigests {
     var keyCount: Int { databases.values.reduce(0) { $0 + $1.count } }
 
     init() {}
+
+    func hasRestarted(since earlier: SourceDigests) -> Bool {
+        runID != earlier.runID || runID.isEmpty && clientID > 0 && clientID <= earlier.clientID
+    }
 
     init(path: String) throws(ExitFailure) {
         let data: Data = FileManager.default.contents(atPath: path) ?? Data()
@@ -30,6 +36,7 @@ struct SourceDigests {
     private mutating func read(_ bytes: UnsafeRawBufferPointer) throws {
         var reader: ByteReader = ByteReader(bytes)
         runID = try reader.readCounted()
+        clientID = try reader.read()
         for _ in 0..<(try reader.readVarint()) {
             let name: Bytes = try reader.readCounted()
             libraries[name] = try reader.readCounted()
@@ -45,6 +52,7 @@ struct SourceDigests {
     func save(to path: String) throws(ExitFailure) {
         var writer: ByteWriter = ByteWriter()
         writer.write(counted: runID)
+        writer.write(clientID)
         writer.writeVarint(UInt64(libraries.count))
         for (name, source) in libraries {
             writer.write(counted: name)

@@ -15,9 +15,11 @@ final class SourceScan {
         "reads by SCAN and DUMP instead. That sees each key at another moment, and no change as it happens: "
         + "only a scan during which no client writes is exact"
 
-    /// The source keeps the replies of one round trip in its memory.
+    /// The source keeps the replies of one round trip in its memory, and may evict keys for them.
     private static let roundKeysMax: Int = 500
     private static let roundBytes: Int = 4 << 20
+    /// The limit without `MEMORY USAGE`, when only the last round hints at the sizes.
+    private static let unmeasuredKeysMax: Int = 32
 
     private(set) var found: SourceDigests = SourceDigests()
     /// Counts no keys that have expired.
@@ -30,6 +32,7 @@ final class SourceScan {
     private var writer: RDBFileWriter?
     /// `PEXPIRETIME` came with Redis 7.0.
     private(set) var hasExactTimes: Bool = true
+    private var canMeasure: Bool = true
     private var progress: PeriodicLine = PeriodicLine()
 
     /// Throws `QueryError` if another attempt may succeed.
@@ -38,6 +41,9 @@ final class SourceScan {
         self.earlier = earlier
         client = try server.connect()
         found.runID = Bytes(word: try server.info("server")["run_id"] ?? "")
+        // No ACL rule forbids `HELLO`.
+        let hello: [Reply] = try client.askIfAllowed(["HELLO", "2"])?.items ?? []
+        if case .integer(let id)? = hello.drop(while: { $0.text != "id" }).dropFirst().first { found.clientID = id }
         // A replica in a Redis Cluster would redirect each read.
         _ = try client.askIfAllowed(["READONLY"])
         let file: OutputFile = try OutputFile(path, mode: 0o600)
@@ -80,12 +86,36 @@ final class SourceScan {
         var rest: ArraySlice<Bytes> = names[...]
         var count: Int = 1
         while !rest.isEmpty {
-            let byteCount: Int = try read(rest.prefix(count), in: database)
-            try file.write(writer?.takeBytes() ?? [])
+            var byteCount: Int = 0
+            for round in try rounds(of: rest.prefix(count)) {
+                byteCount += try read(round, in: database)
+                try file.write(writer?.takeBytes() ?? [])
+            }
             rest = rest.dropFirst(count)
-            count = max(1, min(2 * count, count * Self.roundBytes / max(byteCount, 1), Self.roundKeysMax))
+            count = max(
+                1, min(2 * count, count * Self.roundBytes / max(byteCount, 1), canMeasure ? Self.roundKeysMax : Self.unmeasuredKeysMax))
             progress.print("has scanned \(names.count - rest.count) of the \(names.count) keys of database \(database)")
         }
+    }
+
+    /// Cuts the names into runs whose values fit one round trip.
+    private func rounds(of names: ArraySlice<Bytes>) throws -> [ArraySlice<Bytes>] {
+        guard canMeasure else { return [names] }
+        let command: [Bytes] = ["MEMORY", "USAGE"].map(Bytes.init(word:))
+        let sizes: [Reply] = try replies(to: names.map { command + [$0] })
+        canMeasure = sizes[0].errorText == nil
+        var rounds: [ArraySlice<Bytes>] = []
+        var start: Int = names.startIndex
+        var byteCount: Int = 0
+        for case (let index, .integer(let size)) in zip(names.indices, sizes) {
+            if byteCount >= Self.roundBytes {
+                rounds.append(names[start..<index])
+                start = index
+                byteCount = 0
+            }
+            byteCount += min(max(Int(size), 0), Self.roundBytes)
+        }
+        return rounds + [names[start...]]
     }
 
     /// `SCAN` may name a key twice. The cluster writes sorted keys faster.
@@ -156,7 +186,7 @@ final class SourceScan {
             bytes += ImportTarget.bytes(of: gone.keys.map { [Bytes(word: "DEL"), $0] }, in: database)
             lostCount += gone.values.count { $0.expiresAt < 0 || $0.expiresAt > now }
         }
-        guard found.runID == earlier.runID || 2 * lostCount <= earlier.keyCount else {
+        guard !found.hasRestarted(since: earlier) || 2 * lostCount <= earlier.keyCount else {
             throw ExitFailure.unavailable(
                 "\(server.address) has restarted, and lacks \(lostCount) of its \(earlier.keyCount) keys. "
                     + "Keep what has come with --cut-over --without-source, or \(ImportState.beginAnew)")

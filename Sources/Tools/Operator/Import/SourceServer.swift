@@ -42,6 +42,9 @@ package struct SourceServer: Sendable {
         return SourceServer(Address(host: host.isEmpty ? address.host : host, port: Int(port)), access)
     }
 
+    /// Another server with the same login.
+    func server(at name: String) -> SourceServer? { (try? Address(text: name)).map { SourceServer($0, access) } }
+
     func connect() throws(QueryError) -> NodeClient {
         let client: NodeClient = try NodeClient(
             address, access, replyBytesMax: 1 << 30, passwordHint: "Put the source's password into DECREE_SOURCE_PASSWORD.")
@@ -130,10 +133,16 @@ package struct SourceServer: Sendable {
         }
     }
 
-    /// The offset that the server's replication stream has reached, and the name of that stream.
-    func replication() throws(QueryError) -> ImportState.Replication {
+    /// Throws for a replica that has lost its primary: it is quiet though the clients write.
+    @discardableResult func requireLink() throws(QueryError) -> [String: String] {
         let fields: [String: String] = try info("replication")
         guard fields["master_link_status"] != "down" else { throw QueryError("it is a replica that has lost its primary", isAnswer: true) }
+        return fields
+    }
+
+    /// The offset that the server's replication stream has reached, and the name of that stream.
+    func replication() throws(QueryError) -> ImportState.Replication {
+        let fields: [String: String] = try requireLink()
         guard let id = fields["master_replid"], let offset = fields["master_repl_offset"].flatMap({ Int($0) }) else {
             throw QueryError("INFO has no replication offset", isAnswer: true)
         }
