@@ -101,6 +101,17 @@ import Testing
         #expect(try promoted.ask("PUBSUB", "NUMSUB", "c").hasSuffix(":1\r\n"))
     }
 
+    @Test func aMapWaitsForTheSuccessorOfAPrimaryThatHasJustDied() throws {
+        let nodes = SentinelCluster(settings: cluster.settings)
+        try nodes.connect(to: 1).ask("CLUSTER SLOTS")
+        nodes.dead = [1]
+        nodes.tick()
+        let asking = try nodes.connect(to: 2)
+        try asking.send("CLUSTER SLOTS")
+        nodes.tick(5)
+        #expect(try asking.received().contains(":16383 *4 h :7003"))
+    }
+
     @Test func thePrimaryIgnoresReadonlyAndAloneCountsSubscribers() throws {
         reach(2, 3)
         let subscriber = try TestClient(beside: client)

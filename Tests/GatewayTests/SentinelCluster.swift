@@ -41,7 +41,7 @@ final class SentinelCluster {
     private var underway: [(from: Int, message: Broadcast)] = []
     private var channels: [EmbeddedChannel] = []
 
-    init(nodeCount: Int = 3, clientHost: String = "h") {
+    init(nodeCount: Int = 3, clientHost: String = "h", settings: ClusterSettings = ClusterSettings()) {
         numbers = 1...nodeCount
         let nodes = numbers.map { (number: Int) in
             NodeDescription(
@@ -49,7 +49,7 @@ final class SentinelCluster {
                 peer: Address(host: "peer\(number)", port: 7100), client: Address(host: clientHost, port: 7000 + number), http: nil,
                 sentinel: Address(host: clientHost, port: 7300 + number))
         }
-        cluster = ClusterDescription(name: "c", nodes: nodes, shards: [], settings: ClusterSettings())
+        cluster = ClusterDescription(name: "c", nodes: nodes, shards: [], settings: settings)
         for number in numbers { start(number) }
         tick(10)
     }
@@ -64,7 +64,7 @@ final class SentinelCluster {
         dead.remove(number)
         let loops = LoopSet([eventLoop])
         gateways[number] = Gateway(
-            loop: Loop(0, of: loops), shared: SharedGateway(loops: loops, settings: ClusterSettings()), service: ScriptedService(),
+            loop: Loop(0, of: loops), shared: SharedGateway(loops: loops, settings: cluster.settings), service: ScriptedService(),
             address: cluster.nodes[number - 1].client, version: "0",
             wallClockMicroseconds: { [eventLoop] in eventLoop.now.uptimeNanoseconds / 1000 },
             broadcast: { [weak self] in self?.underway.append((number, $0)) })

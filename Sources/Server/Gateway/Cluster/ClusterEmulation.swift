@@ -1,4 +1,6 @@
 import Commands
+import NIOCore
+import Paxos
 import RESP
 import Sharding
 
@@ -8,6 +10,8 @@ struct ClusterEmulation {
     private let client: ClientState
 
     private static let noPeers: Reply = .error("CLUSTERDOWN this node does not know its peers yet")
+    /// How long the nodes take to replace a primary whose connections have closed.
+    private static let failoverTime: TimeAmount = .milliseconds(400)
 
     /// Nil without that setting.
     init?(_ gateway: Gateway, _ client: ClientState) {
@@ -27,7 +31,7 @@ struct ClusterEmulation {
         .gathering { completion in
             gateway.sentinelClients.whenStarted {
                 _ = gateway.sentinelClients.topology(for: client)
-                gateway.sentinelClients.whenSettled(for: client) {
+                whenSettled {
                     if isAtPrimary { client.readsLocally = false }
                     completion(describe(reply))
                 }
@@ -49,6 +53,14 @@ struct ClusterEmulation {
         guard let map, map.topology.isAssigned, let key = command.usedKeys(arguments).uses.first?.key else { return nil }
         if isAtPrimary { client.readsLocally = false }
         return .reply(map.moved(key))
+    }
+
+    /// A library that gets a dead primary may ask again only after seconds.
+    private func whenSettled(_ body: @escaping () -> Void) {
+        guard let view = gateway.options.sentinel, view.serves, let primary = map?.topology.primary.node, primary != view.own,
+            !view.reached.contains(primary.id)
+        else { return gateway.sentinelClients.whenSettled(for: client, body) }
+        gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.failoverTime, body)
     }
 
     private var map: SlotMap? { gateway.sentinelClients.knownTopology(for: client).map { SlotMap(topology: $0) } }
