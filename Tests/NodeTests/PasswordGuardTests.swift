@@ -4,12 +4,12 @@ import Node
 import Sharding
 import Testing
 
-@Suite("ACL LOAD does not open a cluster") struct PasswordGuardTests {
+@Suite("ACL LOAD does not open a node that needs a password") struct PasswordGuardTests {
     private let closed: Users
 
     init() throws { closed = try Users(text: "user default on >secret +@all") }
 
-    private func refuses(_ files: Users, over current: Users? = nil, _ consent: PasswordGuard.Consent, host: String = "0.0.0.0") throws
+    private func refuses(_ files: Users, over current: Users? = nil, needsPassword: Bool = true, host: String = "0.0.0.0") throws
         -> Bool
     {
         let text = """
@@ -20,19 +20,19 @@ import Testing
             shards:
               all: { keys: "*" }
             """
-        return PasswordGuard(try ClusterFile.parse(text, file: "cluster.yaml"), consent).refusal(ofLoading: files, over: current ?? closed)
-            != nil
+        let cluster = try ClusterFile.parse(text, file: "cluster.yaml")
+        return PasswordGuard(cluster, needsPassword: needsPassword).refusal(ofLoading: files, over: current ?? closed) != nil
     }
 
     @Test func theOnlyPasswordStaysWithoutConsent() throws {
         let open = try Users(text: "user default on nopass +@all")
-        #expect(try [refuses(.everybody, .absent), refuses(.everybody, .byFiles), refuses(open, .absent)] == [true, true, true])
-        #expect(try [refuses(.everybody, .given), refuses(open, .byFiles)] == [false, false])
+        #expect(try [refuses(.everybody), refuses(open)] == [true, true])
+        #expect(try [refuses(.everybody, needsPassword: false), refuses(open, needsPassword: false)] == [false, false])
     }
 
     @Test func aLoadThatOpensNothingIsAllowed() throws {
-        #expect(try !refuses(closed, .absent))
-        #expect(try !refuses(.everybody, over: .everybody, .absent))
-        #expect(try !refuses(.everybody, .absent, host: "127.0.0.1"))
+        #expect(try !refuses(closed))
+        #expect(try !refuses(.everybody, over: .everybody))
+        #expect(try !refuses(.everybody, host: "127.0.0.1"))
     }
 }

@@ -7,8 +7,7 @@ package enum NodeProcess {
     /// its parent process.
     package static func run(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int?, stopsWhenInputEnds: Bool,
-        logSettings: LogSettings, openAccess: PasswordGuard.Consent,
-        restore: NodeRecovery.Restore
+        logSettings: LogSettings, needsPassword: Bool, restore: NodeRecovery.Restore
     ) async throws(ExitFailure) {
         ProcessSetup.ignoreSignals()
         let log = NodeLog.make(node: nodeName, logSettings)
@@ -22,7 +21,7 @@ package enum NodeProcess {
             }
             let node = try await RunningNode(
                 configurationPath: configurationPath, nodeName: nodeName, directory: directory, eventLoops: eventLoops, manager: manager,
-                log: log, control: ProcessControl(request: requests.add, recovery: recovery), openAccess: openAccess)
+                log: log, control: ProcessControl(request: requests.add, recovery: recovery), needsPassword: needsPassword)
             if manager?.notifyReady() == false { log.warning("NOTIFY_SOCKET: nobody there takes the message that this node is ready") }
             switch await requests.next() {
             case .stop(let reason):

@@ -24,7 +24,7 @@ package final class RunningNode: Sendable {
     /// removal. `eventLoops` defaults to a number that depends on the cores.
     package init(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int? = nil, manager: ServiceManager? = nil, log: Logger,
-        control: ProcessControl? = nil, openAccess: PasswordGuard.Consent = .byFiles
+        control: ProcessControl? = nil, needsPassword: Bool = false
     ) async throws(ExitFailure) {
         let loopCount = eventLoops ?? LoopPlacement.defaultCount()
         try Self.check(loopCount: loopCount)
@@ -74,7 +74,7 @@ package final class RunningNode: Sendable {
         self.log = log
         let nodeUsers: NodeUsers = NodeUsers(
             files: filedUsers, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, directory: directory,
-            passwordGuard: PasswordGuard(cluster, openAccess), runtime, log: log)
+            passwordGuard: PasswordGuard(cluster, needsPassword: needsPassword), runtime, log: log)
         watching = Self.watch(access, nodeUsers, log)
         self.requests = requests
         let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, leftovers: leftovers, control: control)

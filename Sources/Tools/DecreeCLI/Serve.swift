@@ -53,10 +53,10 @@ struct Serve: AsyncParsableCommand {
                 }
         }
         if !isSingle { local.warnOfUnusedPassword() }
-        let openAccess: PasswordGuard.Consent = try isSingle ? (single.settings().login == .open ? .given : .absent) : .byFiles
+        let needsPassword: Bool = try isSingle && single.settings().login != .open
         try await NodeProcess.run(
             configurationPath: local.configurationPath, nodeName: local.name, directory: local.directory, eventLoops: loopCount,
-            stopsWhenInputEnds: untilInputEnds, logSettings: logSettings, openAccess: openAccess, restore: NodeRestore.recover)
+            stopsWhenInputEnds: untilInputEnds, logSettings: logSettings, needsPassword: needsPassword, restore: NodeRestore.recover)
     }
 
     /// The variables of a single node are no error here, since an image sets some for all its containers.
