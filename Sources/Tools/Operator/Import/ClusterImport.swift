@@ -316,7 +316,9 @@ package final class ClusterImport {
             unlink(folder.snapshotPath)
             printNow("has copied the snapshot in \(PeriodicLine.time(startedAt.duration(to: .now)))")
         }
-        if !options.cutsOver { printNow("follows \(server.address). To end: stop its clients, and run the same command with --cut-over") }
+        if !options.cutsOver, !options.isWithoutSource {
+            printNow("follows \(server.address). To end: stop its clients, and run the same command with --cut-over")
+        }
         return writer
     }
 
