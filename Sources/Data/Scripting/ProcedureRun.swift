@@ -136,7 +136,7 @@ final class ProcedureRun {
 
     /// The same for a run across shards.
     func crossShardResult() -> CrossShardResult? {
-        guard let effects = result()?.transaction,
+        guard let effects = result()?.effects,
             let writes = effects.writes.isEmpty ? [] : try? rows.effects(of: effects.writes, over: found)
         else { return nil }
         return CrossShardResult(outcome: .value(effects.reply), writes: writes)

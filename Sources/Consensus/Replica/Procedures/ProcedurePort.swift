@@ -65,7 +65,7 @@ package struct ProcedureResult: Sendable {
     package typealias KeyRow = (key: Key, row: FoundRow?)
 
     /// The transaction without the rows that `found` adds.
-    let effects: Transaction
+    package let effects: Transaction
     private let found: [KeyRow]
     private let featureLevel: UInt16
     /// The rows that it changes, as they are afterwards.
