@@ -110,7 +110,7 @@ import Wire
             try await halfway.stream.closeFuture.get()
             try await eventually("both are counted") { try await first.counters.dropped[.silentConnection, default: 0] >= 2 }
             // On a busy machine so short a timeout also ends the peer's first connections, with the messages on them.
-            try await eventually("the peer is connected") { try await second.status(of: id(1)).ways.contains(.streamOut) }
+            try await eventually("the peer is connected") { try await second.on { $0.peers(heardWithin: .seconds(1)).count == 1 } }
         }
     }
 
