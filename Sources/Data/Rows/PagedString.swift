@@ -1,6 +1,6 @@
 import Hashing
 
-/// A long string in pages. Copies share their pages, so a change copies one page and two short lists, whoever else holds the string.
+/// A long string in pages. Copies share their pages, so a change copies one page and two short lists, even if the string is shared.
 package struct PagedString: Sendable {
     /// What a string had where a later one differs.
     package struct Undo: Sendable {
