@@ -26,7 +26,7 @@ SOCKETS = 'TransportTests|SocketsTests|GatewayServerTests|DirectSenderTests|HTTP
 # Thousands of lines follow a failure, and it may name the seed that repeats it. So the failures are printed again at the end.
 FAILURES_LAST = --xunit-output .build/results.xml || { grep -hs -B1 '<failure' .build/results*.xml | cut -c1-800; exit 1; }
 # The commit of the last release: docs/internals/versions.md.
-RELEASED ?= b5edd57
+RELEASED ?= 0684cbd
 # For `make second-opinion`, `make test-damage`, `make test-past` and `make soak`. It is fresh, unless DECREE_SEED names one.
 SEED := $(or $(DECREE_SEED),$(shell od -An -N4 -tu4 /dev/urandom | tr -d ' '))
 # For `make test-past`.

@@ -22,7 +22,9 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(5)), arguments: ReleasedFiles.all.map { ($0, "backup") } + [(ReleasedFiles.third, "followed")])
+        @Test(
+            .timeLimit(.minutes(5)),
+            arguments: ReleasedFiles.all.map { ($0, "backup") } + ReleasedFiles.all.dropFirst(2).map { ($0, "followed") })
         func theirBackupsAreRestored(released: ReleasedFiles, backup: String) async throws {
             try await withCluster { cluster in
                 try released.unpack(backup, for: cluster)

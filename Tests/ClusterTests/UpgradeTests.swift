@@ -40,7 +40,6 @@ extension ClusterTests {
             let saved = try cluster.decree(["backup", "--without-majority", "--out", cluster.directory + "/backup"] + endpoint)
             cluster.expect(saved.contains("may lack the last acknowledged writes"), saved)
             let recover = ["recover", "--lost", "dc1,dc2"] + endpoint
-            cluster.expect(try cluster.decree(recover, endsWith: 78).contains("start it with this release first"), "no way out")
             cluster.kill([last])
             cluster.use(nil, for: last)
             try cluster.start(last)
@@ -58,7 +57,7 @@ extension ClusterTests {
         try cluster.start(node)
         let ending = cluster.process(node)?.wait(seconds: 30)
         cluster.expect(ending == .exited(74), "the old program ended with \(String(describing: ending))")
-        cluster.expect(cluster.lastLines(node, 1).contains("start decree 0.4.0 or newer on it"), "it says: \(cluster.lastLines(node, 1))")
+        cluster.expect(cluster.lastLines(node, 1).contains("start decree 0.5.0 or newer on it"), "it says: \(cluster.lastLines(node, 1))")
         cluster.use(nil, for: node)
         try cluster.start(node)
         cluster.waitUntilServing(seconds: 60)

@@ -18,7 +18,8 @@ struct ReleasedFiles: Equatable, Sendable, CustomTestStringConvertible {
     static let first = ReleasedFiles(commit: "18473a9")
     static let second = ReleasedFiles(commit: "ef82275")
     static let third = ReleasedFiles(commit: "b5edd57")
-    static let all = [first, second, third]
+    static let fourth = ReleasedFiles(commit: "0684cbd")
+    static let all = [first, second, third, fourth]
 
     var testDescription: String { commit }
 

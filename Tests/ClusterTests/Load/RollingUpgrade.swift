@@ -25,7 +25,7 @@ struct RollingUpgrade {
         """
     /// One key of each shard that has three replicas.
     private static let fillers = ["shard1": "a:filler", "shard2": "b:filler", "mixed": "b:u", "late": "b:q", "shard3": "c:filler"]
-    private static let (oldLevel, newLevel) = (3, 4)
+    private static let (oldLevel, newLevel) = (4, 5)
     private static let readLeases = "reads: everywhere\n"
     /// The nodes that get transfers: the first to be upgraded, the last one with replicas, and one without any.
     private static let coordinators = [0, 2, 4]
@@ -91,7 +91,6 @@ struct RollingUpgrade {
         try upgrade(nodes[3])
         try wait("the split that began under the old release does not end") { split("held", from: "shard1") == .ok }
         try expectProgress("after the split that was held")
-        try expectRefusalOfReadLeases(because: "dc5 runs 0.3.0")
         cluster.expect(cluster.terminate(nodes[4]) == .exited(0), "dc5 does not stop")
         try expectRefusalOfReadLeases(because: "dc5 does not answer")
         try upgrade(nodes[4])

@@ -13,9 +13,11 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let v3 = FeatureLevel(rawValue: 3)
     /// What release 0.4.0 adds.
     package static let v4 = FeatureLevel(rawValue: 4)
+    /// What release 0.5.0 adds.
+    package static let v5 = FeatureLevel(rawValue: 5)
 
     /// The highest level that this program supports.
-    package static let newest: FeatureLevel = v4
+    package static let newest: FeatureLevel = v5
 
     /// The oldest release that supports this level. For a level above `newest`, this program can't know it.
     package var release: String {
@@ -23,7 +25,8 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
         case ...FeatureLevel.v1: "0.1.0"
         case .v2: "0.2.0"
         case .v3: "0.3.0"
-        default: "0.4.0"
+        case .v4: "0.4.0"
+        default: "0.5.0"
         }
     }
 
