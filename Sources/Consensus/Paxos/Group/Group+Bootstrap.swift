@@ -47,7 +47,7 @@ extension Group {
     mutating func handle(_ message: Introduction, in envelope: Envelope, _ now: Instant, _ output: inout Output) {
         if message.wantsAnswer { introduce(to: envelope.from.node, wantsAnswer: false, &output) }
         if isBootstrapped, message.stage == .bootstrapped { return checkMembership(against: message.members, in: envelope, now, &output) }
-        switch bootstrap.receive(message, from: envelope.from, &output) {
+        switch bootstrap.receive(message, from: envelope.from, configuration: envelope.configuration, &output) {
         case .advance: advanceBootstrap(now, &output)
         case .enter(let stage, let genesis): enter(stage, genesis: genesis, now, &output)
         case .leave(let reason): loseMembership(reason, now, &output)

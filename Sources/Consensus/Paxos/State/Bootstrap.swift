@@ -28,6 +28,8 @@ struct Bootstrap: Hashable, Sendable {
     private(set) var firstLevels: FirstLevels
     /// The nodes that have stored the same first members.
     private var confirmed: [NodeID] = []
+    /// The stored first members whose nodes have come back with another incarnation, which has become a non-member.
+    private var lost: [NodeID] = []
     /// The nodes that the last `waitingFor` notice named.
     private(set) var missing: [NodeID] = []
     private var withOtherOrigin: [NodeID] = []
@@ -71,6 +73,14 @@ struct Bootstrap: Hashable, Sendable {
     /// Whether every node that this replica has to ask has said that it has no replica.
     private var isFirstGroup: Bool { !asksAllNodes || otherNodes.allSatisfy(withoutReplica.contains) }
 
+    /// Whether all other first members have stored the same members. A lost one never will, so a majority decides without it. It may have
+    /// been the one that asks the other nodes, so this replica has to have asked them.
+    private var isConfirmed: Bool {
+        if confirmed.count == firstMembers.count - 1 { return true }
+        let open = membership.genesis.map(\.node).filter { $0 != identity.node && !confirmed.contains($0) }
+        return !open.isEmpty && open.allSatisfy(lost.contains) && 2 * open.count < membership.genesis.count && isFirstGroup
+    }
+
     /// Adopts the nodes of a new cluster file. Returns true if that restarts the bootstrap.
     mutating func use(firstMembers: [NodeID], otherNodes: [NodeID]) -> Bool {
         // A ready replica has stored its first members, and counts their confirmations.
@@ -88,7 +98,7 @@ struct Bootstrap: Hashable, Sendable {
 
     /// The stage that this replica may enter now, if any.
     mutating func nextStage(isStagePending: Bool, _ output: inout Output) -> (stage: Stage, genesis: [Configuration.Member])? {
-        if stage == .ready, !isStagePending, confirmed.count == firstMembers.count - 1 { return (.bootstrapped, membership.genesis) }
+        if stage == .ready, !isStagePending, isConfirmed { return (.bootstrapped, membership.genesis) }
         guard stage == .bootstrapping, known.map(\.node) == firstMembers, isFirstGroup else { return nil }
         guard firstLevels.common(to: known) != nil else { return nil }
         // Directories that were made under different cluster files may be mostly witnesses.
@@ -117,7 +127,7 @@ struct Bootstrap: Hashable, Sendable {
         levels[node] = message.supportedLevel
     }
 
-    mutating func receive(_ message: Introduction, from sender: ReplicaIdentity, _ output: inout Output) -> Action? {
+    mutating func receive(_ message: Introduction, from sender: ReplicaIdentity, configuration: UInt64, _ output: inout Output) -> Action? {
         // An older release would treat a witness as a full replica.
         guard !identity.incarnation.isWitness || message.supportedLevel >= .v2 else { return nil }
         // Only replicas with the same origin bootstrap together. Once a group exists, its log or a snapshot brings what a replica lacks.
@@ -127,7 +137,11 @@ struct Bootstrap: Hashable, Sendable {
         }
         let own = message.members.first { $0.node == identity.node }
         switch (stage, message.stage) {
-        case (.bootstrapping, .notMember), (.ready, .notMember): groupExists = true
+        case (.bootstrapping, .notMember): groupExists = true
+        case (.ready, .notMember):
+            groupExists = true
+            let isSuccessor = membership.genesis.contains { $0.node == sender.node && $0.life != sender.life }
+            if isSuccessor, lost.appendIfAbsent(sender.node) { return .advance }
         case (.bootstrapped, _), (.notMember, .bootstrapping), (.notMember, .ready), (.notMember, .notMember), (.ready, .bootstrapping):
             break
         case (.notMember, .bootstrapped):
@@ -137,11 +151,14 @@ struct Bootstrap: Hashable, Sendable {
             if let own, own.life == identity.life, !own.isVoter { return .join }
         case (.bootstrapping, .bootstrapped), (.ready, .bootstrapped):
             guard own?.life == identity.life else { return .leave(.reported(by: sender.node, naming: own)) }
-            // A group is bootstrapped only after all first members were ready. So a ledger that is not has lost its memory.
-            return stage == .ready ? .enter(.bootstrapped, genesis: membership.genesis) : .leave(.knowsNothing(ofGroupOf: sender.node))
+            // A ledger that lacks the group's first members has lost its memory, or was away while they took it for lost.
+            let hasGenesis = stage == .ready && (configuration > 1 || message.members == membership.genesis)
+            return hasGenesis ? .enter(.bootstrapped, genesis: membership.genesis) : .leave(.knowsNothing(ofGroupOf: sender.node))
         case (.bootstrapping, .bootstrapping):
             guard firstMembers.contains(sender.node) else { return nil }
             firstLevels.learn(from: message, of: sender)
+            // Another member may have stored the sender's former incarnation since. All have to say again that they have not.
+            if known.contains(where: { $0.node == sender.node && $0.life != sender.life }) { known = [Configuration.Member(identity.life)] }
             known = (known.filter { $0.node != sender.node } + [Configuration.Member(sender.life)]).sorted { $0.node < $1.node }
             return .advance
         case (.bootstrapping, .ready):
