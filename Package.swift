@@ -197,7 +197,7 @@ let package = Package(
         tests("Decree", ["Decree", logging, lifecycle, signals]),
         tests("Bench", ["Randomness", "Processes", "RESP", "Bench", arguments]),
         tests("Linearizability", ["Randomness", "Linearizability"]),
-        tests("Cluster", ["Fuzzing", "Randomness", "Linearizability", "RESP", "Processes", "Bench", arguments, yams]),
+        tests("Cluster", ["Fuzzing", "Hashing", "Randomness", "Linearizability", "RESP", "Processes", "Bench", arguments, yams]),
         tests("Simulator", ["Fuzzing", "Paxos", "Simulator"]),
         tests("Explorer", ["Explorer"]),
         tests(

@@ -46,17 +46,52 @@ extension ClusterTests {
             try FileManager.default.removeItem(atPath: cluster.data(of: lost))
             try cluster.writeConfiguration(shards: first.replacing("..m }", with: "..m, witnesses: [dc3] }"), to: file)
             try cluster.start(lost, with: cluster.command(lost, configuration: file))
-            let votes = Deadline(120).wait {
-                guard let status = cluster.status(lost), let map = status.map?.replica, status.shards.count == 3 else { return false }
-                return (status.shards + [map]).allSatisfy { shard in
-                    shard.isConfigurationPending != true
-                        && shard.members?.contains { $0.incarnation == shard.incarnation && $0.isVoter } == true
-                }
-            }
-            guard votes else { return cluster.fail("dc3 does not vote: \(cluster.lastLines(lost, 40))") }
+            try cluster.awaitVotes(of: lost, shardCount: 3)
             cluster.expect(cluster.status(lost)?.shard("low")?.isWitness != true, "dc3 has taken its role from the old file")
             cluster.kill([cluster.nodes[0]])
             for key in ["a", "n", "x"] { cluster.expect(cluster.insist("GET", key, at: 2).text == "kept", "\(key) is lost") }
         }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func aVolumeThatIsMountedLateIsSetAsideAndItsNodeVotesAgain() async throws {
+        try await withCluster(try Cluster(shards: CheckedCluster.shard, settings: "replace: automatic")) { cluster in
+            let late = cluster.nodes[2]
+            try cluster.startAll()
+            cluster.insist("SET", "a", "kept")
+            for swap in ["mv dc3 volume", "rm -r dc3; mv volume dc3"] {
+                try cluster.awaitVotes(of: late, shardCount: 1)
+                cluster.kill([late])
+                try cluster.script(swap, says: "")
+                try cluster.start(late)
+            }
+            try cluster.awaitVotes(of: late, shardCount: 1)
+            try cluster.script("ls dc3/set-aside.*/shard1", says: "ledger.sqlite")
+        }
+    }
+
+    /// Empty replicas in the places of all lost ones must not begin the shard again.
+    @Test(.timeLimit(.minutes(5))) func aShardThatHasLostAllLedgersWaitsAndCanBeSalvaged() async throws {
+        try await withCluster(try Cluster(settings: "replace: automatic")) { cluster in
+            try cluster.startAll()
+            for key in ["a", "b"] { cluster.insist("SET", key, "kept") }
+            for node in cluster.nodes { try cluster.awaitVotes(of: node, shardCount: 2) }
+            for node in cluster.nodes { _ = cluster.terminate(node) }
+            try cluster.script("rm dc?/shard1/ledger.sqlite", says: "")
+            try cluster.startAll()
+            cluster.expect(cluster.insist("GET", "b").text == "kept", "the other shard is not served")
+            let roles = cluster.nodes.compactMap { cluster.status($0)?.shard("shard1")?.role }
+            cluster.expect(Set(roles) == ["stranger"], "the empty replicas are \(roles)")
+            cluster.kill(cluster.nodes)
+            let restore = "decree restore --from dc1 --from dc2 --from dc3 --config cluster.yaml --out saved"
+            try cluster.script(restore, endsWith: 74, says: "--salvage")
+            try cluster.script("\(restore) --salvage && decree sql saved 'SELECT key, value FROM strings'", says: "a|kept")
+        }
+    }
+}
+
+extension Cluster {
+    fileprivate func awaitVotes(of node: Node, shardCount: Int) throws {
+        let votes = Deadline(120).wait { status(node).map { $0.shards.count == shardCount && $0.votesEverywhere } == true }
+        guard votes else { throw HarnessFailure(description: "\(node.name) does not vote: \(lastLines(node, 40))") }
     }
 }

@@ -1,4 +1,5 @@
 import Foundation
+import Hashing
 import Processes
 import RESP
 import Testing
@@ -34,10 +35,21 @@ extension Cluster {
         return Deadline(10).wait { (try? Program.run(search))?.output.contains(value) == true } ? leader : nil
     }
 
+    /// Leaves the ledger as a crash before that entry would have.
     fileprivate func cutLog(of shard: String, at operation: String) throws {
-        let query = "DELETE FROM log_rows WHERE slot >= (SELECT min(slot) FROM log_entries WHERE operation = '\(operation)')"
-        let run = try Program.run(["sqlite3", "\(data(of: nodes[0]))/\(shard)/ledger.sqlite", query])
-        expect(run.ending == .exited(0), "\(run)")
+        func run(_ query: String) throws -> String {
+            let run = try Program.run(["sqlite3", "\(data(of: nodes[0]))/\(shard)/ledger.sqlite", query])
+            expect(run.ending == .exited(0), "\(run)")
+            return run.output
+        }
+        let columns = try run(
+            """
+            DELETE FROM log_rows WHERE slot >= (SELECT min(slot) FROM log_entries WHERE operation = '\(operation)');
+            UPDATE acceptor SET chosen_up_to = min(chosen_up_to, (SELECT max(slot) FROM log))
+            RETURNING promise_round, promise_node, chosen_up_to, compacted_up_to, compacted_stamp, stage, table_generation, members_checksum
+            """
+        ).split { "|\n".contains($0) }.map { UInt64(bitPattern: Int64($0) ?? 0) }
+        _ = try run("UPDATE acceptor SET checksum = \(Int64(bitPattern: columns.dropFirst().reduce(columns.first ?? 0, Checksum.combine)))")
     }
 }
 

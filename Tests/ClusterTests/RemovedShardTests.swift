@@ -172,7 +172,8 @@ extension ClusterTests {
             try expect(cluster, toHave: ["new", "new", "new", "new"])
 
             let map = withoutReplica + "/cluster.map/copy.json"
-            let foreign = try String(contentsOfFile: map, encoding: .utf8).replacing("chaos", with: "foreign")
+            let foreign = try String(contentsOfFile: map, encoding: .utf8).replacing("chaos", with: "foreign").replacing(
+                /"checksum".*/, with: "")
             try foreign.write(toFile: map, atomically: true, encoding: .utf8)
             let place = ["--config", cluster.configuration, "--out", cluster.directory + "/mixed"]
             let mixed = try Program.run([DecreeExecutable.path, "restore", "--from", later, "--from", withoutReplica] + place)

@@ -51,12 +51,13 @@ import Testing
             .map { "\($0.key): \($0.value)" }
     }
 
-    @Test(arguments: [false, true]) func theAdviceForALostReplicaFitsTheSetting(isAutomatic: Bool) throws {
+    @Test(arguments: [false, true], [0, 9]) func theAdviceForALostReplicaFitsTheSetting(isAutomatic: Bool, slot: Int) throws {
         let members = [status("dc1", role: "leader"), status("dc2", role: "follower")].map {
             $0.replacing(#""clients""#, with: #""replacesAutomatically": \#(isAutomatic), "clients""#)
         }
-        let found = try findings(members + [status("dc3", role: "stranger")], withAdvice: true)
-        #expect(found.map { $0.contains("replaces it by itself") } == [isAutomatic])
+        let lost = status("dc3", role: "stranger").replacing(#"UpTo": 9"#, with: #"UpTo": \#(slot)"#)
+        let found = try findings(members + [lost], withAdvice: true)
+        #expect(found.map { $0.contains("replaces it by itself") } == [isAutomatic && slot == 0])
     }
 
     @Test func aHealthyClusterHasNone() throws {

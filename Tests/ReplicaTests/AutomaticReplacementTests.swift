@@ -44,7 +44,10 @@ import Testing
         world[3].crash()
         world[3].disk = former
         world[3].start()
+        var asksToBeSetAside = false
+        world[3].life?.server.onReplaced = { asksToBeSetAside = true }
         world.run(for: .milliseconds(8000))
+        #expect(asksToBeSetAside)
         #expect(world[3].life?.server.report.role == .notMember && !isMember(3, in: world))
         wipe(3, in: world)
         #expect(isMember(3, in: world))

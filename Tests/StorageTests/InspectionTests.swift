@@ -23,7 +23,7 @@ import Testing
     }
 
     private func check(_ replicas: Replicas) throws {
-        let found = try ReplicaInspection(directory: replicas.path, entriesMax: 3)
+        let found = try StoredReplica(directory: replicas.path)
         #expect(found.owner == replicas.owner)
         #expect(
             found.identity == ReplicaIdentity(node: NodeID(rawValue: 1), incarnation: Incarnation(rawValue: 0xABC), boot: Boot(rawValue: 1))
@@ -32,12 +32,14 @@ import Testing
         #expect(found.stage == .bootstrapped)
         #expect(found.genesis.map(\.node) == [NodeID(rawValue: 1)])
         #expect(found.configurations.map(\.configuration.number) == [1])
-        #expect([found.firstSlot, found.lastSlot, found.chosenUpTo, found.compactedUpTo] == [Slot(1), Slot(20), Slot(18), .none])
-        #expect(found.lastEntries.map(\.entry) == log(through: 20).suffix(3).map(\.entry))
-        let table = try #require(found.table)
+        #expect([found.lastSlot, found.chosenUpTo, found.compactedUpTo] == [Slot(20), Slot(18), .none])
+        var entries: [SlottedEntry] = []
+        try found.log.forEachPage(after: Slot(17)) { entries += $0 }
+        #expect(entries == Array(log(through: 20).suffix(3)))
+        let table = try found.table()
         #expect(table.appliedUpTo == Slot(18))
         #expect(table.keyCount == 17)
-        #expect(table.sessions.map(\.id) == [session])
+        #expect(try table.sessions().map(\.id) == [session])
     }
 
     /// Names and contents of the replica's files, as another process sees them. The `-shm` file is left out: it is memory that processes
@@ -74,14 +76,14 @@ import Testing
     }
 
     @Test func aReplicaThatIsNotThereIsNotMade() throws {
-        #expect(throws: StorageError.self) { _ = try ReplicaInspection(directory: replicas.path) }
+        #expect(throws: StorageError.self) { _ = try StoredReplica(directory: replicas.path) }
         #expect(!FileManager.default.fileExists(atPath: replicas.path))
     }
 
     @Test func aPromiseThatADiskHasChangedIsNotTakenForAMissingReplica() throws {
         try fill().close()
         _ = try shell(replicas.ledgerPath, "UPDATE acceptor SET promise_round = 1")
-        let error = #expect(throws: StorageError.self) { _ = try ReplicaInspection(directory: replicas.path) }
+        let error = #expect(throws: StorageError.self) { _ = try StoredReplica(directory: replicas.path) }
         #expect(error?.kind == .damaged)
         #expect(error?.description.contains("the acceptor row is not what this program wrote") == true, "\(String(describing: error))")
     }
@@ -89,7 +91,7 @@ import Testing
     @Test func aDamagedRowIsShownAsSuch() throws {
         try fill().close()
         _ = try shell(replicas.ledgerPath, "UPDATE log_rows SET stamp = 0 WHERE slot = 19")
-        let found = try ReplicaInspection(directory: replicas.path, entriesMax: 3)
-        #expect(found.lastEntries.map { $0.entry == nil } == [false, true, false])
+        let found = try StoredReplica(directory: replicas.path)
+        #expect(try found.log.scan().open == [Slot(19)...Slot(19)])
     }
 }

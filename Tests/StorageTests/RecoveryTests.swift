@@ -126,20 +126,14 @@ import Testing
         #expect(recorder.seen.notices.contains { $0.contains("from a peer's snapshot") }, "\(recorder.seen.notices)")
     }
 
-    @Test func aLostLedgerMakesAnotherReplicaWithAnotherTable() throws {
+    @Test func aTableWithoutItsLedgerIsRefusedAndKept() throws {
         try fill(through: 30, applied: 30)
         try FileManager.default.removeItem(atPath: replicas.ledgerPath)
-        let recorder = Recorder()
-        let replica = try replicas.open(recorder, incarnation: 0xDEF)
-        #expect(
-            replica.state.identity
-                == ReplicaIdentity(
-                    node: NodeID(rawValue: 1), incarnation: Incarnation(rawValue: 0xDEF), boot: Boot(count: 1, number: 0xDEF)))
-        #expect(replica.state.membership.stage == .bootstrapping)
-        #expect(replica.appliedUpTo == .none)
-        #expect(count(replica, recorder) == .integer(0))
-        #expect(try shell(replicas.ledgerPath, "SELECT table_file FROM replica") == "table-000002.sqlite")
-        #expect(recorder.seen.notices.contains { $0.hasPrefix("\(replicas.ledgerPath) was not there") }, "\(recorder.seen.notices)")
+        for _ in 0..<2 {
+            let error = #expect(throws: StorageError.self) { _ = try replicas.open(incarnation: 0xDEF) }
+            #expect(error?.description.hasPrefix("\(replicas.ledgerPath): it is missing") == true)
+        }
+        #expect(try StoredTable(path: replicas.tablePath()).keyCount == 29)
     }
 
     @Test func aLedgerThatEndsBeforeItsTableDoesNotVote() throws {
@@ -181,7 +175,8 @@ import Testing
 
     @Test(arguments: [
         ("UPDATE state SET key_count = -1", "state"), ("DELETE FROM state", "the row with id 1 of state is not there"),
-        ("UPDATE state SET incarnation = 'x'", "state"),
+        ("UPDATE state SET incarnation = 'x'", "state"), ("UPDATE state SET applied_up_to = 7", "state"),
+        ("UPDATE state SET time = time + (1 << 41)", "state"), ("UPDATE state SET node = 'dc3'", "damaged"),
     ])
     func aTableWithARowThatNobodyWroteIsMadeAgain(change: String, said: String) throws {
         try fill(through: 30, applied: 5)

@@ -101,7 +101,7 @@ import Testing
 
     @Test(
         arguments: [
-            ("UPDATE key_values SET value = 'x' WHERE id = 3", "id 3"), ("UPDATE state SET key_count = 7", "has 19 keys"),
+            ("UPDATE key_values SET value = 'x' WHERE id = 3", "id 3"), ("UPDATE state SET key_count = 7", "the state row"),
             ("UPDATE sessions SET last_stamp = 1", "session"), ("DELETE FROM key_values WHERE id = 3", "has 18 keys"),
         ])
     func eachDamageOfATableIsSaid(damage: String, line: String) throws {

@@ -14,8 +14,8 @@ import Testing
     private func log(of all: [Replicas]) throws -> [SlottedEntry] {
         let (scratch, replicas) = (TemporaryDirectory(), try all.map { try StoredReplica(directory: $0.path) })
         let table = BackupTable(path: scratch.path + "/table", medium: .operatingSystem())
-        let log = try replicas[0].copy(
-            to: table, logPath: scratch.path + "/log", with: Array(replicas.dropFirst()), medium: .operatingSystem())
+        let log = try ReplicaCopy(of: replicas[0]).write(
+            to: table, logPath: scratch.path + "/log", with: Array(replicas.dropFirst()))
         var entries: [SlottedEntry] = []
         try log.forEachPage(through: log.last) { entries += $0 }
         withExtendedLifetime(scratch) {}

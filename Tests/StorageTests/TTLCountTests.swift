@@ -24,7 +24,9 @@ import Testing
         first.table.apply(all)
         first.close()
         if isOfEarlierRelease {
-            let downgrade = "ALTER TABLE state DROP COLUMN ttl_counts; DELETE FROM migrations WHERE number > 17; PRAGMA user_version = 17"
+            let downgrade =
+                "ALTER TABLE state DROP COLUMN ttl_counts; ALTER TABLE state DROP COLUMN state_checksum; "
+                + "DELETE FROM migrations WHERE number > 17; PRAGMA user_version = 17"
             _ = try shell(replicas.tablePath(), downgrade)
         }
         let recorder = Recorder()

@@ -257,9 +257,9 @@ import Testing
         }
         replica.close()
         #expect(seed <= 12 || reads.briefCount > 100)
-        let inspection = try ReplicaInspection(directory: directories.path)
-        #expect(inspection.table?.largestID == reference.rows.largestID)
-        #expect(try Sessions(records: inspection.table?.sessions ?? []) == reference.sessions)
+        let table = try StoredReplica(directory: directories.path).table()
+        #expect(table.largestID == reference.rows.largestID)
+        #expect(try Sessions(records: table.sessions()) == reference.sessions)
     }
 
     /// The ends of a collection are looked for anew once in many removals, and elements may come back outside of them.

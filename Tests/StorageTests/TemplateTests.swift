@@ -35,7 +35,7 @@ import Testing
         first.ledger.commit(LedgerWrite(number: 1, promise: ballot(5), entries: log(through: 3)))
         let crashed: Replicas = try replicas.crashed()
         first.close()
-        try FileManager.default.removeItem(atPath: crashed.ledgerPath)
+        for path in [crashed.ledgerPath, crashed.tablePath()] { try FileManager.default.removeItem(atPath: path) }
         let second: OpenReplica = try crashed.open(incarnation: 0xDEF)
         #expect(second.state.identity.incarnation == Incarnation(rawValue: 0xDEF) && second.state.entries.isEmpty)
         second.close()

@@ -8,17 +8,23 @@ struct AutomaticReplacement {
         case replace(NodeID)
         /// An outdated cluster file has given this empty replica another role than the lost member had.
         case changeRole(isWitness: Bool)
+        /// The group has replaced this replica while its directory was away. An empty one has to take its place.
+        case setAside
     }
 
     private var lastAnswers: [NodeID: ReplacementAnswer] = [:]
 
     static func step(after message: Introduction, in envelope: Envelope, _ group: Group) -> Step? {
-        if group.stage == .notMember, group.lastSlot == .none, message.stage == .bootstrapped {
+        if group.stage == .notMember, group.lastSlot == .none, group.configuration == nil, message.stage == .bootstrapped {
             guard let lost = message.members.first(where: { $0.node == group.identity.node }) else { return nil }
             return lost.incarnation.isWitness == group.identity.incarnation.isWitness
                 ? nil : .changeRole(isWitness: lost.incarnation.isWitness)
         }
-        // A snapshot would overwrite what a former member or a restored directory holds. That is for an operator to decide.
+        if group.stage == .notMember, message.stage == .bootstrapped, let own = group.configuration, envelope.configuration >= own.number {
+            let isReplaced = message.members.contains { $0.node == group.identity.node && $0.life != group.identity.life }
+            return isReplaced ? .setAside : nil
+        }
+        // A snapshot would overwrite what a former member or a restored directory holds.
         let isEmpty: Bool = envelope.configuration == 0 && message.origin == .empty
         guard group.leads != nil, message.stage == .notMember, isEmpty, let lost = group.configuration?.member(envelope.from.node) else {
             return nil

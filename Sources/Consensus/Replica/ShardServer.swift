@@ -48,6 +48,8 @@ package final class ShardServer: CommandExecutor {
 
     /// Called if this replica has to be made again, with the role of the member that it is to replace.
     package var onWrongRole: (_ isWitness: Bool) -> Void = { _ in }
+    /// Called if the group has replaced this replica, and would take an empty one at this node.
+    package var onReplaced: () -> Void = {}
 
     /// Called for problems with tables and snapshots that an operator should know of.
     package var onProblem: (ShardProblem) -> Void = { _ in }
@@ -151,6 +153,7 @@ package final class ShardServer: CommandExecutor {
         switch AutomaticReplacement.step(after: message, in: envelope, replica.group) {
         case .replace(let node)?: step(.replacementWanted(node))
         case .changeRole(let isWitness)?: onWrongRole(isWitness)
+        case .setAside?: onReplaced()
         case nil: break
         }
     }

@@ -42,5 +42,6 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 16, name: "V0016_merges", release: "0.3.0", sql: PackageResources.V0016_merges_sql),
         Migration(number: 17, name: "V0017_views_by_key", release: "0.3.0", sql: PackageResources.V0017_views_by_key_sql),
         Migration(number: 18, name: "V0018_ttl_counts", release: "0.4.0", sql: PackageResources.V0018_ttl_counts_sql),
+        Migration(number: 19, name: "V0019_state_checksum", release: "0.5.0", sql: PackageResources.V0019_state_checksum_sql),
     ]
 }

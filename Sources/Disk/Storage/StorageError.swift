@@ -1,3 +1,4 @@
+import Paxos
 package import SQLite
 
 /// Why a replica's files can't be opened, or can't be used any more. The description is one line that says what to do.
@@ -24,11 +25,35 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
     package let kind: Kind
     package let description: String
 
+    /// The description without the advice, which follows a semicolon.
+    package var cause: Substring { description.prefix { $0 != ";" } }
+
+    /// Whether the error says that a file holds something wrong. A permission, a lock or a newer version does not.
+    package var isOfContents: Bool { kind == .damaged || kind == .foreign }
+
     /// The end of a message about the ledger at `path`, which may have forgotten what the replica promised or accepted.
     static func mustNotVote(_ path: String) -> String {
         let directory = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "its directory"
-        return "this replica must not vote: move \(directory) away, and keep it. If the shard has no other replica, restore a backup. "
-            + "Otherwise start the node, and give it its place again: decree replace --endpoint HOST:PORT --node NAME"
+        let replace = "decree replace --endpoint HOST:PORT --node NAME"
+        guard !directory.hasSuffix(".map/replica") else {
+            return "this replica must not vote: move \(directory) away, keep it, and start the node. If it has peers, run \(replace)"
+        }
+        return "this replica must not vote. If other nodes have the shard, move \(directory) away, keep it, start the node, "
+            + "and run \(replace). Otherwise \(rescueAdvice)"
+    }
+
+    /// What is left to do for damage that no other replica can mend.
+    package static let rescueAdvice = "restore a backup, or save what is left with decree restore --salvage --from NODE-DIRECTORY"
+
+    static func onlyCopy(_ problem: String) -> StorageError {
+        StorageError(.damaged, "\(problem); the log can't rebuild this table, and the shard has no other replica: \(rescueAdvice)")
+    }
+
+    static func lostLedger(_ path: String) -> StorageError { .ledgerDamaged(path, "it is missing or empty") }
+
+    /// Entries are synced in the log before they are applied. So a log that ends earlier has lost something, and perhaps a promise with it.
+    static func olderLedger(_ path: String, lastSlot: Slot, than table: String, at slot: Slot) -> StorageError {
+        .ledgerDamaged(path, "it has lost what it had synced: its log ends at slot \(lastSlot), and \(table) stands at slot \(slot)")
     }
 
     static func damaged(_ path: String, _ problem: String) -> StorageError { StorageError(.damaged, "\(path): \(problem)") }
@@ -50,8 +75,8 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         case .busy: self = .locked(path)
         case .full: self.init(.full, "\(path): no room on the disk; make room and start again")
         case .corrupt:
-            let advice = path.hasSuffix("ledger.sqlite") ? Self.mustNotVote(path) : "it has to be made again"
-            self.init(.damaged, "\(path) is damaged: \(error); \(advice)")
+            let advice = path.hasSuffix("ledger.sqlite") ? "; " + Self.mustNotVote(path) : ""
+            self.init(.damaged, "\(path) is damaged: \(error)\(advice)")
         case .inputOutput: self.init(.inputOutput, "\(path): \(error); check the disk and the file's permissions, then start again")
         case .other: self.init(.other, "\(path): \(error)")
         }

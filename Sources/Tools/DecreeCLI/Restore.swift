@@ -43,6 +43,9 @@ struct Restore: ParsableCommand {
             valueName: "directory"))
     var out: String?
 
+    @Flag(help: "Take what is sound from the damaged replicas of stopped nodes, although writes may be missing.")
+    var salvage = false
+
     @OptionGroup var log: LogOptions
 
     func validate() throws {
@@ -79,10 +82,10 @@ struct Restore: ParsableCommand {
         try log.use()
         let point: RestorePoint = try point
         guard let node, let data else {
-            return try RestoreSource.writeBackup(of: from, point: point, to: out ?? "", configurationPath: config)
+            return try RestoreSource.writeBackup(of: from, point: point, salvages: salvage, to: out ?? "", configurationPath: config)
         }
         func prepare(_ paths: [String]) throws -> NodeRestore {
-            let source: RestoreSource = try RestoreSource(paths, point: point)
+            let source: RestoreSource = try RestoreSource(paths, point: point, salvages: salvage)
             let restore: NodeRestore = try NodeRestore(source, configurationPath: config, nodeName: node, directory: data)
             if restore.hasOtherNodes, let until, TimeText.age(until) != nil, case .until(let time) = point {
                 throw ExitFailure.usage("'\(until)' would be another instant for each node: give them all --until \(TimeText.of(time))")

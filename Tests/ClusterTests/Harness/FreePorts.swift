@@ -1,13 +1,19 @@
 import Foundation
+import Synchronization
 
 enum FreePorts {
+    /// Clusters that run at the same time get different ports, also while their nodes are down.
+    private static let last = Mutex(UInt16.random(in: 10_000..<29_000))
+
     /// Ports of 127.0.0.1 that are free for TCP and UDP. They lie below the range from which the kernel assigns ports to clients, so that a
     /// node finds its port free again after it was down.
     static func pick(_ count: Int) -> [UInt16] {
         var ports: [UInt16] = []
-        var candidate = UInt16.random(in: 10_000..<29_000)
         while ports.count < count {
-            candidate = candidate >= 29_999 ? 10_000 : candidate + 1
+            let candidate = last.withLock { last in
+                last = last >= 29_999 ? 10_000 : last + 1
+                return last
+            }
             if isFree(candidate, Int32(SOCK_STREAM.rawValue)), isFree(candidate, Int32(SOCK_DGRAM.rawValue)) { ports.append(candidate) }
         }
         return ports

@@ -68,6 +68,15 @@ struct NodeStatus: Decodable {
     var shards: [Shard]
     var peers: [Peer]
 
+    /// Whether each replica, and that of the map, is a current voter of a group with a leader.
+    var votesEverywhere: Bool {
+        guard let map = map?.replica else { return false }
+        return (shards + [map]).allSatisfy { shard in
+            shard.leader != nil && shard.role != "stranger" && shard.isConfigurationPending != true && shard.appliedUpTo == shard.chosenUpTo
+                && shard.members?.contains { $0.incarnation == shard.incarnation && $0.isVoter } == true
+        }
+    }
+
     func shard(_ name: String) -> Shard? { shards.first { $0.name == name } }
 
     static func ask(_ address: SocketAddress, seconds: Double = 2) -> NodeStatus? {

@@ -7,11 +7,15 @@ package enum StoredUsers {
 
     /// `path` is the table of a replica of the map, or its snapshot.
     package static func text(inMap path: String) throws(StorageError) -> String? {
-        try text(path, "key_values", "SELECT value FROM key_values WHERE key = CAST('\(key)' AS BLOB)")
+        try StoredTable.ifPresent(path)?.value(of: Array(key.utf8)).map { String(decoding: $0, as: UTF8.self) }
     }
 
     package static func text(inBackup path: String) throws(StorageError) -> String? {
-        try text(path, "saved_users", "SELECT json FROM saved_users")
+        try Reading.file(path, .table) { (connection) throws(StorageError) in
+            try stored(path) { () throws(SQLiteError) in
+                try connection.hasTable("saved_users") ? connection.text("SELECT json FROM saved_users") : nil
+            }
+        } ?? nil
     }
 
     /// A backup in one file has no other place for them.
@@ -27,15 +31,5 @@ package enum StoredUsers {
     static func remove(fromCopy path: String, vfs: String?) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: vfs)
         try stored(path) { () throws(SQLiteError) in try connection.execute("PRAGMA secure_delete = ON; DROP TABLE IF EXISTS saved_users") }
-    }
-
-    private static func text(_ path: String, _ table: String, _ query: String) throws(StorageError) -> String? {
-        let found: String?? = try Reading.file(path, .table) { (connection) throws(StorageError) -> String? in
-            try stored(path) { () throws(SQLiteError) -> String? in
-                guard try connection.hasTable(table) else { return nil }
-                return try connection.text(query)
-            }
-        }
-        return found ?? nil
     }
 }

@@ -9,11 +9,29 @@ extension ReplicaDirectory {
         let logPath = ledgerPath + "-wal"
         var log = WriteAheadLog()
         if try fileSystem.renew(logPath, { log.read($0) }) { try fileSystem.sync(logPath) }
-        guard let frame = log.firstBad, log.losesSyncedCommits else { return log.hasTornTail }
-        throw StorageError(
-            .damaged,
-            "\(ledgerPath)-wal is damaged at frame \(frame): synced commits stand behind it that SQLite would drop; "
-                + StorageError.mustNotVote(ledgerPath))
+        try check(log, ofLedger: ledgerPath, fileSystem)
+        return log.hasTornTail
+    }
+
+    /// Throws if SQLite would open the ledger without some of its synced commits.
+    static func check(_ log: WriteAheadLog, ofLedger path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
+        let advice = StorageError.mustNotVote(path)
+        if let frame = log.firstBad, log.losesSyncedCommits {
+            throw StorageError(
+                .damaged, "\(path)-wal is damaged at frame \(frame): synced commits stand behind it that SQLite would drop; \(advice)")
+        }
+        guard try hasLostLog(path, fileSystem) else { return }
+        throw StorageError(.damaged, "\(path)-wal is missing, and had synced commits; put it back if you can. Without it, \(advice)")
+    }
+
+    /// Whether the `-wal` is gone while its index in `-shm` counts frames that the database file lacks. SQLite deletes the index first.
+    /// Format: <https://www.sqlite.org/walformat.html#the_wal_index_header>.
+    private static func hasLostLog(_ path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
+        guard try fileSystem.byteCount(of: path + "-wal") == nil, try fileSystem.byteCount(of: path + "-shm") != nil else { return false }
+        let index = try fileSystem.read(path + "-shm", at: 0, count: 100)
+        guard index.count == 100 else { return false }
+        let (written, copied) = (index[16..<20], index[96..<100])
+        return written != copied
     }
 
     /// Reads a table's write-ahead log. If SQLite would lose commits from it, the table's file may have pages that are newer than the commits that

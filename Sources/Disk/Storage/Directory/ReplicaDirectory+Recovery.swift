@@ -7,8 +7,7 @@ extension ReplicaDirectory {
 
     /// Opens the replica, creates it if there is none, and counts the boot. The calling thread does the work.
     ///
-    /// - Without a ledger, the directory gets a new replica: a fresh incarnation, which does not vote before its group admits it, and a new table,
-    ///   even if there is an old one. The lost ledger's promises are unknown.
+    /// - A table without its ledger is refused. It may be the only copy, and the promises are unknown.
     /// - With a ledger but without a table that fits it, the table is made again: from one of the replica's own snapshots, from the log, or else,
     ///   later, from a peer's snapshot.
     ///
@@ -22,25 +21,25 @@ extension ReplicaDirectory {
         DiskSpace(directory: nodeDirectory, medium).freeSpaceToOpen()
         try medium.fileSystem.makeDirectory(path)
         let files = TableFiles(path, medium.fileSystem)
+        // SQLite would delete the write-ahead log of a file that it creates.
+        guard try !Self.hasLostLedger(path, medium.fileSystem) else { throw .lostLedger(Self.ledgerPath(path)) }
         let hasTornTail = try Self.renewLog(of: Self.ledgerPath(path), medium.fileSystem)
-        let incarnation = Incarnation(random: random(), isWitness: makesWitness)
+        let fresh = LedgerFile.Fresh(
+            incarnation: Incarnation(random: random(), isWitness: makesWitness), stage: replacesLost ? .notMember : .bootstrapping,
+            tableGeneration: try files.nextGeneration(above: 0))
         var ledger = try LedgerFile(
-            path: Self.ledgerPath(path), medium: medium, owner: owner, freshTable: try files.nextGeneration(above: 0),
-            freshIncarnation: incarnation, startNumber: Self.startNumber(random()), nodeNames: nodeNames, hasTornTail: hasTornTail)
-        if ledger.identity.boot.count == 1, ledger.acceptor.tableGeneration > 1 {
-            handlers.noticed(
-                "\(ledger.path) was not there, beside an older table: what it had promised is forgotten, and this is another replica, "
-                    + "which has no vote; if its group goes on without it, `decree replace` gives it its place")
-        }
+            path: Self.ledgerPath(path), medium: medium, owner: owner, fresh: try files.generations().isEmpty ? fresh : nil,
+            startNumber: Self.startNumber(random()), nodeNames: nodeNames, hasTornTail: hasTornTail)
         let folder = try SnapshotFolder(path: Self.snapshotsPath(path), medium.fileSystem)
         let receiver = try SnapshotReceiver(folder: folder.path, medium.fileSystem)
         var recovery = TableRecovery(
             directory: path, owner: owner, medium: medium, hashEvery: hashEvery, folder: folder, writerExecutor: writerExecutor,
             handlers: handlers)
         let recovered = try recovery.recover(&ledger)
-        // Only a member deletes old tables. A replica that is not a member may be all that is left of a group, and an operator may look for the lost
-        // data in its old tables.
-        if ledger.acceptor.stage == .bootstrapped { try files.deleteOthers(than: ledger.acceptor.tableGeneration) }
+        // An old table may be all that is left of a group, unless this replica is a member and has a complete one.
+        if ledger.acceptor.stage == .bootstrapped, recovered.leastSlot == nil {
+            try files.deleteOthers(than: ledger.acceptor.tableGeneration)
+        }
         let memory = recovered.memory
         let rest = recovered.rest
         let applied = AppliedTable(path: recovered.file.path, memory, rest: rest, medium: medium, hashEvery: hashEvery)

@@ -9,6 +9,8 @@ package struct ReplicaDirectory: Hashable, Sendable {
     package let owner: ReplicaOwner
     /// Whether a new replica here is a witness. An existing replica keeps its role.
     let makesWitness: Bool
+    /// Whether a new replica here takes the place of a lost one. It then begins as a non-member, and so never bootstraps an empty group.
+    package var replacesLost = false
 
     /// `nodeDirectory` exists, and the caller holds its `NodeLock` for as long as the replica is open. `folder` lies in it, and is by default
     /// named after the shard.
@@ -20,6 +22,12 @@ package struct ReplicaDirectory: Hashable, Sendable {
         self.nodeDirectory = nodeDirectory
         self.owner = owner
         self.makesWitness = makesWitness
+    }
+
+    /// Whether the directory has a table, and its ledger is missing or empty. A ledger is durable before its first table is made.
+    package static func hasLostLedger(_ directory: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
+        guard try fileSystem.byteCount(of: ledgerPath(directory)) ?? 0 == 0 else { return false }
+        return try !TableFiles(directory, fileSystem).generations().isEmpty
     }
 
     static func ledgerPath(_ directory: String) -> String { directory + "/ledger.sqlite" }

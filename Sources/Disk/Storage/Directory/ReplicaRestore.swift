@@ -32,9 +32,11 @@ package enum ReplicaRestore {
         try StoredUsers.remove(fromCopy: copy, vfs: medium.vfs)
         let table = try TableFiles(replica.path, fileSystem).adopt(copy, as: expected, forgetsSessions: true, medium)
         // The ledger comes last: without one, the directory is not a replica.
+        let fresh = LedgerFile.Fresh(
+            incarnation: incarnation, tableGeneration: table.generation, origin: origin, stamp: contents.state.stamp)
         _ = try LedgerFile(
-            path: ReplicaDirectory.ledgerPath(replica.path), medium: medium, owner: replica.owner, freshTable: table.generation,
-            freshIncarnation: incarnation, startNumber: ReplicaDirectory.startNumber(random()), origin: origin, stamp: contents.state.stamp)
+            path: ReplicaDirectory.ledgerPath(replica.path), medium: medium, owner: replica.owner, fresh: fresh,
+            startNumber: ReplicaDirectory.startNumber(random()))
         try fileSystem.syncDirectory(replica.path)
         return origin
     }

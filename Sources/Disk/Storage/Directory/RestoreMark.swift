@@ -5,7 +5,7 @@ import Glibc
 package struct RestoreMark {
     private static let name = "RESTORING"
     /// The files that a restore makes in the directory of a shard or the map, before the node has ever run.
-    private static let prefixes = ["restoring.sqlite", "table-", "ledger.sqlite", "users.json"]
+    private static let prefixes = ["restoring.sqlite", "table-", "ledger.sqlite", "users.json", "held"]
 
     /// A directory for the files that a restore needs only while it runs. No shard has a dot in its name.
     package static let scratch: String = "restoring.files"
@@ -61,7 +61,14 @@ package struct RestoreMark {
                 files.append("\(directory)/\(name)/\(file)")
             }
         }
-        for file in files { try fileSystem.delete(file) }
+        for file in files {
+            guard FileSystem.isDirectory(file) else {
+                try fileSystem.delete(file)
+                continue
+            }
+            for name in try fileSystem.entries(of: file) { try fileSystem.delete("\(file)/\(name)") }
+            rmdir(file)
+        }
         // `rmdir` fails for a directory that a volume is mounted on, and that directory stays.
         for replica in replicas { rmdir(replica) }
     }

@@ -92,6 +92,7 @@ enum Schema {
         case (.ledger, 5): try StoredStarts.fill(connection)
         case (.table, 2): try RowChecksum.fill(connection)
         case (.table, 18): try TableState.fillTTLCounts(connection)
+        case (.table, 19): try TableState.fillChecksum(connection)
         default: break
         }
     }
@@ -107,7 +108,7 @@ enum Schema {
         guard recorded.map(\.number) == Array(1...max(version, 1)) else {
             throw StorageError(.damaged, "\(path) has schema version \(version), but not the migrations that lead to it")
         }
-        for (migration, found) in zip(kind.migrations, recorded) where migration.checksum != found.checksum {
+        for (migration, found) in zip(kind.migrations, recorded) where !migration.isRecorded(as: found.checksum) {
             throw StorageError(
                 .newerVersion,
                 "\(path) was made with another \(migration.name) (\(found.checksum)) than this decree has (\(migration.checksum)): "
@@ -119,6 +120,9 @@ enum Schema {
 extension Migration {
     /// The checksum as the files record it.
     var checksum: String { hexadecimal(Checksum.of(sql)) }
+
+    /// Another script would change nearly all digits. A single wrong one is damage to the record, on which no data depends.
+    fileprivate func isRecorded(as text: String) -> Bool { text.count == 16 && zip(checksum, text).count(where: !=) <= 1 }
 }
 
 /// Sixteen digits, the format of incarnations.

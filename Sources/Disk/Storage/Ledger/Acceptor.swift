@@ -26,6 +26,8 @@ struct Acceptor: Hashable {
         VALUES (1, ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)
         """
 
+    static func missing(_ path: String) -> StorageError { .ledgerDamaged(path, "the acceptor row, with the promise, is missing") }
+
     /// Nil if the ledger has no such row. Throws if the row is damaged: a value that the disk has changed must not be mistaken for a promise.
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> Acceptor? {
         guard let found = try stored(path, { () throws(SQLiteError) in try checked(connection) }) else { return nil }
@@ -34,7 +36,7 @@ struct Acceptor: Hashable {
     }
 
     /// Nil if there is no row. The inner value is nil if the row holds values that no version writes, or does not match its checksum.
-    static func checked(_ connection: borrowing Connection) throws(SQLiteError) -> Acceptor?? {
+    private static func checked(_ connection: borrowing Connection) throws(SQLiteError) -> Acceptor?? {
         let statement = try connection.prepare(Acceptor.select)
         guard try statement.step() else { return nil }
         guard let (acceptor, checksum) = row(statement), LedgerChecksum.of(acceptor) == checksum else { return .some(nil) }

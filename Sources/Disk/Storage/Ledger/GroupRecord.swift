@@ -8,6 +8,9 @@ struct GroupRecord: Hashable, Sendable {
     /// Ascending by slot.
     var settings: [ChosenSettings] = []
 
+    /// Whether the group has a single member, which no peer can repair.
+    var isAlone: Bool { configurations.last?.configuration.members.count == 1 }
+
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> GroupRecord {
         GroupRecord(
             configurations: try Members.configurations(connection, path), settings: try StoredSettings.checked(connection, path))
@@ -57,6 +60,8 @@ enum StoredSettings {
     static func checked(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> [ChosenSettings] {
         guard let rows = try stored(path, { () throws(SQLiteError) in try rows(connection) }) else { throw Members.damage(path) }
         if let newer = rows.last(where: { FeatureLevel(rawValue: $0.level) > .newest }) {
+            let known = (1...FeatureLevel.newest.rawValue).map { FeatureLevel(rawValue: $0).release }
+            guard !known.contains(newer.release) else { throw Members.damage(path) }
             throw StorageError(
                 .newerVersion,
                 "\(path): its group uses feature level \(newer.level), and this decree supports levels up to \(FeatureLevel.newest): "

@@ -63,24 +63,6 @@ extension LedgerFile {
         return piece.entries
     }
 
-    /// The newest slot that has a row; 0 if there is none.
-    borrowing func lastSlot() throws(StorageError) -> Slot {
-        try stored(path) { () throws(SQLiteError) in
-            for segment in segmentMap.segments.reversed() {
-                let rows = segmentMap.places(of: segment)
-                let first = segmentMap.firstSlot(of: segment)
-                let last = segmentMap.lastSlot(of: segment)
-                let newest = try connection.integer(
-                    """
-                    SELECT max(slot) FROM log_rows
-                    WHERE place >= \(rows.lowerBound) AND place < \(rows.upperBound) AND slot BETWEEN \(first) AND \(last)
-                    """)
-                if let newest { return Slot(UInt64(newest)) }
-            }
-            return .none
-        }
-    }
-
     /// The state that the core starts from, once the table is applied up to `appliedUpTo`.
     borrowing func state(appliedUpTo: Slot) throws(StorageError) -> LedgerState {
         let group = try group(upTo: acceptor.chosenUpTo)

@@ -21,39 +21,42 @@ struct LedgerFile: ~Copyable {
     /// The number of commits when the write-ahead log was last emptied.
     private var emptiedAt = 0
 
-    /// Opens the ledger, creates it if there is none, and counts the boot. `startNumber` is random, drawn for this start, and never 0.
-    ///
-    /// `freshTable`, `freshIncarnation`, `origin` and `stamp` apply to a new ledger only. With an origin its log begins after that, and `stamp` is
-    /// the stamp of the last entry that was applied there.
+    /// What a new ledger begins with.
+    struct Fresh {
+        let incarnation: Incarnation
+        var stage = Stage.bootstrapping
+        var tableGeneration: UInt64 = 1
+        /// The log begins after it.
+        var origin = Origin.empty
+        /// The stamp of the last entry that was applied at the origin.
+        var stamp = Stamp.zero
+    }
+
+    /// Opens the ledger, and counts the boot. `startNumber` is random, drawn for this start, and never 0. Without `fresh`, the ledger has
+    /// to exist. A refused ledger keeps its rows as they were found.
     init(
-        path: String, medium: StorageMedium, owner: ReplicaOwner, freshTable: UInt64, freshIncarnation: Incarnation,
-        startNumber: UInt32, nodeNames: [NodeID: String] = [:], hasTornTail: Bool = false, origin: Origin = .empty, stamp: Stamp = .zero
+        path: String, medium: StorageMedium, owner: ReplicaOwner, fresh: Fresh?, startNumber: UInt32, nodeNames: [NodeID: String] = [:],
+        hasTornTail: Bool = false
     ) throws(StorageError) {
         try DatabaseTemplate.copy(.ledger, to: path, medium)
         let connection = try Database.open(path, .ledger, vfs: medium.vfs)
-        let found = try Self.checkedIdentity(connection, path, owner)
+        let found = try LedgerHeader(connection, path)
+        try found?.identity.owner.check(owner, path: path)
         if hasTornTail { try Self.settle(connection, path) }
-        let fresh = Identity(
-            owner: owner,
-            replica: ReplicaIdentity(node: owner.node, incarnation: freshIncarnation, boot: Boot(count: 1, number: startNumber)),
-            origin: origin)
-        let identity = try stored(path) { () throws(SQLiteError) in
+        let (identity, acceptor) = try stored(path, else: .lostLedger(path)) { () throws(SQLiteError) -> (Identity, Acceptor)? in
             let transaction = try connection.begin()
-            if found == nil {
-                invariant(freshIncarnation != .unknown, "an incarnation is not 0")
-                try fresh.insert(connection)
-                // The log has no rows at the origin's slot or below.
-                try Acceptor(chosenUpTo: origin.slot, compactedUpTo: origin.slot, compactedStamp: stamp, tableGeneration: freshTable)
-                    .write(with: try connection.prepare(Acceptor.write))
-                let segmentMap = SegmentMap(slots: medium.limits.logSegmentSlots)
-                try segmentMap.write(over: segmentMap, connection)
+            let rows: (Identity, Acceptor)
+            if let found {
+                rows = (try found.identity.nextBoot(number: startNumber, connection), found.acceptor)
+            } else if let fresh {
+                rows = try Self.create(fresh, for: owner, startNumber: startNumber, medium.limits, connection)
+            } else {
+                return nil
             }
-            let identity = try found?.nextBoot(number: startNumber, connection) ?? fresh
             try Self.write(nodeNames: nodeNames, connection)
             try transaction.commit()
-            return identity
+            return rows
         }
-        let acceptor = try Self.acceptor(connection, path)
         var segmentMap = try SegmentMap.read(connection, path)
         try stored(path) { () throws(SQLiteError) in try segmentMap.findStale(connection) }
         let writeRow = try stored(path) { () throws(SQLiteError) in try connection.prepare(LogRow.write) }
@@ -80,34 +83,20 @@ struct LedgerFile: ~Copyable {
         for (node, name) in nodeNames { try statement.run(with: Int64(node.rawValue), name) }
     }
 
-    /// Nil if the ledger is new. Throws before anything is written, so that a refused ledger stays as it was found.
-    private static func checkedIdentity(
-        _ connection: borrowing Connection, _ path: String, _ owner: ReplicaOwner
-    ) throws(StorageError) -> Identity? {
-        let found = try Identity.read(connection, path)
-        try found?.owner.check(owner, path: path)
-        let isUsed = try stored(path) { () throws(SQLiteError) in try connection.integer("SELECT count(*) FROM acceptor") != 0 }
-        guard (found != nil) == isUsed else { throw lost(path) }
-        if isUsed {
-            _ = try StoredSettings.checked(connection, path)
-            _ = try acceptor(connection, path)
-            _ = try SegmentMap.read(connection, path)
-            _ = try StoredStarts.read(connection, path)
-            _ = try StoredPeers.read(connection, path)
-        }
-        return found
-    }
-
-    private static func lost(_ path: String) -> StorageError {
-        StorageError(.damaged, "\(path) has lost its identity or its promise; \(StorageError.mustNotVote(path))")
-    }
-
-    /// Reads the acceptor's row, and checks the members' rows against the checksum in it.
-    private static func acceptor(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> Acceptor {
-        guard let acceptor = try Acceptor.read(connection, path) else { throw lost(path) }
-        let members = try stored(path) { () throws(SQLiteError) in try Members.checksum(connection) }
-        guard acceptor.membersChecksum == members else { throw Members.damage(path) }
-        return acceptor
+    private static func create(
+        _ fresh: Fresh, for owner: ReplicaOwner, startNumber: UInt32, _ limits: StorageLimits, _ connection: borrowing Connection
+    ) throws(SQLiteError) -> (Identity, Acceptor) {
+        invariant(fresh.incarnation != .unknown, "an incarnation is not 0")
+        let replica = ReplicaIdentity(node: owner.node, incarnation: fresh.incarnation, boot: Boot(count: 1, number: startNumber))
+        let identity = Identity(owner: owner, replica: replica, origin: fresh.origin)
+        try identity.insert(connection)
+        let acceptor = Acceptor(
+            chosenUpTo: fresh.origin.slot, compactedUpTo: fresh.origin.slot, compactedStamp: fresh.stamp, stage: fresh.stage,
+            tableGeneration: fresh.tableGeneration)
+        try acceptor.write(with: try connection.prepare(Acceptor.write))
+        let segmentMap = SegmentMap(slots: limits.logSegmentSlots)
+        try segmentMap.write(over: segmentMap, connection)
+        return (identity, acceptor)
     }
 
     /// Copies what SQLite recovered into the database file, and restarts the write-ahead log. This removes the frames after a torn tail, so that they

@@ -43,6 +43,23 @@ extension SegmentMap {
         }
     }
 
+    /// The newest slot that has a row; 0 if there is none.
+    func newestSlot(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> Slot {
+        try stored(path) { () throws(SQLiteError) in
+            for segment in segments.reversed() {
+                let rows = places(of: segment)
+                let newest = try connection.integer(
+                    """
+                    SELECT max(slot) FROM log_rows
+                    WHERE place >= \(rows.lowerBound) AND place < \(rows.upperBound)
+                        AND slot BETWEEN \(firstSlot(of: segment)) AND \(lastSlot(of: segment))
+                    """)
+                if let newest { return Slot(UInt64(newest)) }
+            }
+            return .none
+        }
+    }
+
     private func finding(_ row: borrowing Statement, at expected: Slot, _ compactedUpTo: Slot) -> LogFinding {
         guard let slotted = LogRow.entry(row) else { return .damaged(misplaced: nil) }
         if slotted.slot == expected { return .row(slotted) }

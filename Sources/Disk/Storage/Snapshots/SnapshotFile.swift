@@ -41,7 +41,6 @@ enum SnapshotFile {
         try changing(path, medium.vfs) { (connection) throws(SQLiteError) in
             let transaction = try connection.begin()
             try state.insert(connection)
-            try state.update(with: try connection.prepare(TableState.update))
             try transaction.commit()
         }
     }

@@ -103,8 +103,8 @@ extension SnapshotStore {
             then: { [self] obstacle in
                 if obstacle == nil {
                     let path = ReplicaDirectory.tablePath(directory, generation: state.generation)
-                    table.switchOver(to: path, state) { [self] oldPath in
-                        executor.enqueue { [self] in deleteTable(oldPath) }
+                    table.switchOver(to: path, state) { [self] in
+                        executor.enqueue { [self] in deleteTables(before: state) }
                         replay(installation, from: installation.slot)
                     }
                 } else {
@@ -113,9 +113,9 @@ extension SnapshotStore {
             })
     }
 
-    private func deleteTable(_ path: String) {
+    private func deleteTables(before state: TableState) {
         _ = desk.perform { (desk) throws(StorageError) in
-            try TableFiles(directory, medium.fileSystem).delete(path)
+            try TableFiles(directory, medium.fileSystem).deleteOthers(than: state.generation)
             desk.isInstalling = false
         }
         make()

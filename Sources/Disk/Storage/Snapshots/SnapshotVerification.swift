@@ -6,9 +6,7 @@ package enum SnapshotVerification {
     /// `directory` is the replica's (`DIR/shard`). Returns one finding for each snapshot that is kept.
     package static func findings(inReplica directory: String) -> [Finding] {
         let folder = ReplicaDirectory.snapshotsPath(directory)
-        guard FileSystem.exists(folder), let names = try? FileSystem().names(in: folder) else { return [] }
-        let slots = names.compactMap { $0.hasSuffix(".sqlite") ? UInt64($0.dropLast(7)) : nil }
-        return slots.sorted().map { finding(Slot($0), folder) }
+        return StoredReplica.snapshots(in: directory).map { finding($0.slot, folder) }
     }
 
     /// Checks the file of a backup or a snapshot. The findings say why it can't be used.

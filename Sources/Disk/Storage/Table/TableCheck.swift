@@ -9,34 +9,19 @@ enum TableCheck {
         let verdict = try stored(path) { () throws(SQLiteError) in try connection.text("PRAGMA integrity_check(3)") ?? "" }
         if verdict != "ok" { return [verdict.split(separator: "\n").joined(separator: "; ")] }
         guard let state = try TableState.read(connection, path) else { return ["there is no state row"] }
-        var problems: [String] = []
-        var count: UInt64 = 0
-        var largest: UInt64 = 0
-        var hash: UInt64 = 0
-        var others = OtherDatabases()
-        var ttlCounts: TTLCounts = TTLCounts()
-        try stored(path) { () throws(SQLiteError) in
-            let rows = try connection.prepare("SELECT \(StoredRows.checkedColumns) FROM key_values")
-            while try rows.step() {
-                count += 1
-                largest = max(largest, rows.unsigned(0))
-                let key: Key = rows.bytes(1)
-                others.add(1, of: key)
-                ttlCounts.replace(nil, with: RowTTL(rows.optional(7), Collection.Kind(column: rows.integer(2)), rows.bytes(6)), of: key)
-                do throws(SQLiteError) {
-                    hash &+= try StoredRows.check(rows).checksum
-                } catch {
-                    problems.append(error.message)
-                }
-            }
+        let (found, damagedIDs) = try stored(path) { () throws(SQLiteError) in try count(connection, state) }
+        let collections = try stored(path) { () throws(SQLiteError) in try damagedCollections(connection) }
+        var problems = damagedIDs.map { SQLiteError.damagedRow(id: $0, of: "key_values").message } + collections.values.sorted().prefix(3)
+        if found.keyCount != state.keyCount { problems.append("it has \(found.keyCount) keys, and its state says \(state.keyCount)") }
+        if found.others != state.others {
+            problems.append("its databases have '\(found.others)' keys, and its state says '\(state.others)'")
         }
-        problems += try stored(path) { () throws(SQLiteError) in try elementProblems(of: connection) }
-        if count != state.keyCount { problems.append("it has \(count) keys, and its state says \(state.keyCount)") }
-        if others != state.others { problems.append("its databases have '\(others)' keys, and its state says '\(state.others)'") }
-        if largest > state.largestID { problems.append("its largest id is \(largest), and its state says \(state.largestID)") }
-        if problems.isEmpty, hash != state.rowsHash { problems.append("its rows' hash is not what its state says") }
-        if problems.isEmpty, let stated = state.ttlCounts, stated != ttlCounts {
-            problems.append("its TTLs count '\(ttlCounts)', and its state says '\(stated)'")
+        if found.largestID > state.largestID {
+            problems.append("its largest id is \(found.largestID), and its state says \(state.largestID)")
+        }
+        if problems.isEmpty, found.rowsHash != state.rowsHash { problems.append("its rows' hash is not what its state says") }
+        if problems.isEmpty, let stated = state.ttlCounts, let counted = found.ttlCounts, stated != counted {
+            problems.append("its TTLs count '\(counted)', and its state says '\(stated)'")
         }
         try stored(path) { () throws(SQLiteError) in
             for (record, checksum) in try SessionRows.rows(connection) where RowChecksum.of(record) != checksum {
@@ -51,9 +36,29 @@ enum TableCheck {
         return problems
     }
 
-    /// The elements of each collection have to be those whose checksums its key's row sums up.
-    private static func elementProblems(of connection: borrowing Connection) throws(SQLiteError) -> [String] {
-        guard try connection.hasTable("elements") else { return [] }
+    /// Returns `stated` with the counts and the hash that the keys' rows give, and the rows that do not match their checksums.
+    static func count(_ connection: borrowing Connection, _ stated: TableState) throws(SQLiteError) -> (
+        state: TableState, damagedIDs: [UInt64]
+    ) {
+        var state = TableState(
+            owner: stated.owner, incarnation: stated.incarnation, generation: stated.generation, appliedUpTo: stated.appliedUpTo,
+            largestID: stated.largestID, stamp: stated.stamp, time: stated.time)
+        var damagedIDs: [UInt64] = []
+        let rows = try connection.prepare("SELECT \(StoredRows.checkedColumns) FROM key_values")
+        while try rows.step() {
+            let key: Key = rows.bytes(1)
+            state.keyCount += 1
+            state.largestID = max(state.largestID, rows.unsigned(0))
+            state.others.add(1, of: key)
+            state.ttlCounts?.replace(nil, with: RowTTL(rows.optional(7), Collection.Kind(column: rows.integer(2)), rows.bytes(6)), of: key)
+            if let row = try? StoredRows.check(rows) { state.rowsHash &+= row.checksum } else { damagedIDs.append(rows.unsigned(0)) }
+        }
+        return (state, damagedIDs)
+    }
+
+    /// The problem of each collection whose elements are not those that its key's row sums up.
+    static func damagedCollections(_ connection: borrowing Connection) throws(SQLiteError) -> [UInt64: String] {
+        guard try connection.hasTable("elements") else { return [:] }
         var missing: [UInt64: UInt64] = [:]
         let rows = try connection.prepare("SELECT value FROM key_values WHERE kind > 0")
         while try rows.step() {
@@ -62,21 +67,23 @@ enum TableCheck {
         }
         for draft in try DeferredRows.rows(connection)?.drafts ?? [] { missing[draft.id] = draft.hash }
         let isRemoved = Set(try connection.rows("SELECT collection FROM removed_collections") { $0.unsigned(0) })
-        var problems: [String] = []
+        var problems: [UInt64: String] = [:]
         let elements = try connection.prepare("SELECT collection, place, value, checksum FROM elements")
-        while try elements.step(), problems.count < 3 {
+        while try elements.step() {
             let collection = elements.unsigned(0)
             let checksum = Element.checksum(elements.bytes(1), elements.bytes(2))
-            if checksum != elements.unsigned(3) { problems.append("an element of collection \(collection) does not match its checksum") }
-            guard !isRemoved.contains(collection) else { continue }
-            guard let hash = missing[collection] else {
-                problems.append("there are elements of collection \(collection), which no key has")
-                break
+            if checksum != elements.unsigned(3) {
+                problems[collection] = "an element of collection \(collection) does not match its checksum"
             }
-            missing[collection] = hash &- checksum
+            guard !isRemoved.contains(collection), problems[collection] == nil else { continue }
+            if let hash = missing[collection] {
+                missing[collection] = hash &- checksum
+            } else {
+                problems[collection] = "there are elements of collection \(collection), which no key has"
+            }
         }
-        if problems.isEmpty, let wrong = missing.first(where: { $0.value != 0 }) {
-            problems.append("the elements of collection \(wrong.key) are not those that its key's row sums up")
+        for (collection, hash) in missing where hash != 0 && problems[collection] == nil {
+            problems[collection] = "the elements of collection \(collection) are not those that its key's row sums up"
         }
         return problems
     }

@@ -88,10 +88,7 @@ struct TableFile: ~Copyable {
         _ connection: borrowing Connection, _ path: String, _ expected: TableState
     ) throws(StorageError) -> TableState {
         if let found = try TableState.read(connection, path) {
-            try found.owner.check(expected.owner, path: path)
-            guard found.incarnation == expected.incarnation, found.generation == expected.generation else {
-                throw StorageError(.damaged, "\(path) belongs to another life of this replica than its ledger: it was copied or renamed")
-            }
+            try found.check(isOf: expected, path: path)
             return found
         }
         try stored(path) { () throws(SQLiteError) in

@@ -41,16 +41,13 @@ struct TableFiles: Sendable {
         return state
     }
 
-    /// Call it once the ledger names another table and this process has closed this one. The companion files go first, so that none is left
-    /// behind.
-    func delete(_ path: String) throws(StorageError) {
-        for companion in Self.companions { try fileSystem.delete(path + companion) }
-        try fileSystem.delete(path)
-    }
-
+    /// Call it once the ledger names this generation, and this process has closed the others. The companion files go first, so that none
+    /// is left behind.
     func deleteOthers(than generation: UInt64) throws(StorageError) {
         for other in try generations().sorted() where other != generation {
-            try delete(ReplicaDirectory.tablePath(directory, generation: other))
+            let path = ReplicaDirectory.tablePath(directory, generation: other)
+            for companion in Self.companions { try fileSystem.delete(path + companion) }
+            try fileSystem.delete(path)
         }
     }
 }

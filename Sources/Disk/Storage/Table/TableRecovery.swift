@@ -64,6 +64,7 @@ struct TableRecovery: Sendable {
 
     /// Call it if the row above `slot` is missing or damaged. Returns the lowest slot at which a snapshot can replace what could not be applied.
     private func slotOfNeededSnapshot(_ ledger: borrowing LedgerFile, above slot: Slot) throws(StorageError) -> Slot {
+        if try isAlone(ledger) { throw .onlyCopy("\(ledger.path) has no sound row at slot \(slot.next)") }
         let damage = try ledger.newestChosenDamage(above: slot)
         let least = max(damage ?? .none, ledger.acceptor.compactedUpTo)
         handlers.noticed("\(ledger.path) has no sound row at slot \(slot.next): a peer's snapshot, at slot \(least) or above, is needed")
@@ -79,7 +80,11 @@ struct TableRecovery: Sendable {
         if !exists, ledger.acceptor.chosenUpTo == .none, try files.nextGeneration(above: 0) <= generation {
             return try open(expected(generation, ledger))
         }
-        guard exists else { return try rebuild(&ledger, instead: "\(path) is missing") }
+        guard exists else {
+            try refuseNewerTable(ledger)
+            let former = try files.generations().max().map { ReplicaDirectory.tablePath(directory, generation: $0) }
+            return try rebuild(&ledger, instead: "\(path) is missing" + (former.map { ", and \($0) was given up" } ?? ""))
+        }
         let log = try ReplicaDirectory.renewedLog(
             ofTable: path, medium.fileSystem, executor: writerExecutor, failed: handlers.failed)
         var table: OpenTable
@@ -94,7 +99,7 @@ struct TableRecovery: Sendable {
         if !log.isEmpty, let problem = try inconsistency(in: table.file, isCut: log.losesCommits) {
             return try rebuild(&ledger, instead: problem)
         }
-        if table.applied.appliedUpTo < ledger.acceptor.compactedUpTo {
+        if table.applied.appliedUpTo < ledger.acceptor.compactedUpTo, try !awaitsPeer(table.applied.appliedUpTo, ledger) {
             let place = "it stands at slot \(table.applied.appliedUpTo), and the log begins behind slot \(ledger.acceptor.compactedUpTo)"
             return try rebuild(&ledger, instead: "\(path) is too old: \(place)")
         }
@@ -154,9 +159,11 @@ struct TableRecovery: Sendable {
             handlers.noticed("\(reason); it is made again from this replica's own snapshot at slot \(slot)")
             return try open(expected(ledger.acceptor.tableGeneration, ledger))
         }
+        let isWhole = ledger.acceptor.compactedUpTo == .none
+        // The ledger keeps the table's name, so that an operator can put a missing file back.
+        if !isWhole, try isAlone(ledger) { throw .onlyCopy(reason) }
         let generation = try files.nextGeneration(above: ledger.acceptor.tableGeneration)
         try stored(ledger.path) { () throws(SQLiteError) in try ledger.setTable(generation: generation) }
-        let isWhole = ledger.acceptor.compactedUpTo == .none
         handlers.noticed("\(reason); it is made again, \(isWhole ? "from the log" : "from a peer's snapshot")")
         return try open(expected(generation, ledger))
     }
@@ -196,13 +203,26 @@ struct TableRecovery: Sendable {
         }
     }
 
-    /// Entries are synced in the log before they are applied. So a log that ends earlier has lost something, and perhaps a promise with it.
+    private func isAlone(_ ledger: borrowing LedgerFile) throws(StorageError) -> Bool {
+        try GroupRecord.read(ledger.connection, ledger.path).isAlone
+    }
+
+    /// Whether a rebuild would only replace an empty table with another one, at each start until a peer's snapshot has come.
+    private func awaitsPeer(_ appliedUpTo: Slot, _ ledger: borrowing LedgerFile) throws(StorageError) -> Bool {
+        guard appliedUpTo == .none, folder.newestAgreed(atLeast: ledger.acceptor.compactedUpTo) == nil else { return false }
+        return try !isAlone(ledger)
+    }
+
+    /// An older copy of the ledger may name a table that has been replaced since. Without peers, only the newer table reveals that.
+    private func refuseNewerTable(_ ledger: borrowing LedgerFile) throws(StorageError) {
+        guard let newest = try files.generations().max(), newest > ledger.acceptor.tableGeneration, try isAlone(ledger) else { return }
+        let path = ReplicaDirectory.tablePath(directory, generation: newest)
+        guard let table = try? open(expected(newest, ledger)) else { return }
+        try refuseOlderLedger(ledger, appliedUpTo: table.applied.appliedUpTo, of: path)
+    }
+
     private func refuseOlderLedger(_ ledger: borrowing LedgerFile, appliedUpTo: Slot, of path: String) throws(StorageError) {
-        let lastSlot = max(try ledger.lastSlot(), ledger.acceptor.compactedUpTo)
-        guard appliedUpTo > lastSlot else { return }
-        throw StorageError(
-            .damaged,
-            "\(ledger.path) has lost what it had synced: its log ends at slot \(lastSlot), and \(path) stands at slot \(appliedUpTo); "
-                + StorageError.mustNotVote(ledger.path))
+        let lastSlot = max(try ledger.segmentMap.newestSlot(ledger.connection, ledger.path), ledger.acceptor.compactedUpTo)
+        if appliedUpTo > lastSlot { throw .olderLedger(ledger.path, lastSlot: lastSlot, than: path, at: appliedUpTo) }
     }
 }

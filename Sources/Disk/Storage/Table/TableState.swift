@@ -1,3 +1,4 @@
+import Hashing
 import Paxos
 import Rows
 import SQLite
@@ -22,26 +23,48 @@ struct TableState: Hashable {
     /// The log's time at `appliedUpTo`, in milliseconds since 1970.
     var time: UInt64 = 0
 
+    /// The ledger vouches for the owner, and the rows for their hash. This is part of the disk format, and must never change.
+    private var checksum: UInt64 {
+        let numbers = [appliedUpTo.rawValue, keyCount, largestID, stamp.rawValue, time].reduce(0, Checksum.combine)
+        return Checksum.of(Array("\(others)/\(ttlCounts?.description ?? "")".utf8), seed: numbers)
+    }
+
     /// Nil if the file has no such row yet, because nothing was ever applied to it.
     static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> TableState? {
-        guard let found = try stored(path, { () throws(SQLiteError) in try row(connection) }) else { return nil }
-        guard var state = found else { throw .damaged(path, "the state row is not what this program writes") }
-        (state.isCopy, state.time) = try stored(path) { () throws(SQLiteError) in
-            (try newer("is_copy", in: connection) == 1, UInt64(bitPattern: try newer("time", in: connection)))
-        }
-        let others = try stored(path) { () throws(SQLiteError) in
-            try has("other_databases", connection) ? connection.text("SELECT other_databases FROM state") ?? "" : ""
-        }
-        guard let others = OtherDatabases(others) else {
-            throw .damaged(path, "the state row does not say how many keys each database has")
-        }
-        state.others = others
-        let ttlText: String? = try stored(path) { () throws(SQLiteError) -> String? in
-            try has("ttl_counts", connection) ? connection.text("SELECT ttl_counts FROM state") : nil
-        }
-        state.ttlCounts = ttlText.flatMap { TTLCounts($0) }
-        guard ttlText == nil || state.ttlCounts != nil else { throw .damaged(path, "the state row does not say how many keys have a TTL") }
-        return state
+        guard let found = try stored(path, { () throws(SQLiteError) in try unchecked(connection) }) else { return nil }
+        guard found.isSound else { throw .damaged(path, "the state row is not what this program wrote") }
+        return found.state
+    }
+
+    /// The row as stored, and whether it matches its checksum. Nil if there is no row.
+    static func unchecked(_ connection: borrowing Connection) throws(SQLiteError) -> (state: TableState, isSound: Bool)? {
+        // A snapshot of an older release lacks some columns, and is read without an upgrade.
+        let present = try connection.rows("SELECT name FROM pragma_table_info('state')") { $0.text(0) }
+        let newer = ["is_copy", "time", "other_databases", "ttl_counts", "state_checksum"].map { present.contains($0) ? $0 : "NULL" }
+        let row = try connection.prepare(
+            """
+            SELECT cluster, node, node_id, shard, shard_id, incarnation, generation, applied_up_to, key_count, largest_id, rows_hash, stamp,
+                \(newer.joined(separator: ", "))
+            FROM state
+            """)
+        guard try row.step() else { return nil }
+        guard let owner = ReplicaOwner(row), let incarnation = UInt64(row.text(5), radix: 16), let generation = row.count(6),
+            let slot = row.count(7), let keyCount = row.count(8), let largestID = row.count(9)
+        else { throw .damagedRow(id: 1, of: "state") }
+        let others = OtherDatabases(row.text(14))
+        let ttlCounts = TTLCounts(row.text(15))
+        let state = TableState(
+            owner: owner, incarnation: Incarnation(rawValue: incarnation), generation: generation, appliedUpTo: Slot(slot),
+            keyCount: keyCount, others: others ?? OtherDatabases(), ttlCounts: row.isNull(15) ? nil : ttlCounts, largestID: largestID,
+            rowsHash: row.unsigned(10), stamp: Stamp(rawValue: row.unsigned(11)), isCopy: row.integer(12) == 1, time: row.unsigned(13))
+        let checksum = row.optional(16) ?? state.checksum
+        // Each key has an id of its own, so there are at least as many ids as keys.
+        return (state, others != nil && ttlCounts != nil && keyCount <= largestID && checksum == state.checksum)
+    }
+
+    static func fillChecksum(_ connection: borrowing Connection) throws(SQLiteError) {
+        guard let state = try unchecked(connection)?.state else { return }
+        try connection.prepare("UPDATE state SET state_checksum = ?1").run(with: state.checksum)
     }
 
     /// Counts the TTLs of a table that has not kept these counts so far.
@@ -62,31 +85,14 @@ struct TableState: Hashable {
         try update.run()
     }
 
-    /// The columns that every release has. Nil if there is no row. The inner value is nil if the row holds values that no version writes.
-    private static func row(_ connection: borrowing Connection) throws(SQLiteError) -> TableState?? {
-        let row = try connection.prepare(
-            """
-            SELECT cluster, node, node_id, shard, shard_id, incarnation, generation, applied_up_to, key_count, largest_id, rows_hash, stamp
-            FROM state
-            """)
-        guard try row.step() else { return nil }
-        // Each key has an id of its own, so there are at least as many ids as keys.
-        guard let owner = ReplicaOwner(row), let incarnation = UInt64(row.text(5), radix: 16), let generation = row.count(6),
-            let slot = row.count(7), let keyCount = row.count(8), let largestID = row.count(9), keyCount <= largestID
-        else { return .some(nil) }
-        return TableState(
-            owner: owner, incarnation: Incarnation(rawValue: incarnation), generation: generation, appliedUpTo: Slot(slot),
-            keyCount: keyCount, largestID: largestID, rowsHash: row.unsigned(10), stamp: Stamp(rawValue: row.unsigned(11)))
-    }
-
-    /// A snapshot of an older release lacks the column, and is read without an upgrade. Its value is 0 then.
-    private static func newer(_ column: String, in connection: borrowing Connection) throws(SQLiteError) -> Int64 {
-        guard try has(column, connection) else { return 0 }
-        return try connection.integer("SELECT \(column) FROM state") ?? 0
-    }
-
-    private static func has(_ column: String, _ connection: borrowing Connection) throws(SQLiteError) -> Bool {
-        try connection.integer("SELECT count(*) FROM pragma_table_info('state') WHERE name = '\(column)'") == 1
+    /// Throws unless this is the state of the table that a ledger names.
+    func check(isOf expected: TableState, path: String) throws(StorageError) {
+        // No other replica has this incarnation, so another owner beside it is damage.
+        if incarnation != expected.incarnation { try owner.check(expected.owner, path: path) }
+        guard owner == expected.owner, incarnation == expected.incarnation, generation == expected.generation else {
+            throw StorageError(
+                .damaged, "\(path) belongs to another life of this replica than its ledger: it was copied, renamed or damaged")
+        }
     }
 
     func insert(_ connection: borrowing Connection) throws(SQLiteError) {
@@ -98,6 +104,7 @@ struct TableState: Hashable {
             """)
         try owner.bind(to: statement)
         try statement.run(with: incarnation.description, generation, from: 6)
+        try update(with: try connection.prepare(Self.update))
     }
 
     /// Replaces the owner in the row. The table of another replica or of another incarnation becomes this one's.
@@ -113,7 +120,7 @@ struct TableState: Hashable {
 
     static let update = """
         UPDATE state SET applied_up_to = ?1, key_count = ?2, largest_id = ?3, rows_hash = ?4, stamp = ?5, is_copy = ?6, time = ?7,
-            other_databases = ?8, ttl_counts = ?9
+            other_databases = ?8, ttl_counts = ?9, state_checksum = ?10
         """
 
     func update(with statement: borrowing Statement) throws(SQLiteError) {
@@ -126,6 +133,7 @@ struct TableState: Hashable {
         try statement.bind(time, at: 7)
         try statement.bind(others.description, at: 8)
         try statement.bind(ttlCounts?.description ?? "", at: 9)
+        try statement.bind(checksum, at: 10)
         try statement.run()
     }
 }

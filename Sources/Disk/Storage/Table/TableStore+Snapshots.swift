@@ -32,19 +32,17 @@ extension TableStore {
     ///
     /// The table is paused, so it makes no more batches. If the writer still has a batch that waits for a lock or for disk space, that batch goes with the
     /// old file.
-    func switchOver(to path: String, _ expected: TableState, then: @escaping @Sendable (_ oldPath: String) -> Void) {
+    func switchOver(to path: String, _ expected: TableState, then: @escaping @Sendable () -> Void) {
         writer.switchOver(to: path, expected) { [self] state, machine in
             executor.enqueue { [self] in
-                let oldPath: String? = table.perform { (table) throws(StorageError) in
+                let isOpen: Void? = table.perform { (table) throws(StorageError) in
                     var next = AppliedTable(path: path, state, machine, medium: medium, hashEvery: table.hashEvery)
                     next.take(over: &table)
-                    let oldPath = table.path
                     table = next
-                    return oldPath
                 }
-                guard let oldPath else { return }
+                guard isOpen != nil else { return }
                 prefetch?.use(path: path)
-                then(oldPath)
+                then()
                 takeBacklog()
             }
         }

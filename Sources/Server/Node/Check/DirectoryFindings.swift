@@ -59,28 +59,32 @@ struct DirectoryFindings {
     private static func replicas(
         in directory: String, _ cluster: ClusterDescription, _ node: NodeDescription
     ) throws(ExitFailure) -> [CheckFinding] {
-        let isOld = cluster.shards.contains { ReplicaPaths.isReplica("\(directory)/\($0.name)") }
+        let folders = ReplicaFolders(in: directory)
+        let lost: [String]
+        do throws(StorageError) { lost = try folders.lost(of: cluster, at: node) } catch { throw ExitFailure(error) }
+        let isOld = !lost.isEmpty || cluster.shards.contains { ReplicaPaths.isReplica("\(directory)/\($0.name)") }
         guard isOld else { return [.sound("\(directory) is new: the node begins without data")] }
         var findings: [CheckFinding] = []
         var stored: [ShardID: StoredKeys?] = [:]
         for shard in NodeStorage.ordinals(directory, cluster, node).map({ cluster.shards[$0] }) {
             let path = "\(directory)/\(shard.name)"
             stored.updateValue(nil, forKey: shard.id)
-            guard access(path + "/ledger.sqlite", F_OK) == 0 else {
+            guard ReplicaPaths.isReplica(path) else {
                 findings.append(
                     .note("\(path) has no ledger: the replica has no vote until its group is new, too, or decree replace gives it one"))
                 continue
             }
-            guard access(path + "/ledger.sqlite", R_OK | W_OK) == 0 else {
+            guard access(path + "/ledger.sqlite", R_OK | W_OK) == 0 || errno == ENOENT else {
                 throw .inputOutput("this user can't write \(path)/ledger.sqlite: \(String(cString: strerror(errno)))")
             }
             do throws(StorageError) {
-                let replica = try ReplicaInspection(directory: path, entriesMax: 0)
+                let replica = try StoredReplica(directory: path)
                 try replica.owner.check(ReplicaOwner(cluster, node, shard), path: path)
                 findings.append(finding(replica))
                 if replica.identity.incarnation.isWitness { stored[shard.id] = nil } else { stored[shard.id] = try StoredKeys(replica) }
             } catch {
-                throw ExitFailure(error)
+                guard error.kind == .damaged, folders.setsAside(damaged: shard, of: cluster) else { throw ExitFailure(error) }
+                findings.append(.note("\(path) is damaged, and the node goes on without it: decree verify says more"))
             }
         }
         do throws(StorageError) {
@@ -90,8 +94,8 @@ struct DirectoryFindings {
         }
     }
 
-    private static func finding(_ replica: ReplicaInspection) -> CheckFinding {
-        let text = "\(replica.path) belongs to \(replica.owner.nodeName), started \(replica.identity.boot.count) times"
+    private static func finding(_ replica: StoredReplica) -> CheckFinding {
+        let text = "\(replica.directory) belongs to \(replica.owner.nodeName), started \(replica.identity.boot.count) times"
         return replica.stage == .notMember ? .note("\(text), and does not vote: run decree replace") : .sound(text)
     }
 

@@ -37,15 +37,18 @@ package struct MapCopy: Codable, Hashable, Sendable {
     /// True if a recovery has made this map.
     var isRecovered: Bool?
 
-    static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/copy.json" }
+    package static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/copy.json" }
 
     /// Nil if the node has none.
     package static func read(_ directory: String) throws(ExitFailure) -> MapCopy? {
         let path = path(directory)
         guard FileManager.default.fileExists(atPath: path) else { return nil }
-        guard let data = FileManager.default.contents(atPath: path), let copy = try? JSONDecoder().decode(MapCopy.self, from: data) else {
+        guard let data = FileManager.default.contents(atPath: path), CheckedJSON.isSound(data),
+            let copy = try? JSONDecoder().decode(MapCopy.self, from: data)
+        else {
             throw .inputOutput(
-                "\(path) can't be read as a copy of the map: rename it, and start with the cluster file that was applied last")
+                "\(path) is damaged, or can't be read as a copy of the map: rename it, and start with the cluster file that was applied last"
+            )
         }
         return copy
     }
@@ -53,7 +56,7 @@ package struct MapCopy: Codable, Hashable, Sendable {
     /// The caller holds the directory's lock.
     func write(_ directory: String) throws(ExitFailure) {
         let file = try OutputFile(Self.path(directory))
-        try file.write(Array((JSONText.of(self) + "\n").utf8))
+        try file.write(Array((CheckedJSON.adding(to: JSONText.of(self)) + "\n").utf8))
         try file.finish()
     }
 }

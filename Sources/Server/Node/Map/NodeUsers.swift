@@ -8,6 +8,7 @@ import RESP
 import Replica
 import Routing
 import Sharding
+import Storage
 
 /// A node's users: those of its files, with the changes that the map holds. The node keeps a copy of these, so that it starts with them.
 actor NodeUsers {
@@ -21,6 +22,7 @@ actor NodeUsers {
     private var isNew: Bool
     /// The node has only its file, which may name shards that are gone. Its gateway waits for this too.
     private var awaitsShards: Bool
+    private var lacksCopy: Bool
 
     /// Other nodes' requests may come in between.
     private static let attemptsMax: Int = 20
@@ -32,6 +34,7 @@ actor NodeUsers {
         self.files = files
         self.changes = changes
         path = Self.path(directory)
+        lacksCopy = !FileManager.default.fileExists(atPath: path)
         self.runtime = runtime
         self.passwordGuard = passwordGuard
         self.log = log
@@ -45,8 +48,12 @@ actor NodeUsers {
     static func isNew(_ directory: String, hasMap: Bool) -> Bool { !hasMap && !FileManager.default.fileExists(atPath: path(directory)) }
 
     static func copy(in directory: String) throws(ExitFailure) -> UserChanges {
-        guard FileManager.default.fileExists(atPath: path(directory)) else { return UserChanges() }
-        guard let copy = (try? FileText.read(path(directory))).flatMap(decoded) else {
+        guard FileManager.default.fileExists(atPath: path(directory)) else {
+            // The copy may be lost, and the users of the files alone may let everybody in. The replica deals with its own damage.
+            let stored = try? StoredUsers.text(inMap: StoredReplica(directory: "\(directory)/\(ReplicaPaths.mapFolder)").tablePath)
+            return stored.flatMap(decoded) ?? UserChanges()
+        }
+        guard let text = try? FileText.read(path(directory)), CheckedJSON.isSound(text.utf8), let copy = decoded(text) else {
             throw .inputOutput("\(path(directory)) can't be read as the users of ACL SETUSER: take another node's, or rename it")
         }
         return copy
@@ -89,12 +96,13 @@ actor NodeUsers {
 
     /// Does nothing with changes that are no newer than the copy.
     private func follow(_ stored: String) async {
-        guard let next = Self.decoded(stored), next.version > changes.version else { return }
+        guard let next = Self.decoded(stored), next.version > changes.version || next == changes && lacksCopy else { return }
+        lacksCopy = false
         changes = next
         log.notice("the users have been changed by an ACL command")
         do throws(ExitFailure) {
             let file: OutputFile = try OutputFile(path, mode: 0o600)
-            try file.write(Array(stored.utf8))
+            try file.write(Array(CheckedJSON.adding(to: stored).utf8))
             try file.finish()
         } catch { log.error("after a restart this node would have former users until it reads the map: \(error)") }
         await useCurrent()

@@ -21,8 +21,9 @@ package protocol HostPort: AnyObject {
 
     /// Opens the files of an empty replica.
     func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
-    /// Stops the timers of a closed server, and deletes its files.
-    func removeReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (Result<Void, StorageError>) -> Void)
+    func canSetAside(_ shard: ShardDescription) -> Bool
+    /// Stops the timers of a closed server, and deletes its files or sets them aside.
+    func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
     /// Deletes the files of a shard that this process has never opened.
     func removeFolder(of shard: ShardDescription, completion: @escaping (Result<Void, StorageError>) -> Void)
 

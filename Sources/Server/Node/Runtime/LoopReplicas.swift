@@ -90,7 +90,8 @@ extension LoopReplicas: HostPort {
         shards.sharedReads[ordinal] = SharedReads(lease: server.readLease, table: replica.table)
         let log: Logger = NodeLog.of(settings.shard.name, parts.log)
         let isIdentifying: Bool = settings.shard.id == identifyingShard
-        server.onNotice = { [unowned server, unowned shards] in
+        server.onNotice = { [unowned server, unowned shards, storage = parts.storage] in
+            if $0 == .groupBootstrapped || $0 == .joined { storage.hold(shard: ordinal) }
             // `decree apply` asks several times a second, and gets the answers itself.
             let level: Logger.Level = if case .membersWanted = $0 { .debug } else { .notice }
             log.log(level: level, "\(NoticeText.of($0, shards.groups.cluster))")
@@ -121,7 +122,10 @@ extension LoopReplicas: HostPort {
         parts.storage.addReplica(ofShard: ordinal, of: groups, isWitness: isWitness, completion: onLoop(completion))
     }
 
-    func removeReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (Result<Void, StorageError>) -> Void) {
+    func canSetAside(_ shard: ShardDescription) -> Bool { parts.storage.canSetAside(shard) }
+
+    func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
+    {
         timings.removeValue(forKey: ordinal)?.stop()
         shards.sharedReads[ordinal] = nil
         shards.rolesChanged()
@@ -129,7 +133,7 @@ extension LoopReplicas: HostPort {
             shards.isClosed(ordinal)
             completion(result)
         }
-        parts.storage.removeReplica(ofShard: ordinal, completion: closed)
+        parts.storage.removeReplica(ofShard: ordinal, keepsFiles: keepsFiles, completion: closed)
     }
 
     func removeFolder(of shard: ShardDescription, completion: @escaping (Result<Void, StorageError>) -> Void) {

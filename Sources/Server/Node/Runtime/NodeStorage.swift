@@ -37,6 +37,24 @@ final class NodeStorage: Sendable {
         let expiredTotals: ExpiredTotals = ExpiredTotals()
         let log: Logger
 
+        var folders: ReplicaFolders { ReplicaFolders(in: directory) }
+
+        /// Opens a replica at a start. Nil if it is damaged, and has been set aside.
+        func openAtStart(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues) throws(StorageError) -> Replica? {
+            let shard = groups.all[ordinal]
+            do throws(StorageError) {
+                if folders.isMarkedDamaged(shard), folders.setsAside(damaged: shard, of: groups.cluster) {
+                    throw StorageError(.damaged, "an earlier process has found damage in \(folders.path(of: shard))")
+                }
+                return try open(ordinal, of: groups, queues)
+            } catch {
+                guard error.kind == .damaged, folders.setsAside(damaged: shard, of: groups.cluster), let path = try? folders.setAside(shard)
+                else { throw error }
+                NodeLog.of(shard.name, log).error("\(error.cause); the replica is set aside in \(path), and an empty one takes its place")
+                return nil
+            }
+        }
+
         func open(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, isWitness: Bool? = nil) throws(StorageError)
             -> Replica
         {
@@ -49,27 +67,29 @@ final class NodeStorage: Sendable {
             limits.snapshotsMax = cluster.settings.snapshotsMax
             limits.keepFree(UInt64(cluster.settings.diskReserveBytes))
             limits.fit(replicaCount: cluster.shards.count { $0.nodes?.contains(node.id) ?? true })
-            let replica = try ReplicaDirectory(
+            var replica = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), folder: shard.folder,
                 makesWitness: isWitness ?? shard.witnesses.contains(node.id))
+            replica.replacesLost = folders.held.contains(shard.name)
             var medium = StorageMedium.operatingSystem(limits: limits, cacheBudget: cacheBudget)
             medium.prefetchPool = prefetchPool
             medium.batchPace = batchPace
             medium.expiredTotals = expiredTotals
             let files = try replica.open(
                 ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
-                snapshotExecutor: queues.snapshots, readerExecutor: queues.reader, handlers: handlers(ordinal, shard.name, mailbox),
+                snapshotExecutor: queues.snapshots, readerExecutor: queues.reader, handlers: handlers(ordinal, shard, mailbox),
                 nodeNames: nodeNames,
                 medium: medium,
                 random: { UInt64.random(in: .min ... .max) })
             return Replica(shard: shard, files: files, queues: queues)
         }
 
-        private func handlers(_ ordinal: Int, _ shard: String, _ mailbox: StorageMailbox) -> StorageHandlers {
-            let shardLog = NodeLog.of(shard, log)
+        private func handlers(_ ordinal: Int, _ shard: ShardDescription, _ mailbox: StorageMailbox) -> StorageHandlers {
+            let shardLog = NodeLog.of(shard.name, log)
             return StorageHandlers(
                 completed: { mailbox.post($0, from: ordinal) },
-                failed: { [log] error in
+                failed: { [log, folders] error in
+                    if error.kind == .damaged { folders.markDamaged(shard) }
                     // The process exits without a retry, a reply or cleanup. The next start recovers from the files.
                     log.critical("\(error)")
                     LineOutput.standardError.flush()
@@ -92,9 +112,6 @@ final class NodeStorage: Sendable {
 
     var expiredTotals: ExpiredTotals { opener.expiredTotals }
 
-    /// Marks a directory that is being deleted. It can't clash with a shard's name, which never has a dot.
-    private static let removedSuffix = ".removed"
-
     init(directory: String, groups: NodeGroups, node: NodeDescription, mailboxes: [StorageMailbox], log: Logger) throws(ExitFailure) {
         self.directory = directory
         let cacheBudget = CacheBudget(byteCount: groups.cluster.settings.cacheBytes)
@@ -102,7 +119,7 @@ final class NodeStorage: Sendable {
         do throws(StorageError) {
             lock = try NodeLock(directory: directory)
             lockedAt = BootClock.now
-            Self.finishRemovals(in: directory)
+            ReplicaFolders(in: directory).finishDeletions()
             try Self.checkFits(directory, groups.cluster)
             try StorageMedium.operatingSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
             threads = try StorageThreads()
@@ -125,15 +142,16 @@ final class NodeStorage: Sendable {
         func openEach(_ ordinals: [Int]) throws(StorageError) {
             let queues = ordinals.map { _ in threads.makeQueues() }
             let opened = threads.forEachLedger(queues) { (index) throws(StorageError) in
-                try opener.open(ordinals[index], of: groups, queues[index])
+                try opener.openAtStart(ordinals[index], of: groups, queues[index])
             }
             for (index, result) in opened.enumerated() {
-                if case .success(let replica) = result { replicas[ordinals[index]] = replica } else { queues[index].stop() }
+                if case .success(let replica?) = result { replicas[ordinals[index]] = replica } else { queues[index].stop() }
             }
             for case .failure(let error) in opened { throw error }
         }
         let ordinals = groups.all.indices.filter { hasReplica(of: groups.all[$0], directory, groups.cluster, node) }
         do throws(StorageError) {
+            try recordLosses(of: groups.cluster, opener)
             try openEach(ordinals.filter { ReplicaPaths.isReplica("\(directory)/\(groups.all[$0].folder)") })
             var stored: [ShardID: StoredKeys?] = [:]
             for ordinal in ordinals where replicas[ordinal]?.files.state.identity.incarnation.isWitness != true {
@@ -141,13 +159,43 @@ final class NodeStorage: Sendable {
                 let keys = replicas[ordinal].map { StoredKeys(replica: "\(directory)/\(shard.folder)", transfers: $0.files.transfers) }
                 stored.updateValue(keys, forKey: shard.id)
             }
-            for warning in try RangeCheck(groups.cluster, shards: stored).run() { log.warning("\(warning)") }
+            do throws(StorageError) {
+                for warning in try RangeCheck(groups.cluster, shards: stored).run() { log.warning("\(warning)") }
+            } catch {
+                // A table is rebuilt only once its running replica has met the damage.
+                guard error.kind == .damaged else { throw error }
+                log.warning("the shards' ranges can't be checked: \(error)")
+            }
             try openEach(ordinals.filter { replicas[$0] == nil })
+            let members = replicas.values.filter { $0.files.state.membership.stage == .bootstrapped || $0.files.state.chosenUpTo > .none }
+            hold(members.map(\.shard), opener)
             return replicas
         } catch {
             for replica in replicas.values { replica.close() }
             threads.stop()
             throw error
+        }
+    }
+
+    /// Throws if the only replica of a shard is gone. The others are recorded before their successors are made.
+    private static func recordLosses(of cluster: ClusterDescription, _ opener: Opener) throws(StorageError) {
+        let held = opener.folders.held
+        let missing = held.lost(by: opener.node.name)
+        guard !missing.isEmpty else { return }
+        try held.add(missing)
+        let lost = try opener.folders.lost(of: cluster, at: opener.node)
+        for name in lost {
+            NodeLog.of(name, opener.log).warning("\(opener.directory)/\(name) is missing: an empty replica takes its place")
+        }
+        for name in missing where !lost.contains(name) { try held.remove(name) }
+    }
+
+    /// A full disk does not stop the node here. The next start tries again.
+    private static func hold(_ shards: [ShardDescription], _ opener: Opener) {
+        do throws(StorageError) {
+            try opener.folders.held.add(shards.filter { !$0.isMap }.map(\.name))
+        } catch {
+            opener.log.warning("a start would not notice the loss of a shard's directory: \(error)")
         }
     }
 
@@ -192,39 +240,39 @@ final class NodeStorage: Sendable {
         }
     }
 
-    /// Closes a replica, and deletes its files. Calls `completion` on another thread.
-    func removeReplica(ofShard ordinal: Int, completion: @escaping @Sendable (Result<Void, StorageError>) -> Void) {
+    /// Records that a replica has become a member of its group.
+    func hold(shard ordinal: Int) {
+        changes.async { [self] in
+            if let shard = replicas.withLock({ $0[ordinal]?.shard }) { Self.hold([shard], opener) }
+        }
+    }
+
+    func canSetAside(_ shard: ShardDescription) -> Bool { opener.folders.canSetAside(shard) }
+
+    /// Closes a replica, and deletes its files or sets them aside. Calls `completion` on another thread.
+    func removeReplica(ofShard ordinal: Int, keepsFiles: Bool, completion: @escaping @Sendable (Result<Void, StorageError>) -> Void) {
         changes.async { [self] in
             guard let replica = replicas.withLock({ $0.removeValue(forKey: ordinal) }) else { return completion(.success(())) }
             replica.close()
-            completion(deleteFolder(of: replica.shard))
+            let result = Result { () throws(StorageError) in
+                guard keepsFiles else { return try opener.folders.delete(replica.shard) }
+                let path = try opener.folders.setAside(replica.shard)
+                NodeLog.of(replica.shard.name, opener.log).warning("the group has replaced this replica, which is set aside in \(path)")
+            }
+            completion(result)
         }
     }
 
     /// For a shard that this process has never opened. Calls `completion` on another thread.
     func removeFolder(of shard: ShardDescription, completion: @escaping @Sendable (Result<Void, StorageError>) -> Void) {
-        changes.async { [self] in
-            completion(ReplicaPaths.isReplica("\(directory)/\(shard.folder)") ? deleteFolder(of: shard) : .success(()))
-        }
-    }
-
-    private func deleteFolder(of shard: ShardDescription) -> Result<Void, StorageError> {
-        let path = "\(directory)/\(shard.folder)"
-        // A crash may interrupt the deletion. The rename keeps a later start from opening the remains as a replica.
-        guard rename(path, "\(directory)/\(shard.name)\(Self.removedSuffix)") == 0 else {
-            return .failure(StorageError(.inputOutput, "can't rename \(path): \(String(cString: strerror(errno)))"))
-        }
-        Self.finishRemovals(in: directory)
-        return .success(())
-    }
-
-    private static func finishRemovals(in directory: String) {
-        let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
-        for name in names where name.hasSuffix(removedSuffix) { try? FileManager.default.removeItem(atPath: "\(directory)/\(name)") }
+        changes.async { [self] in completion(Result { () throws(StorageError) in try opener.folders.delete(shard) }) }
     }
 
     /// Logs the state of each replica, and warns if it does not vote.
     func describe(_ cluster: ClusterDescription, to log: Logger) {
+        for path in ReplicaPaths.setAside(in: directory) {
+            log.warning("\(path) has a replica that was set aside: keep it until decree status --check passes")
+        }
         for shard in cluster.removedShards where ReplicaPaths.isReplica("\(directory)/\(shard.folder)") {
             NodeLog.of(shard.name, log).notice("the shard has been removed: the next decree apply deletes its files here")
         }

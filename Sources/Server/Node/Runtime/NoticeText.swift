@@ -60,7 +60,7 @@ enum NoticeText {
         func text(_ reason: NonMemberReason) -> String {
             switch reason {
             case .knownOtherwise(let node) where cluster.settings.replacement == .automatic:
-                "\(name(node)) is in a group that knows another incarnation of it: its leader takes this one instead if it is empty"
+                "\(name(node)) is in a group that knows another incarnation of it: its leader takes an empty replica instead"
             case .knownOtherwise(let node): "\(name(node)) is in a group that knows another incarnation of it: run decree replace"
             case .notNamed(let node):
                 "\(name(node)) is in a group that does without this node: decree apply gives it a place, or removes this replica"

@@ -117,8 +117,19 @@ package final class ShardHost {
                 if self?.table.servers[ordinal] != nil { self?.addReplica(ordinal, isWitness: isWitness) { _ in } }
             }
         }
+        server.onReplaced = { [weak self, weak server] in
+            self?.port.after(.zero) { [weak self, weak server] in
+                if let server, self?.table.servers[ordinal] === server { self?.setAside(ordinal) }
+            }
+        }
         table.set(server, at: ordinal)
         return server
+    }
+
+    /// Puts an empty replica in the place of a former member's. If the files can't be moved, they are opened again.
+    private func setAside(_ ordinal: Int) {
+        guard changes[ordinal] == nil, port.canSetAside(groups.all[ordinal]) else { return }
+        remove(ordinal, keepsFiles: true) { [unowned self] _ in addReplica(ordinal) { _ in } }
     }
 
     /// Makes the group's remote shard at its first use.
@@ -192,23 +203,24 @@ extension ShardHost: NodeHost {
         remove(ordinal, completion: completion)
     }
 
-    private func remove(_ ordinal: Int, completion: @escaping (AdministrationReply) -> Void) {
+    private func remove(_ ordinal: Int, keepsFiles: Bool = false, completion: @escaping (AdministrationReply) -> Void) {
         guard begin(ordinal, completion) else { return }
         route(ordinal, to: port.executor(for: remote(ordinal)))
-        retire(ordinal, until: port.now + cluster.settings.requestTimeout)
+        retire(ordinal, keepsFiles: keepsFiles, until: port.now + cluster.settings.requestTimeout)
     }
 
     /// Commands that came before still get their answers through the replica's own clients.
-    private func retire(_ ordinal: Int, until deadline: Instant) {
+    private func retire(_ ordinal: Int, keepsFiles: Bool, until deadline: Instant) {
         if table.servers[ordinal]?.close(isOverdue: port.now >= deadline) == false {
-            return port.after(Self.retiringStep) { [weak self] in self?.retire(ordinal, until: deadline) }
+            return port.after(Self.retiringStep) { [weak self] in self?.retire(ordinal, keepsFiles: keepsFiles, until: deadline) }
         }
         table.set(nil, at: ordinal)
-        port.removeReplica(ordinal, of: groups) { [weak self] in self?.removed(ordinal, $0) }
+        port.removeReplica(ordinal, of: groups, keepsFiles: keepsFiles) { [weak self] in self?.removed(ordinal, keptFiles: keepsFiles, $0) }
     }
 
-    private func removed(_ ordinal: Int, _ result: Result<Void, StorageError>) {
+    private func removed(_ ordinal: Int, keptFiles: Bool, _ result: Result<Void, StorageError>) {
         switch result {
+        case .success where keptFiles: end(ordinal, .done)
         case .success:
             port.log("the replica has been removed, with its files: the group does without it", about: groups.all[ordinal])
             end(ordinal, .done)

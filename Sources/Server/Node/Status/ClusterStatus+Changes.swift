@@ -55,7 +55,10 @@ extension ClusterStatus {
     func replacementAdvice(for node: Answer) -> String {
         let command: String = "decree replace --endpoint \(node.via ?? node.client) --node \(node.name)"
         let others: [StatusDocument] = nodes.filter { $0.name != node.name }.compactMap(\.status)
-        guard !others.isEmpty, others.allSatisfy({ $0.replacesAutomatically == true }) else { return "Run \(command)." }
+        // The leaders take only empty replicas.
+        let replicas = (node.status?.shards ?? []) + [node.status?.map?.replica].compactMap(\.self)
+        let hasData = replicas.contains { $0.role == ShardReport.Role.notMember.rawValue && $0.chosenUpTo > 0 }
+        guard !hasData, !others.isEmpty, others.allSatisfy({ $0.replacesAutomatically == true }) else { return "Run \(command)." }
         return "The cluster replaces it by itself. If this lasts, run \(command)."
     }
 

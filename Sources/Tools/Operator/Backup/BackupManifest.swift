@@ -96,19 +96,23 @@ package struct BackupManifest: Codable, Hashable, Sendable {
             hashes[file] = hexadecimal(try Self.measure("\(directory)/\(file)").hash)
         }
         manifest.hashes = hashes
-        try OutputFile.write(JSONText.of(manifest) + "\n", to: "\(directory)/\(Self.name)")
+        try OutputFile.write(CheckedJSON.adding(to: JSONText.of(manifest)) + "\n", to: "\(directory)/\(Self.name)")
     }
 
     func checkHash(of file: String, in directory: String) throws(ExitFailure) {
         guard let hash = hashes?[file], hash != hexadecimal(try Self.measure("\(directory)/\(file)").hash) else { return }
         throw .inputOutput(
-            "\(directory)/\(file) is not the file that was backed up: if you have changed it, take its hash out of \(Self.name)")
+            "\(directory)/\(file) is not the file that was backed up: if you have changed it, take its hash and the checksum out of \(Self.name)"
+        )
     }
 
     static func read(_ directory: String) throws(ExitFailure) -> BackupManifest {
         let path = "\(directory)/\(name)"
         guard let data = FileManager.default.contents(atPath: path) else {
             throw .configuration("\(path) can't be read: is \(directory) a backup, and whole?")
+        }
+        guard CheckedJSON.isSound(data) else {
+            throw .inputOutput("\(path) does not match its checksum: take another backup or, if you have edited it, take the checksum out")
         }
         let manifest: BackupManifest
         do { manifest = try JSONDecoder().decode(BackupManifest.self, from: data) } catch {

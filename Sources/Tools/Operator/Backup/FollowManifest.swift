@@ -131,6 +131,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     static func first(in directory: String, _ fileSystem: any StorageFileSystem) -> FollowManifest? {
         let path: String = "\(directory)/\(name)"
         guard let byteCount = try? fileSystem.byteCount(of: path), let bytes = try? fileSystem.read(path, at: 0, count: Int(byteCount)),
+            CheckedJSON.isSound(bytes),
             let manifest = try? JSONDecoder().decode(FollowManifest.self, from: Data(bytes)), manifest.isValid
         else { return nil }
         return manifest
@@ -158,7 +159,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     func write(in directory: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         let path: String = "\(directory)/\(Self.name)"
         try fileSystem.delete(path + ".part")
-        try fileSystem.write(Array((JSONText.of(self) + "\n").utf8), to: path + ".part", at: 0)
+        try fileSystem.write(Array((CheckedJSON.adding(to: JSONText.of(self)) + "\n").utf8), to: path + ".part", at: 0)
         try fileSystem.sync(path + ".part")
         try fileSystem.rename(path + ".part", to: path)
         try fileSystem.syncDirectory(directory)

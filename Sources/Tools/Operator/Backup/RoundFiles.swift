@@ -1,4 +1,5 @@
 import Foundation
+import Node
 import Storage
 
 /// The files `rounds.NUMBER.jsonl` of a generation, with a line for each round from that number on.
@@ -62,7 +63,11 @@ struct RoundFiles {
         return nil
     }
 
-    func damagedPaths() throws -> [String] { try firstNumbers().filter { try read($0).isDamaged }.map(path) }
+    /// The damaged files that may have had a later round than this one.
+    func damagedPaths(after round: UInt64 = 0) throws -> [String] {
+        let all = try firstNumbers()
+        return try all.dropFirst(all.lastIndex { $0 <= round } ?? 0).filter { try read($0).isDamaged }.map(path)
+    }
 
     private func path(_ first: UInt64) -> String { "\(directory)/rounds.\(first).jsonl" }
 
@@ -77,6 +82,7 @@ struct RoundFiles {
         let decoder: JSONDecoder = JSONDecoder()
         var rounds: [FollowManifest] = []
         for line in bytes.split(separator: Self.lineFeed, omittingEmptySubsequences: false).dropLast() {
+            guard CheckedJSON.isSound(line) else { return (rounds, true) }
             let stepped: FollowManifest? = rounds.last.flatMap { try? decoder.decode(Step.self, from: Data(line)).applied(to: $0) }
             guard let next = stepped ?? (try? decoder.decode(FollowManifest.self, from: Data(line))), next.isValid, next.round != nil else {
                 return (rounds, true)
@@ -92,6 +98,6 @@ struct RoundFiles {
         let before: [String: UInt64] = former?.ends ?? [:]
         let step: Step = Step(until: manifest.until, ends: manifest.ends.filter { before[$0.key] != $0.value })
         let text: Data = try former.map(step.applied) == manifest ? encoder.encode(step) : encoder.encode(manifest)
-        return Array(text) + [lineFeed]
+        return Array(CheckedJSON.adding(to: String(decoding: text, as: UTF8.self)).utf8) + [lineFeed]
     }
 }

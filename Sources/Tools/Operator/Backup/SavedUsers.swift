@@ -75,7 +75,7 @@ struct SavedUsers {
             do {
                 let replica: StoredReplica = try StoredReplica(directory: path)
                 try take(table: replica.tablePath)
-                try replica.forEachPage { take($0) }
+                try replica.log.forEachPage { take($0) }
             } catch { report("the last change of the users may be missing: \(error)") }
         }
     }
@@ -98,8 +98,10 @@ struct SavedUsers {
     }
 
     private mutating func take(_ text: String, from path: String) throws(ExitFailure) {
-        guard let next = try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) else {
-            throw .inputOutput("\(path) can't be read as the users of ACL SETUSER: take that file from another backup or node")
+        guard CheckedJSON.isSound(text.utf8), let next = try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) else {
+            throw .inputOutput(
+                "\(path) can't be read as the users of ACL SETUSER: take that file from another backup or node. In a node's directory, you may rename it instead"
+            )
         }
         take(next)
     }
@@ -108,12 +110,12 @@ struct SavedUsers {
 
     func write(in directory: String, named name: String = SavedUsers.name) throws(ExitFailure) {
         let file: OutputFile = try OutputFile("\(directory)/\(name)", mode: names.isEmpty ? 0o644 : 0o600)
-        try file.write(Array(JSONText.of(changes).utf8))
+        try file.write(Array(CheckedJSON.adding(to: JSONText.of(changes)).utf8))
         try file.finish()
     }
 
     func write(intoFile path: String) throws {
         guard names.isEmpty || chmod(path, 0o600) == 0 else { throw OutputFile.failure("protect", path) }
-        try StoredUsers.add(JSONText.of(changes), toBackup: path)
+        try StoredUsers.add(CheckedJSON.adding(to: JSONText.of(changes)), toBackup: path)
     }
 }

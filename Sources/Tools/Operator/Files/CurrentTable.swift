@@ -12,7 +12,7 @@ final class CurrentTable {
     /// Nil in a backup.
     private(set) var replica: StoredReplica?
     /// The state of the file at `path`.
-    private(set) var progress: TableProgress
+    private(set) var progress: StoredTable
     private var original: String
     private var copy: BackupTable?
     /// Why there can be no copy.
@@ -38,12 +38,16 @@ final class CurrentTable {
     private static let contactWait: Duration = .seconds(2)
     /// To copy such a table is much quicker than to wait for a node under load.
     private static let smallBytesMax: UInt64 = 64 << 20
+    /// To check all rows of such a table takes about half a second.
+    private static let checkedBytesMax: UInt64 = 32 << 20
     /// Writes to a copy are not paced.
     private static let medium: StorageMedium = StorageMedium(vfs: nil, fileSystem: StorageMedium.operatingSystem().fileSystem)
 
     /// With `key`, the rows of other keys may stay behind.
     init(_ shard: SQLSource.Shard, key: Key?, scratch: SQLScratch) throws(StorageError) {
-        let progress: TableProgress = try TableProgress(path: shard.path)
+        let progress = try Self.advising { () throws(StorageError) in
+            if let replica = shard.replica { try replica.table() } else { try StoredTable(path: shard.path) }
+        }
         tail = try UnwrittenLog(of: shard.replica, after: progress, key: key)
         name = shard.name
         replica = shard.replica
@@ -62,7 +66,7 @@ final class CurrentTable {
 
     /// Whether a split or a merge has reached another stage in the file since `progress` was read.
     var haveKeysMoved: Bool {
-        guard copy == nil, let latest = try? TableProgress(path: original) else { return false }
+        guard copy == nil, let latest = try? StoredTable(path: original) else { return false }
         func stages(_ transfers: KeyTransfers) -> [KeyTransfer.Stage] { transfers.all.filter { !$0.isFirstRange }.map(\.stage) }
         return stages(latest.transfers) != stages(progress.transfers)
     }
@@ -114,9 +118,16 @@ final class CurrentTable {
     /// For a node that has stopped. Like a restore, this includes the entries whose fate the ledger does not know, since they may have been
     /// acknowledged.
     func recover() throws {
+        // The shell knows nothing of the rows' checksums.
+        if try byteCount() <= Self.checkedBytesMax { try Self.advising { () throws(StorageError) in try progress.checkRows() } }
         if !isCurrent { try replay(through: tail.end) }
-        guard let replica, obstacle == nil, loggedUpTo < min(goal, chosenUpTo) else { return }
-        throw ExitFailure.inputOutput("\(replica.ledgerPath) lacks slot \(loggedUpTo.next), which its table needs: ask another node")
+    }
+
+    private static func advising<Result>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
+        do { return try body() } catch {
+            guard error.kind == .damaged else { throw error }
+            throw StorageError(.damaged, "\(error); ask another node or backup. decree verify says what mends this one")
+        }
     }
 
     /// Carries out the long commands and these commits, and gives the table the views of this release.
@@ -126,7 +137,7 @@ final class CurrentTable {
             loggedUpTo = try table.position().slot
             try table.finish(committing: decided)
             commits = decided
-            progress = try TableProgress(path: table.path)
+            progress = try StoredTable(path: table.path)
         }
         if let obstacle, !progress.hasCurrentSchema { throw obstacle }
     }
@@ -135,7 +146,7 @@ final class CurrentTable {
         guard let replica, loggedUpTo < end else { return }
         try changeCopy { table in
             let log: BackupLog = BackupLog(path: table.path + "-log", after: try table.position().slot, medium: Self.medium)
-            try replica.forEachPage(after: log.start) { (entries) throws(StorageError) in
+            try replica.log.forEachPage(after: log.start) { (entries) throws(StorageError) in
                 let next: Slot = log.last.next
                 try log.append(entries.enumerated().prefix { $1.slot == next.advanced(by: $0) && $1.slot <= end }.map(\.element))
             }
@@ -159,7 +170,7 @@ final class CurrentTable {
     }
 
     private func readProgress() throws(StorageError) {
-        progress = try TableProgress(path: path)
+        progress = try StoredTable(path: path)
         loggedUpTo = progress.appliedUpTo
         if decidedAt == nil, isDecided { decidedAt = loggedUpTo }
     }

@@ -1,6 +1,7 @@
 package import ClusterFile
 import Foundation
 import Node
+import Paxos
 import Sharding
 import Storage
 
@@ -25,7 +26,9 @@ package struct DirectoryVerification {
         let replicas = isReplica ? [path] : try ReplicaPaths.all(in: path)
         let lock: NodeLock
         do throws(StorageError) { lock = try NodeLock(reading: nodeDirectory) } catch { throw ExitFailure(error) }
-        let findings = withExtendedLifetime(lock) { (replicas + map).flatMap(Self.findings) }
+        let findings = withExtendedLifetime(lock) {
+            (replicas + map).flatMap(Self.findings(ofReplica:)) + (isReplica ? [] : Self.findings(ofNode: path, replicas + map))
+        }
         lines = findings.map(Self.text)
         replicaCount = replicas.count
         damagedCount = findings.count { $0.severity == .damaged }
@@ -50,25 +53,33 @@ package struct DirectoryVerification {
         }
     }
 
-    private static func findings(_ replica: String) -> [Finding] {
-        let ledger = LedgerVerification.findings(inReplica: replica)
-        let others = TableVerification.findings(inReplica: replica) + SnapshotVerification.findings(inReplica: replica)
-        return ledger + others + between(replica, isLedgerSound: !ledger.contains { $0.severity >= .unchecked })
+    private static func findings(ofReplica replica: String) -> [Finding] {
+        LedgerVerification.findings(inReplica: replica) + TableVerification.findings(inReplica: replica)
+            + SnapshotVerification.findings(inReplica: replica)
     }
 
-    // MARK: Ledger and table, side by side
-
-    /// Reports only whether ledger and table fit together. Their own problems have been reported already.
-    private static func between(_ path: String, isLedgerSound: Bool) -> [Finding] {
-        do throws(StorageError) {
-            let replica = try ReplicaInspection(directory: path, entriesMax: 0)
-            guard replica.lastSlot >= replica.chosenUpTo || replica.compactedUpTo >= replica.chosenUpTo else {
-                return [Finding(.damaged, path, "the log ends at slot \(replica.lastSlot), below what is chosen: \(replica.chosenUpTo)")]
+    /// Checks the files beside the replicas, and that no replica is gone.
+    private static func findings(ofNode directory: String, _ replicas: [String]) -> [Finding] {
+        let folder = "\(directory)/\(ClusterDescription.mapName)"
+        var findings: [Finding] = []
+        func check(_ path: String, _ body: () throws -> Void) {
+            guard FileManager.default.fileExists(atPath: path) else { return }
+            do {
+                try body()
+                findings.append(Finding(.sound, path, "sound"))
+            } catch {
+                findings.append(Finding(access(path, R_OK) == 0 ? .damaged : .unchecked, path, "\(error)"))
             }
-            guard let table = replica.table, table.appliedUpTo >= replica.compactedUpTo else { return [] }
-            return [Finding(.sound, path, "ledger and table fit: applied up to \(table.appliedUpTo), chosen up to \(replica.chosenUpTo)")]
-        } catch {
-            return isLedgerSound ? [Finding(.damaged, path, error.description, cause: error)] : []
         }
+        var cluster: ClusterDescription?
+        check(MapCopy.path(directory)) { cluster = try MapCopy.read(directory)?.map.rows.cluster(source: "the map") }
+        // Only the node's own user may read the users, and anybody may verify the keys.
+        if access("\(folder)/\(SavedUsers.name)", R_OK) == 0 { check("\(folder)/\(SavedUsers.name)") { _ = try SavedUsers(in: folder) } }
+        let held = HeldReplicas(in: directory)
+        for name in held.lost(by: replicas.lazy.compactMap { try? StoredReplica(directory: $0).owner.nodeName }.first) {
+            let count = cluster?.shards.first { $0.name == name }.flatMap { cluster?.nodes(of: $0).count }
+            findings.append(Finding(.damaged, "\(directory)/\(name)", held.problem(name, hasPeers: count != 1)))
+        }
+        return findings
     }
 }

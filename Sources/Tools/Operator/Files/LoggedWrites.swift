@@ -1,5 +1,4 @@
 import Commands
-import Foundation
 import Paxos
 import Rows
 import ShardState
@@ -18,22 +17,10 @@ struct LoggedWrites {
     static func add(of table: CurrentTable, key: Key?, to file: WritesFile) throws(StorageError) {
         guard let replica = table.replica else { return }
         var writes: LoggedWrites = LoggedWrites(names: try replica.nodeNames(), key: key)
-        var next: Slot? = nil
-        var missing: Slot? = nil
-        try replica.forEachPage { (entries) throws(StorageError) in
-            let chosen: [SlottedEntry] = entries.filter { $0.slot <= table.loggedUpTo }
-            for row in chosen {
-                if let next, next < row.slot { missing = next }
-                next = row.slot.next
-            }
-            try file.add(chosen.flatMap { writes.rows(of: $0) }, of: replica.owner.shardName)
+        try replica.log.forEachPage { (entries) throws(StorageError) in
+            try file.add(entries.filter { $0.slot <= table.loggedUpTo }.flatMap { writes.rows(of: $0) }, of: replica.owner.shardName)
         }
         for id in table.commits.keys { try file.add(writes.prepared[id] ?? [], of: table.name) }
-        // A running node may have compacted its log meanwhile.
-        let directory: String = (replica.ledgerPath as NSString).deletingLastPathComponent
-        guard let missing, missing <= replica.chosenUpTo, try ReplicaInspection(directory: directory, entriesMax: 0).compactedUpTo < missing
-        else { return }
-        throw StorageError(.damaged, "\(replica.ledgerPath) lacks slot \(missing), so writes would have a gap: ask another node")
     }
 
     private mutating func rows(of entry: SlottedEntry) -> [WritesFile.Row] {

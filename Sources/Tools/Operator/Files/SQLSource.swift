@@ -34,7 +34,7 @@ struct SQLSource {
             do { try TarReader.refuseArchive(at: path) } catch {
                 throw ExitFailure.usage("\(path) is an archive: unpack it, and name that directory")
             }
-            backupShards = [Shard(name: try BackupFile(path: path).shardName, path: path, replica: nil)]
+            backupShards = [Shard(name: try StoredTable(path: path).owner.shardName, path: path, replica: nil)]
             BackupManifest.whole(ofFile: path).map(printWarning)
         } else if FileManager.default.fileExists(atPath: "\(path)/\(BackupManifest.name)") {
             try readBackup(path)
@@ -69,7 +69,7 @@ struct SQLSource {
     /// Witnesses are without keys, and so are replicas that have got nothing yet.
     func shards() throws -> (withKeys: [Shard], withoutKeys: [String]) {
         let removed: [String] = cluster?.removedShards.map(\.name) ?? []
-        let replicas: [StoredReplica] = try directories.map { try StoredReplica(directory: $0) }.filter {
+        let replicas: [StoredReplica] = try directories.map { try replica(in: $0) }.filter {
             !removed.contains($0.owner.shardName)
         }
         return (backupShards + replicas.compactMap(Self.shard), replicas.filter { !$0.hasKeys }.map(\.owner.shardName))
@@ -80,7 +80,11 @@ struct SQLSource {
         guard let name = cluster?.owners.first(where: { KeyBounds($0.keys).contains(key) })?.name,
             let directory = directories.first(where: { $0.hasSuffix("/\(name)") })
         else { return nil }
-        return Self.shard(of: try StoredReplica(directory: directory))
+        return Self.shard(of: try replica(in: directory))
+    }
+
+    private func replica(in directory: String) throws(StorageError) -> StoredReplica {
+        try isRunning ? StoredReplica(directory: directory) : StoredReplica(stopped: directory)
     }
 
     private static func shard(of replica: StoredReplica) -> Shard? {

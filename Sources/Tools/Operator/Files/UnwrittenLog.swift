@@ -13,10 +13,10 @@ struct UnwrittenLog {
     private(set) var end: Slot
 
     /// A backup has no `replica`. With `key`, only the writes of that key count, in any database.
-    init(of replica: StoredReplica?, after table: TableProgress, key: Key?) throws(StorageError) {
+    init(of replica: StoredReplica?, after table: StoredTable, key: Key?) throws(StorageError) {
         end = table.appliedUpTo
         let tableMayExpire: Bool = table.mayExpireKeys || !table.parts.isEmpty || table.firstDeferred != nil
-        try replica?.forEachPage(after: table.appliedUpTo) { entries in
+        try replica?.log.forEachPage(after: table.appliedUpTo) { entries in
             for row in entries {
                 end = max(end, row.slot)
                 // An earlier write may have set a TTL.

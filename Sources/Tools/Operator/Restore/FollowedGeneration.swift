@@ -27,6 +27,11 @@ package struct FollowedGeneration {
         var notes: [String] = []
         for (directory, manifest) in listed.reversed() {
             if point == .end, all.contains(where: { notes.isEmpty || $0.manifest.until >= manifest.until }) { break }
+            let rounds = RoundFiles(in: directory, StorageMedium.operatingSystem().fileSystem)
+            if point == .end, let damaged = try rounds.damagedPaths(after: manifest.round ?? 0).first {
+                throw ExitFailure.inputOutput(
+                    "\(damaged) has a line that is no round; --until \(TimeText.of(manifest.until)) does without it")
+            }
             let copy: GenerationCopy = try GenerationCopy(manifest, in: directory, medium: .operatingSystem())
             if let held = copy.manifest { all.insert(FollowedGeneration(held, in: directory), at: 0) }
             guard let shortfall = copy.shortfall else { continue }
@@ -102,7 +107,9 @@ package struct FollowedGeneration {
         let path: String = FollowManifest.tablePath(of: shard.name, in: directory)
         let (byteCount, hash): (UInt64, UInt64) = try BackupManifest.measure(path)
         guard byteCount != shard.bytes || hexadecimal(hash) != shard.hash else { return }
-        throw .inputOutput("\(path) is not the file that was backed up: its size or its hash differs from \(FollowManifest.name)")
+        throw .inputOutput(
+            "\(path) is not the file that was backed up: its size or its hash differs from \(FollowManifest.name); take another copy or backup"
+        )
     }
 
     /// Each table is a copy at its `path`.

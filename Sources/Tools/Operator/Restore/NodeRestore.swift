@@ -88,6 +88,7 @@ package struct NodeRestore {
             let origin: Origin = try ReplicaRestore.restore(item.path, to: replica) { UInt64.random(in: .min ... .max) }
             report("\(item.shard.name): as of slot \(origin.slot)")
         }
+        try HeldReplicas(in: directory).add(plan.items.map(\.shard.name))
     }
 
     /// The node starts with its copy, and writes that into the new cluster's map.

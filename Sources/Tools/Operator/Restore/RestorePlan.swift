@@ -24,7 +24,7 @@ package struct RestorePlan: Hashable, Sendable {
     /// Whether the backup has the shards of the cluster file. Otherwise its keys have to be copied into those.
     package static func fits(_ path: String, _ cluster: ClusterDescription) throws(ExitFailure) -> Bool {
         if let file = try singleFile(path) {
-            return cluster.shards.map(\.name) == [file.shardName] && !hasOtherHistory(than: cluster) { _ in path }
+            return cluster.shards.map(\.name) == [file.owner.shardName] && !hasOtherHistory(than: cluster) { _ in path }
         }
         return Set(try BackupManifest.read(path).shards.map { [$0.name, $0.keys] }) == Set(cluster.shards.map { [$0.name, $0.keys.text] })
             && !hasOtherHistory(than: cluster) { "\(path)/\($0).sqlite" }
@@ -34,7 +34,7 @@ package struct RestorePlan: Hashable, Sendable {
     private static func hasOtherHistory(than cluster: ClusterDescription, path: (_ shard: String) -> String) -> Bool {
         var transfers: [String: KeyTransfers] = [:]
         for shard in cluster.shards {
-            guard let own = try? StoredKeys(backup: path(shard.name)).transfers, own.handedOverPart(of: shard) == nil else { return false }
+            guard let own = try? StoredTable(path: path(shard.name)).transfers, own.handedOverPart(of: shard) == nil else { return false }
             transfers[shard.name] = own
         }
         return !KeyHolders(transfers).agreeOnRemovedShards(with: cluster)
@@ -42,7 +42,7 @@ package struct RestorePlan: Hashable, Sendable {
 
     /// The name of the backup's cluster, and the paths of its tables by their shards' names. It reads all of them.
     static func checkedTables(of path: String, report: (String) -> Void) throws(ExitFailure) -> (String, [String: String]) {
-        if let file = try singleFile(path) { return (file.cluster, [file.shardName: path]) }
+        if let file = try singleFile(path) { return (file.owner.cluster, [file.owner.shardName: path]) }
         let manifest: BackupManifest = try BackupManifest.read(path)
         manifest.warning.map(report)
         for shard in manifest.shards { try check("\(path)/\(shard.file)", shard) }
@@ -55,7 +55,7 @@ package struct RestorePlan: Hashable, Sendable {
         var notes: [String] = []
         if let file = try Self.singleFile(path) {
             items = try Self.items(of: file, at: path, cluster, node)
-            name = file.cluster
+            name = file.owner.cluster
         } else {
             let manifest: BackupManifest = try BackupManifest.read(path)
             name = manifest.cluster
@@ -74,24 +74,24 @@ package struct RestorePlan: Hashable, Sendable {
     }
 
     /// Nil for a directory.
-    private static func singleFile(_ path: String) throws(ExitFailure) -> BackupFile? {
+    private static func singleFile(_ path: String) throws(ExitFailure) -> StoredTable? {
         var isDirectory: ObjCBool = false
         guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory), !isDirectory.boolValue else { return nil }
-        do throws(StorageError) { return try BackupFile(path: path) } catch {
+        do throws(StorageError) { return try StoredTable(path: path) } catch {
             throw .inputOutput("\(error); name the directory or the .sqlite file that decree backup has made")
         }
     }
 
-    private static func items(of file: BackupFile, at path: String, _ cluster: ClusterDescription, _ node: NodeID) throws(ExitFailure)
+    private static func items(of file: StoredTable, at path: String, _ cluster: ClusterDescription, _ node: NodeID) throws(ExitFailure)
         -> [Item]
     {
         let shard: ShardDescription = cluster.shards[0]
-        if let key = file.outerKeys.first(where: { !shard.keys.contains($0) }) {
+        if let key = try failing({ try file.outerKeys() }).first(where: { !shard.keys.contains($0) }) {
             throw .configuration(
                 "the backup has the key \(KeyText.quoted(key)), and shard '\(shard.name)' has the keys '\(shard.keys.text)' in the cluster "
                     + "file: give it the keys that it had")
         }
-        return shard.nodes?.contains(node) ?? true ? [Item(shard: shard, path: path, slot: file.slot, saved: nil)] : []
+        return shard.nodes?.contains(node) ?? true ? [Item(shard: shard, path: path, slot: file.appliedUpTo, saved: nil)] : []
     }
 
     /// Takes as long as reading all the files.
@@ -115,7 +115,8 @@ package struct RestorePlan: Hashable, Sendable {
     static func check(_ path: String, _ saved: BackupManifest.Shard) throws(ExitFailure) {
         let (byteCount, hash): (UInt64, UInt64) = try BackupManifest.measure(path)
         guard byteCount == saved.bytes, hash == UInt64(saved.hash, radix: 16) else {
-            throw .inputOutput("\(path) is not the file that was backed up: its size or its hash differs from backup.json")
+            throw .inputOutput(
+                "\(path) is not the file that was backed up: its size or its hash differs from backup.json; take another copy or backup")
         }
     }
 }

@@ -20,17 +20,20 @@ package struct RestoreSource {
 
     private let kind: Kind
     private let point: RestorePoint
+    /// Whether damaged replicas of stopped nodes are read as far as they go.
+    private let salvages: Bool
 
     /// A flush that came less than this before the instant is probably the one that should be left out.
     private static let flushWarningMilliseconds: UInt64 = 60_000
 
-    package init(_ paths: [String], point: RestorePoint) throws(ExitFailure) {
+    package init(_ paths: [String], point: RestorePoint, salvages: Bool = false) throws(ExitFailure) {
+        self.salvages = salvages
         self.point = point
         if let absent = paths.first(where: { !FileManager.default.fileExists(atPath: $0) }) {
             throw .configuration("\(absent) is not there: name the directory or the file that decree backup has made")
         }
         try TarReader.refuseArchive(at: paths[0])
-        if paths.count > 1 || (try? ReplicaPaths.all(in: paths[0])) != nil {
+        if paths.count > 1 || (try? ReplicaPaths.all(in: paths[0])) != nil || !HeldReplicas(in: paths[0]).lost(by: nil).isEmpty {
             kind = .nodes(paths)
         } else if let generation = try failing({ try FollowedGeneration.find(point, in: paths[0]) }) {
             kind = .followed(generation)
@@ -70,10 +73,12 @@ package struct RestoreSource {
     }
 
     /// `decree restore --out`.
-    package static func writeBackup(of paths: [String], point: RestorePoint, to out: String, configurationPath: String?) throws {
+    package static func writeBackup(of paths: [String], point: RestorePoint, salvages: Bool, to out: String, configurationPath: String?)
+        throws
+    {
         try BackupOutput.write(to: out) { directory in
             try ScratchDirectory.withBackup(at: paths[0], in: directory) { first in
-                let source: RestoreSource = try RestoreSource([first] + paths.dropFirst(), point: point)
+                let source: RestoreSource = try RestoreSource([first] + paths.dropFirst(), point: point, salvages: salvages)
                 let file: ParsedFile = try source.clusterFile(configurationPath).file
                 try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
                 try source.write(to: directory, for: file.cluster, report: printNow)
@@ -154,7 +159,7 @@ package struct RestoreSource {
                 try generation.shards(medium: .operatingSystem()) { Self.scratchPath($0, in: directory) }, of: former,
                 named: generation.manifest.cluster)
         case .nodes(let paths):
-            let nodes: StoppedNodes = try StoppedNodes(paths, given: cluster)
+            let nodes: StoppedNodes = try StoppedNodes(paths, given: cluster, salvages: salvages)
             defer { withExtendedLifetime(nodes) {} }
             return try rewind(
                 try nodes.shards(report: report) { Self.scratchPath($0, in: directory) }, of: nodes.cluster, named: nodes.name, nodes: nodes
@@ -167,7 +172,8 @@ package struct RestoreSource {
         throws -> Set<String>
     {
         let minorities: [String] = try nodes.withoutMajority(upTo: rewind.ends)
-        var incomplete: Set<String> = Set(minorities + rewind.absent)
+        var incomplete: Set<String> = Set(minorities + rewind.absent + nodes.salvaged)
+        for name in nodes.salvaged { report("\(name): WRITES MAY BE MISSING: it comes from a damaged replica, so keep that directory") }
         if !minorities.isEmpty {
             report(
                 "\(NameList.text(minorities)): WRITES MAY BE MISSING: the replicas that were read are no majority of the last members, "

@@ -1,6 +1,5 @@
 import ClusterFile
 import Foundation
-import Invariants
 import Node
 import Paxos
 import ShardState
@@ -13,8 +12,7 @@ struct StoppedNodes {
     let cluster: ClusterDescription
     /// The given cluster file may have another one.
     let name: String
-    /// For each shard, the full replica that has learnt the most, and the rest of its group.
-    private let replicas: [(best: StoredReplica, others: [StoredReplica])]
+    private let replicas: [StoppedShard]
     private let locks: [NodeLock]
     /// Directories that lack a copy of the map, although others have one.
     private let withoutMap: [String]
@@ -24,7 +22,7 @@ struct StoppedNodes {
     private let hasTwoMaps: Bool
 
     /// `given` is the restore's cluster file. It counts where the nodes had no map that `decree apply` has written.
-    init(_ paths: [String], given: ClusterDescription) throws {
+    init(_ paths: [String], given: ClusterDescription, salvages: Bool) throws {
         locks = try paths.map { try NodeLock(reading: $0) }
         try paths.forEach(Self.requireReadable)
         if let path = paths.first(where: NodeRecovery.isUnfinished) {
@@ -37,7 +35,7 @@ struct StoppedNodes {
         // A node may have only the map.
         let others: [String] = try paths.filter { try (try? ReplicaPaths.all(in: $0)) != nil || MapCopy.read($0) == nil }
         let directories: [String] = others.isEmpty ? paths : others
-        let all: [StoredReplica] = try directories.flatMap { try ReplicaPaths.all(in: $0) }.map { try StoredReplica(directory: $0) }
+        let (all, damaged) = try Self.read(directories.flatMap { try ReplicaPaths.all(in: $0) })
         let mapsAlone: [ClusterMap] = try paths.filter { !directories.contains($0) }.compactMap { try MapCopy.read($0)?.map }
         let owners: [String] = try all.map(\.owner.cluster) + mapsAlone.map { try $0.rows.cluster(source: "the map").name }
         if let other = owners.first(where: { $0 != owners[0] }) {
@@ -45,7 +43,7 @@ struct StoppedNodes {
         }
         let map: ClusterMap? = try Self.newestMap(of: paths)
         withoutMap = map == nil ? [] : try paths.filter { try MapCopy.read($0) == nil }
-        let names: Set<String> = Set(all.map(\.owner.shardName))
+        let names: Set<String> = Set(all.map(\.owner.shardName) + damaged.keys)
         let isGiven: Bool = map?.epoch ?? 0 <= ClusterMap.firstEpoch && Set(given.shards.map(\.name)) == names
         let cluster: ClusterDescription = try (isGiven ? nil : map)?.rows.cluster(source: "the map") ?? given
         if let unknown = names.subtracting((cluster.shards + cluster.removedShards).map(\.name)).min() {
@@ -54,24 +52,37 @@ struct StoppedNodes {
         }
         replicas = try (cluster.shards + cluster.removedShards.filter { !$0.isCalledOff }).compactMap { shard in
             let own: [StoredReplica] = all.filter { $0.owner.shardName == shard.name && !$0.genesis.isEmpty }
-            if let other = own.first(where: { $0.genesis != own[0].genesis }) {
-                throw ExitFailure.configuration(
-                    "\(own[0].owner.nodeName) and \(other.owner.nodeName) have two histories of \(shard.name), since one was restored, was recovered or began empty: restore each by itself"
-                )
-            }
-            if let best = own.filter(\.hasKeys).max(by: { $0.chosenUpTo < $1.chosenUpTo }) {
-                return (best, own.filter { $0.tablePath != best.tablePath })
-            }
+            let unusable = damaged[shard.name, default: []] + (own.contains(where: \.hasKeys) ? [] : Self.setAside(shard.name, in: paths))
+            let owner = ReplicaOwner(cluster, cluster.nodes[0], shard)
+            if let found = try StoppedShard(owner, members: own, damaged: unusable, salvages: salvages) { return found }
             // A new shard may never have begun, and a merged one may be empty. `KeyHolders` finds out whether it had keys.
             guard shard.source == nil, shard.target == nil else { return nil }
             if shard.isAdded, all.contains(where: { $0.owner.shardName == shard.name && $0.isUnborn }) { return nil }
             throw ExitFailure.configuration(
-                "\(directories.joined(separator: " and ")) has no table of \(shard.name): decree restore takes the directories of several nodes"
+                "\(directories.joined(separator: " and ")) has no table of \(shard.name): decree restore takes the directories of several nodes. If none has it, restore a backup"
             )
         }
-        let begun: Set<String> = Set(replicas.map(\.best.owner.shardName))
+        let begun: Set<String> = Set(replicas.map(\.name))
         leftOut = all.filter { $0.genesis.isEmpty && begun.contains($0.owner.shardName) }
         (self.cluster, name) = (cluster, all.first?.owner.cluster ?? cluster.name)
+    }
+
+    /// The damaged replicas are listed by their shards' names.
+    private static func read(_ directories: [String]) throws -> (sound: [StoredReplica], damaged: [String: [StoppedShard.Damaged]]) {
+        var sound: [StoredReplica] = []
+        var damaged: [String: [StoppedShard.Damaged]] = [:]
+        for directory in directories {
+            do throws(StorageError) { sound.append(try StoredReplica(stopped: directory)) } catch {
+                guard error.isOfContents else { throw error }
+                damaged[(directory as NSString).lastPathComponent, default: []].append((directory, error))
+            }
+        }
+        return (sound, damaged)
+    }
+
+    private static func setAside(_ shard: String, in paths: [String]) -> [StoppedShard.Damaged] {
+        let directories = paths.flatMap(ReplicaPaths.setAside).map { "\($0)/\(shard)" }.filter(ReplicaPaths.isReplica)
+        return directories.map { ($0, StorageError(.damaged, "\($0) has been set aside")) }
     }
 
     /// A replica that can't be read may have writes that the others lack.
@@ -100,25 +111,18 @@ struct StoppedNodes {
             )
         }
         for replica in leftOut { report("\(replica.directory) is left out: that replica has never been a member of its group") }
-        for shard in cluster.shards where shard.isAdded && !replicas.contains(where: { $0.best.owner.shardName == shard.name }) {
+        for shard in cluster.shards where shard.isAdded && !replicas.contains(where: { $0.name == shard.name }) {
             report("\(shard.name): has not begun, as far as these directories show, and counts as empty")
         }
-        return try replicas.map { (replica, others) throws(StorageError) in
-            invariant(
-                replica.hasKeys && others.allSatisfy { !$0.hasKeys || $0.chosenUpTo <= replica.chosenUpTo },
-                "a table comes from the full replica that has learnt the most")
-            let table: BackupTable = BackupTable(path: path(replica.owner.shardName), medium: .operatingSystem())
-            let log: BackupLog = try replica.copy(to: table, logPath: table.path + "-log", with: others, medium: .operatingSystem())
-            return try LoggedShard(name: replica.owner.shardName, table: table, log: log)
-        }
+        return try replicas.map { (shard) throws(StorageError) in try shard.copy(to: path(shard.name), report: report) }
     }
+
+    /// The shards that come from damaged replicas.
+    var salvaged: [String] { replicas.filter(\.isSalvaged).map(\.name) }
 
     /// The shards whose absent replicas may have acknowledged writes by themselves. `ends` are the last slots that the restore wants.
     func withoutMajority(upTo ends: [String: Slot]) throws -> [String] {
-        try replicas.filter { best, others in
-            guard let end = ends[best.owner.shardName], end >= best.chosenUpTo else { return false }
-            return try !best.meetsEveryQuorum(with: others)
-        }.map(\.best.owner.shardName)
+        try replicas.filter { try ends[$0.name].map($0.lacksMajority) ?? false }.map(\.name)
     }
 
     /// The newest map of `paths`, with `tls` and the users of a node's `own` file. The rest of that file may be much older.
@@ -131,8 +135,5 @@ struct StoppedNodes {
         try paths.compactMap { try MapCopy.read($0)?.map }.max { $0.epoch < $1.epoch }
     }
 
-    /// A witness may know of slots that no directory has.
-    func chosenUpTo(in shard: String) -> Slot? {
-        replicas.filter { $0.best.owner.shardName == shard }.flatMap { [$0.best] + $0.others }.map(\.chosenUpTo).max()
-    }
+    func chosenUpTo(in shard: String) -> Slot? { replicas.first { $0.name == shard }?.chosenUpTo }
 }

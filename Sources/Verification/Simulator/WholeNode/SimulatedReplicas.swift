@@ -71,7 +71,11 @@ extension SimulatedReplicas: HostPort {
         }
     }
 
-    func removeReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (Result<Void, StorageError>) -> Void) {
+    func canSetAside(_ shard: ShardDescription) -> Bool { true }
+
+    /// No simulated operator looks at files that were set aside.
+    func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
+    {
         life.remove(simulation.ordinal(of: groups.all[ordinal].id))
         simulation.count("replica removed")
         afterDiskDelay { completion(.success(())) }

@@ -13,13 +13,21 @@ enum Reading {
         _ path: String, _ kind: DatabaseKind, _ body: (borrowing Connection) throws(StorageError) -> Result
     ) throws(StorageError) -> Result? {
         for _ in 0..<attemptsMax {
-            guard FileSystem.exists(path) else { return nil }
+            // SQLite would delete the write-ahead log of an empty file.
+            guard try FileSystem().byteCount(of: path) ?? 0 > 0 else { return nil }
             if hasLog(path) { return try read(path, .readOnly, kind, body) }
             // A node that has started meanwhile may have changed the file during the read. Then neither a result nor an error means anything.
             let outcome = Swift.Result { () throws(StorageError) in try read(path, .immutable, kind, body) }
             if !hasLog(path) { return try outcome.get() }
         }
         throw StorageError(.busy, "\(path): the node starts and stops too often for it to be read")
+    }
+
+    /// The write-ahead log of a database whose node is stopped. SQLite would not report what comes after a bad frame.
+    static func writeAheadLog(of path: String) throws(StorageError) -> WriteAheadLog {
+        var log = WriteAheadLog()
+        if hasLog(path) { try FileSystem.readPieces(of: path + "-wal") { log.read($0) } }
+        return log
     }
 
     private static func hasLog(_ path: String) -> Bool { FileSystem.exists(path + "-wal") }

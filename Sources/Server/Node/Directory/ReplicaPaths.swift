@@ -7,6 +7,14 @@ package enum ReplicaPaths {
     /// One level deeper than the shards, so that no program or script takes the map for one of them.
     package static let mapFolder = ClusterDescription.mapName + "/replica"
 
+    static let setAsidePrefix = "set-aside."
+
+    /// The folders of the replicas that the node has set aside, oldest first. Each is laid out like a node's directory.
+    package static func setAside(in directory: String) -> [String] {
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
+        return names.filter { $0.hasPrefix(setAsidePrefix) }.sorted().map { "\(directory)/\($0)" }
+    }
+
     /// Ascending. This includes replicas that have lost their ledger.
     package static func all(in directory: String) throws(ExitFailure) -> [String] {
         let names: [String]
@@ -17,6 +25,10 @@ package enum ReplicaPaths {
         }
         let paths = names.sorted().map { "\(directory)/\($0)" }.filter(isReplica)
         guard !paths.isEmpty else {
+            if let lost = HeldReplicas(in: directory).lost(by: nil).first {
+                throw .inputOutput(
+                    "\(directory)/\(lost) is missing or empty, and has held a replica: put it back, or use another node or a backup")
+            }
             throw .inputOutput("\(directory) holds no replica: name a directory with a ledger.sqlite, or a node's directory")
         }
         return paths

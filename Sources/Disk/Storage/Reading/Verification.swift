@@ -23,11 +23,10 @@ package struct Finding: Hashable, Sendable, CustomStringConvertible {
         self.line = line
     }
 
-    /// The finding has `severity` only if the error is about the file's contents: a permission, a lock or a newer version is no damage.
+    /// The finding has `severity` only if the error is about the file's contents.
     package init(_ severity: Severity, _ path: String, _ line: String, cause error: StorageError) {
-        let isOfContents: Bool = error.kind == .damaged || error.kind == .foreign
-        self.init(isOfContents ? severity : .unchecked, path, isOfContents ? line : error.description)
+        self.init(error.isOfContents ? severity : .unchecked, path, error.isOfContents ? line : error.description)
     }
 
-    package var description: String { "\(path): \(line)" }
+    package var description: String { line.hasPrefix(path) ? line : "\(path): \(line)" }
 }

@@ -1,0 +1,61 @@
+import Paxos
+import SQLite
+
+/// Reads a whole ledger and reports all damage, where opening it would stop at the first. It changes nothing. The replica's node must be stopped and
+/// unable to start meanwhile: the caller holds the node's `LOCK`.
+package enum LedgerVerification {
+    /// `directory` is the replica's (`DIR/shard`).
+    package static func findings(inReplica directory: String) -> [Finding] {
+        let path = ReplicaDirectory.ledgerPath(directory)
+        var findings: [Finding] = []
+        func check(_ body: () throws(StorageError) -> [Finding]) {
+            do throws(StorageError) {
+                findings += try body()
+            } catch {
+                let finding = Finding(.damaged, path, error.description, cause: error)
+                if !findings.contains(finding) { findings.append(finding) }
+            }
+        }
+        check { () throws(StorageError) in try walFindings(path) }
+        check { () throws(StorageError) in try pageFindings(path) }
+        check { () throws(StorageError) in
+            try StoredReplica(directory: directory).checkIsNotOlder()
+            return []
+        }
+        check { () throws(StorageError) in try rowFindings(path) }
+        return findings.isEmpty ? [Finding(.sound, path, "sound")] : findings
+    }
+
+    private static let slotsNamedMax = 10
+
+    private static func walFindings(_ path: String) throws(StorageError) -> [Finding] {
+        let log = try Reading.writeAheadLog(of: path)
+        try ReplicaDirectory.check(log, ofLedger: path, FileSystem())
+        guard let frame = log.firstBad, log.losesCommits else { return [] }
+        return [Finding(.repairable, path + "-wal", "its last transaction, at frame \(frame), is torn, as after a power cut")]
+    }
+
+    private static func pageFindings(_ path: String) throws(StorageError) -> [Finding] {
+        let lines = try Reading.file(path, .ledger) { (connection) throws(StorageError) in
+            try stored(path) { () throws(SQLiteError) in try connection.rows("PRAGMA integrity_check(20)") { $0.text(0) } }
+        }
+        guard let lines, lines != ["ok"] else { return [] }
+        throw .ledgerDamaged(path, lines.flatMap { $0.split(separator: "\n") }.joined(separator: "; "))
+    }
+
+    private static func rowFindings(_ path: String) throws(StorageError) -> [Finding] {
+        let damage = try StoredLog(path: path).scan()
+        let chosen = "rows of chosen slots are missing or not what was written: \(text(damage.chosen)); a table or a peer has to stand in"
+        let open = "rows that may have been accepted are not what was written: \(text(damage.open)); \(StorageError.mustNotVote(path))"
+        return (damage.chosen.isEmpty ? [] : [Finding(.repairable, path, chosen)])
+            + (damage.open.isEmpty ? [] : [Finding(.damaged, path, open)])
+    }
+
+    /// Names the first slots, and counts the rest.
+    private static func text(_ ranges: [ClosedRange<Slot>]) -> String {
+        let numbers = ranges.map { $0.lowerBound.rawValue...$0.upperBound.rawValue }
+        let names = numbers.joined().prefix(slotsNamedMax).map(\.description).joined(separator: ", ")
+        let rest = numbers.map(\.count).reduce(0, +) - slotsNamedMax
+        return rest > 0 ? "\(names) and \(rest) more" : names
+    }
+}

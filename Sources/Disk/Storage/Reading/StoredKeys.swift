@@ -1,0 +1,67 @@
+import Commands
+import Paxos
+import Rows
+package import ShardState
+
+/// Which keys a replica's files or a backup hold. It reads through SQLite only, so the replica may be open.
+package struct StoredKeys: Sendable {
+    package let transfers: KeyTransfers
+    private let files: Files
+
+    private enum Files: Sendable {
+        case replica(directory: String)
+        case backup(path: String)
+    }
+
+    /// Reads no file until it is asked for a key.
+    package init(replica directory: String, transfers: KeyTransfers) {
+        self.transfers = transfers
+        files = .replica(directory: directory)
+    }
+
+    package init(_ replica: StoredReplica) throws(StorageError) {
+        self.init(replica: replica.directory, transfers: try StoredTable.ifPresent(replica.tablePath)?.transfers ?? KeyTransfers())
+    }
+
+    package init(backup path: String) throws(StorageError) {
+        transfers = try StoredTable(path: path).transfers
+        files = .backup(path: path)
+    }
+
+    /// A key of the table in one of these ranges; nil if there is none.
+    package func key(in ranges: [KeyBounds]) throws(StorageError) -> [UInt8]? { ranges.isEmpty ? nil : try table()?.key(in: ranges) }
+
+    /// The same for keys that the log writes after the slot of the table's file. After a crash they may be acknowledged, and in no table yet.
+    package func loggedKey(in ranges: [KeyBounds]) throws(StorageError) -> [UInt8]? {
+        guard !ranges.isEmpty, case .replica(let directory) = files else { return nil }
+        var found: [UInt8]?
+        // The replica's own start deals with damaged rows.
+        _ = try StoredLog(path: ReplicaDirectory.ledgerPath(directory)).scan(after: try table()?.appliedUpTo ?? .none) { entries in
+            for row in entries where found == nil {
+                guard case .command(let bytes) = row.entry.content, let command = try? SessionCommand(bytes: bytes) else { continue }
+                found = Self.keys(writtenBy: command.mutation).first { key in ranges.contains { $0.contains(key) } }
+            }
+        }
+        return found
+    }
+
+    /// Leaves out what is only watched or deleted: release 0.2.0 has logged watched keys of other shards.
+    private static func keys(writtenBy mutation: Mutation) -> [[UInt8]] {
+        switch mutation {
+        case .transaction(let transaction):
+            transaction.writes.flatMap { keys(writtenBy: .write($0)) }
+        case .twoPhase(.prepare(let prepare)): keys(writtenBy: .transaction(prepare.transaction))
+        case .twoPhase, .write(.other(is DeleteKeys)), .write(.other(is GetAndDelete)), .write(.other(is DeleteIfEqual)), .removeExpired,
+            .watchAbsent:
+            []
+        default: mutation.keys.all
+        }
+    }
+
+    private func table() throws(StorageError) -> StoredTable? {
+        switch files {
+        case .replica(let directory): try StoredTable.ifPresent(StoredReplica(directory: directory).tablePath)
+        case .backup(let path): try StoredTable(path: path)
+        }
+    }
+}

@@ -1,0 +1,102 @@
+package import Paxos
+import SQLite
+
+/// Reads the log of a ledger from outside, whether its node runs or not. It checks each row, and where the row lies.
+package struct StoredLog: Sendable {
+    /// The slots whose rows are missing, or are not what was written.
+    package struct Damage {
+        /// Ascending. A peer or the table may have what these rows had.
+        package fileprivate(set) var chosen: [ClosedRange<Slot>] = []
+        /// These rows may be the only record of what the replica has accepted.
+        package fileprivate(set) var open: [ClosedRange<Slot>] = []
+    }
+
+    let path: String
+
+    private static let pageBytesMax = 4 << 20
+
+    /// Passes the entries behind `first` to `body`, ascending, and throws if any is damaged.
+    package func forEachPage(after first: Slot = .none, _ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
+        let damage = try scan(after: first, body)
+        guard let slot = (damage.chosen + damage.open).first?.lowerBound else { return }
+        throw StorageError(.damaged, "\(path) lacks slot \(slot), or its row is damaged; ask another node, \(StorageError.rescueAdvice)")
+    }
+
+    /// Passes the sound entries behind `first` to `body`, ascending. A read transaction stays open only for one page. A table at
+    /// `appliedUpTo` shows that those slots had rows, also where the ledger does not know yet that they are chosen.
+    package func scan(
+        after first: Slot = .none, appliedUpTo: Slot = .none, _ body: ([SlottedEntry]) throws(StorageError) -> Void = { _ in }
+    ) throws(StorageError) -> Damage {
+        var damage = Damage()
+        var next: Slot? = first.next
+        while let from = next {
+            let page = try Reading.file(path, .ledger) { (connection) throws(StorageError) in
+                try self.page(from: from, appliedUpTo: appliedUpTo, connection, &damage)
+            }
+            guard let page else { throw .lostLedger(path) }
+            try body(page.entries)
+            next = page.next
+        }
+        return damage
+    }
+
+    /// A running node compacts its log and uses the places again, so each page reads anew where the rows lie.
+    private func page(from: Slot, appliedUpTo: Slot, _ connection: borrowing Connection, _ damage: inout Damage) throws(StorageError)
+        -> (entries: [SlottedEntry], next: Slot?)
+    {
+        guard let acceptor = try Acceptor.read(connection, path) else { throw Acceptor.missing(path) }
+        let map = try SegmentMap.read(connection, path)
+        let chosenUpTo = max(acceptor.chosenUpTo, appliedUpTo)
+        var expected = max(from, acceptor.compactedUpTo.next)
+        var entries: [SlottedEntry] = []
+        var byteCount = 0
+        try stored(path) { () throws(SQLiteError) in
+            let rows = try connection.prepare(LogRow.read)
+            for segment in map.segments(from: expected) where byteCount < Self.pageBytesMax {
+                let start = max(expected, map.firstSlot(of: segment))
+                try map.scan(segment, from: start, compactedUpTo: acceptor.compactedUpTo, with: rows) { slot, finding in
+                    if case .leftover = finding { return true }
+                    if expected < slot, expected <= chosenUpTo { damage.chosen.append(expected...min(slot.previous, chosenUpTo)) }
+                    expected = slot.next
+                    if case .row(let row) = finding {
+                        entries.append(row)
+                        byteCount += row.entry.byteCount
+                    } else if case .damaged(let misplaced) = finding {
+                        let last = max(slot, misplaced ?? slot)
+                        if last <= acceptor.chosenUpTo { damage.chosen.append(slot...slot) } else { damage.open.append(last...last) }
+                    }
+                    return byteCount < Self.pageBytesMax
+                }
+            }
+        }
+        guard byteCount < Self.pageBytesMax else { return (entries, expected) }
+        if expected <= chosenUpTo { damage.chosen.append(expected...chosenUpTo) }
+        return (entries, nil)
+    }
+
+    /// For a ledger whose other tables may be damaged. Passes the entries that follow `first` without a gap to `body`, wherever they
+    /// lie. Each row's checksum covers its slot.
+    func salvage(after first: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
+        var page: [SlottedEntry] = []
+        do throws(StorageError) {
+            try Reading.file(path, .ledger) { (connection) throws(StorageError) in
+                let query = "SELECT \(LogRow.columns) FROM log_rows WHERE slot > \(first) ORDER BY slot"
+                let rows = try stored(path) { () throws(SQLiteError) in try connection.prepare(query) }
+                var expected = first.next
+                var byteCount = 0
+                while try stored(path, { () throws(SQLiteError) in try rows.step() }) {
+                    guard let row = LogRow.entry(rows), row.slot == expected else { continue }
+                    expected = expected.next
+                    page.append(row)
+                    byteCount += row.entry.byteCount
+                    guard byteCount >= Self.pageBytesMax else { continue }
+                    try body(exchange(&page, with: []))
+                    byteCount = 0
+                }
+            }
+        } catch {
+            guard error.isOfContents else { throw error }
+        }
+        try body(page)
+    }
+}

@@ -1,0 +1,106 @@
+package import Paxos
+import Rows
+import SQLite
+package import ShardState
+
+/// Reads the file of a table, a snapshot or a backup from outside. Its node may run. The fields are as of one moment, and match their
+/// checksums. Only `checkRows` reads the whole file.
+package struct StoredTable: Sendable {
+    package let path: String
+    let state: TableState
+    /// Whether the file has all views of this release.
+    package let hasCurrentSchema: Bool
+    /// False if no key and no field has a TTL. A file of an older release is not asked.
+    package let mayExpireKeys: Bool
+    package let transfers: KeyTransfers
+    private let deferred: DeferredCommands
+
+    package init(path: String) throws(StorageError) {
+        guard let found = try Self.ifPresent(path) else { throw Self.missing(path) }
+        self = found
+    }
+
+    /// Nil if the file is missing or empty, or has no state yet.
+    package static func ifPresent(_ path: String) throws(StorageError) -> StoredTable? {
+        try Reading.file(path, .table) { (connection) throws(StorageError) in try StoredTable(connection, path) } ?? nil
+    }
+
+    private init?(_ connection: borrowing Connection, _ path: String) throws(StorageError) {
+        guard let state = try TableState.read(connection, path) else { return nil }
+        var deferred = try DeferredRows.read(connection, path)
+        deferred.parts = try PartRows.read(connection, path)
+        let isCurrent = try Schema.check(connection, path, .table) == DatabaseKind.table.migrations.count
+        self.path = path
+        self.state = state
+        self.deferred = deferred
+        hasCurrentSchema = isCurrent
+        mayExpireKeys = try stored(path) { () throws(SQLiteError) -> Bool in
+            guard isCurrent else { return true }
+            return try connection.integer("SELECT EXISTS (SELECT 1 FROM key_values WHERE expires_at IS NOT NULL)") == 1
+        }
+        transfers = try TransferRows.read(connection, path)
+    }
+
+    package var owner: ReplicaOwner { state.owner }
+    package var appliedUpTo: Slot { state.appliedUpTo }
+    package var keyCount: UInt64 { state.keyCount }
+    package var largestID: UInt64 { state.largestID }
+    /// The slot of the oldest command that runs in steps, or waits.
+    package var firstDeferred: Slot? { deferred.firstSlot.map { Slot($0) } }
+    /// The transactions across shards that have a part in this table.
+    package var parts: [OpenTransaction] { deferred.parts.all.map(\.open) }
+    /// Whether the file has rows that a flush has taken from clients, and has yet to delete.
+    package var hasFlushedRows: Bool { !deferred.flushedRows.isEmpty }
+
+    /// Whether a deferred command or an open transaction may change this stored key.
+    package func mayChange(_ key: [UInt8]) -> Bool { hasFlushedRows || deferred.write(key) }
+
+    package func sessions() throws(StorageError) -> [SessionRecord] {
+        try read { (connection) throws(StorageError) in try SessionRows.read(connection, path) }
+    }
+
+    /// Throws if any page or row is damaged.
+    package func checkRows() throws(StorageError) {
+        if let problem = try problems().first { throw .damaged(path, problem) }
+    }
+
+    func problems() throws(StorageError) -> [String] {
+        try read { (connection) throws(StorageError) in try TableCheck.problems(of: connection, path) }
+    }
+
+    /// The lowest key and the highest one. Empty if the file has no keys.
+    package func outerKeys() throws(StorageError) -> [[UInt8]] {
+        try [row("key >= ?1 ORDER BY key", []), row("key >= ?1 ORDER BY key DESC", [])].compactMap { $0?.key }
+    }
+
+    /// A key in one of these ranges; nil if there is none.
+    func key(in ranges: [KeyBounds]) throws(StorageError) -> [UInt8]? {
+        for range in ranges {
+            if let key = try row("key >= ?1 ORDER BY key", range.lower)?.key, range.contains(key) { return key }
+        }
+        return nil
+    }
+
+    /// The value of a string.
+    func value(of key: [UInt8]) throws(StorageError) -> [UInt8]? { try row("key = ?1", key)?.value }
+
+    private func row(_ condition: String, _ key: [UInt8]) throws(StorageError) -> (key: [UInt8], value: [UInt8])? {
+        try read { (connection) throws(StorageError) in
+            try stored(path) { () throws(SQLiteError) in
+                let row = try connection.prepare("SELECT \(StoredRows.checkedColumns) FROM key_values WHERE \(condition) LIMIT 1")
+                return try row.binding(key, at: 1) { () throws(SQLiteError) -> (key: [UInt8], value: [UInt8])? in
+                    guard try row.step() else { return nil }
+                    _ = try StoredRows.check(row)
+                    return (row.bytes(1), row.bytes(6))
+                }
+            }
+        }
+    }
+
+    private func read<Result>(_ body: (borrowing Connection) throws(StorageError) -> Result) throws(StorageError) -> Result {
+        guard let result = try Reading.file(path, .table, body) else { throw Self.missing(path) }
+        return result
+    }
+
+    private static func missing(_ path: String) -> StorageError { .damaged(path, "it is missing or empty") }
+}
