@@ -4,6 +4,7 @@ import Fuzzing
 import Processes
 import Randomness
 import RESP
+import Synchronization
 import Testing
 
 extension ClusterTests {
@@ -36,6 +37,53 @@ extension ClusterTests {
                 }
                 try checked.recover()
             }
+        }
+
+        /// What `make test` tries of all files' damages: one for each way in which a node or a tool can react.
+        private static let usualDamages = [
+            "1 stopped a/ledger.sqlite: missing", "1 killed a/ledger.sqlite: a bit of log_segments.position", "1 killed a: missing",
+            "1 killed a/ledger.sqlite-wal: missing", "1 stopped a/table-000001.sqlite: older", "1 killed cluster.map/copy.json: bit",
+            "1 killed a/table-000001.sqlite: a bit of key_values.value", "1 killed b/table-000001.sqlite: a bit of state.applied_up_to",
+            "3 killed a/ledger.sqlite: a bit of log_segments.position", "3 killed a/table-000001.sqlite: a bit of key_values.value",
+            "1 plain backup.json: bit", "1 plain a.sqlite: older", ".jsonl: bit",
+        ]
+
+        /// `DECREE_DAMAGES` asks for all damages, and `DECREE_DAMAGED` for those whose names match a pattern.
+        @Test(
+            .timeLimit(.minutes(120)), arguments: [(1, ["killed", "stopped"]), (3, ["killed", "stopped"]), (1, ["plain", "followed"])])
+        func damageToAnyFileIsMendedOrNamed(nodeCount: Int, folders: [String]) async throws {
+            try await withCluster(try Specimen.cluster(nodeCount: nodeCount)) { origin in
+                let specimen = try Specimen(origin, withBackups: folders[0] == "plain")
+                let all = try folders.flatMap { folder in try Self.damages(of: specimen, folder).map { (folder: folder, damage: $0) } }
+                print("\(all.count) damages of \(folders) with \(nodeCount) nodes: DECREE_SEED=\(TestSeeds.first)")
+                let open = Mutex(all[...])
+                // A trial mostly waits for timers.
+                DispatchQueue.concurrentPerform(iterations: 2) { _ in
+                    while let (folder, damage) = open.withLock({ $0.popFirst() }) {
+                        guard let cluster = try? Specimen.cluster(nodeCount: nodeCount) else { return origin.fail("no directory") }
+                        do { try DamageTrial(cluster: cluster, specimen: specimen, folder: folder, damage: damage).run() } catch {
+                            cluster.fail("\(error)")
+                        }
+                        cluster.expect(cluster.crashLines().isEmpty, "\(cluster.crashLines())")
+                        for finding in cluster.close() {
+                            origin.fail("\(nodeCount) \(folder) \(damage), in \(cluster.directory): \(finding.text)", finding.location)
+                        }
+                    }
+                }
+            }
+        }
+
+        private static func damages(of specimen: Specimen, _ folder: String) throws -> [FileDamage] {
+            let environment = ProcessInfo.processInfo.environment
+            let usual = environment["DECREE_DAMAGES"] == nil ? usualDamages.joined(separator: "|") : ""
+            let pattern = try Regex(environment["DECREE_DAMAGED"] ?? usual)
+            let node = ["plain", "followed"].contains(folder) ? nil : "dc\(specimen.nodeCount)"
+            let all = try FileDamage.all(
+                in: "\(specimen.directory)/\(folder)/\(node ?? ".")", older: "\(specimen.directory)/older/\(node ?? folder)",
+                seed: TestSeeds.first)
+            // A stopped node differs from a killed one only in its databases' write-ahead logs.
+            return all.filter { folder != "stopped" || $0.path.hasSuffix(".sqlite") && [.missing, .empty, .older].contains($0.kind) }
+                .filter { "\(specimen.nodeCount) \(folder) \($0)".contains(pattern) }
         }
 
         @Test(.timeLimit(.minutes(5))) func aReplacementSurvivesKillsOfEitherEnd() async throws {

@@ -1,0 +1,190 @@
+import Foundation
+import Processes
+import RESP
+import Testing
+
+/// Damages a copy of a specimen, and runs every tool and two starts on it. Each gives the acknowledged data, or fails with the cause and
+/// with advice, which the trial follows.
+struct DamageTrial {
+    let cluster: Cluster
+    let specimen: Specimen
+    /// The specimen's folder.
+    let folder: String
+    let damage: FileDamage
+
+    private var victim: Cluster.Node { cluster.nodes[cluster.nodes.count - 1] }
+    private var isAlone: Bool { cluster.nodes.count == 1 }
+    private var isBackup: Bool { ["plain", "followed"].contains(folder) }
+    private var target: String { isBackup ? "\(cluster.directory)/\(folder)" : cluster.data(of: victim) }
+
+    /// The damage that one node's files can't reveal: docs/damage.md, "What can't be known".
+    private var mayGoUnnoticed: Bool {
+        switch (damage.path.split(separator: "/").dropFirst().last, damage.kind) {
+        case (nil, .older): !isBackup
+        case ("ledger.sqlite-wal", .older), ("ledger.sqlite-wal", .empty): true
+        default: false
+        }
+    }
+
+    func run() throws {
+        try layOut()
+        let verdict = try decree("verify", target)
+        if folder != "followed" { expectRows(try decree("sql", target, Specimen.query), mayBeOlder: mayGoUnnoticed) }
+        let isRestored = try restore()
+        cluster.expect(isRestored || !verdict.isDone, "verify passes what restore refuses: \(verdict.output)")
+        guard !isBackup else { return }
+        try startTwice(isVerified: verdict.isDone)
+        try recover()
+    }
+
+    private func layOut() throws {
+        for node in cluster.nodes { cluster.process(node)?.killAndWait() }
+        let source = "\(specimen.directory)/\(folder)"
+        try cluster.script("rm -rf dc?; cp -a \(source)\(isBackup ? "" : "/*") .", says: "")
+        try damage.apply(in: target, older: "\(specimen.directory)/older/\(isBackup ? folder : victim.name)")
+    }
+
+    // MARK: Tools
+
+    /// A failure has to be an orderly one.
+    private func decree(_ words: String..., and more: [String] = []) throws -> (isDone: Bool, output: String) {
+        let (ending, output) = try Program.run([DecreeExecutable.path] + words + more, seconds: 120)
+        cluster.expect([0, 69, 74, 78].contains { ending == .exited($0) }, "decree \(words[0]) ends with \(ending): \(output)")
+        return (ending == .exited(0), output)
+    }
+
+    private func expectCause(in output: String) {
+        let shard = damage.path.prefix { $0 != "/" }
+        cluster.expect(output.contains(isBackup ? target : "\(target)/\(shard)") || output.contains(" of \(shard)"), "no cause: \(output)")
+    }
+
+    private func expectRows(_ answer: (isDone: Bool, output: String), mayBeOlder: Bool, from source: String = "sql") {
+        guard answer.isDone else { return expectCause(in: answer.output) }
+        let rows = answer.output.split(separator: "\n").filter { $0.contains("|") }.map { $0 + "\n" }.joined()
+        cluster.expect(rows == Specimen.rows || mayBeOlder, "\(source) has other rows: \(answer.output.replacing(/v{9,}/, with: "v…"))")
+    }
+
+    /// Returns false if the restore refuses the damage.
+    private func restore() throws -> Bool {
+        let out = cluster.directory + "/restored"
+        let sources = (isBackup ? [target] : cluster.nodes.map(cluster.data)).flatMap { ["--from", $0] }
+        let options = sources + ["--config", cluster.configuration, "--out", out]
+        let first = try decree("restore", and: options)
+        // A followed backup that ends early looks like a copy that was made early, and the restore says how far it reaches.
+        var mayBeOlder = mayGoUnnoticed && isAlone || folder == "followed" && damage.kind != .bit && first.output.contains("before 2")
+        if !first.isDone {
+            expectCause(in: first.output)
+            guard first.output.contains("--salvage") else { return false }
+            cluster.expect(isAlone, "two sound replicas are not enough: \(first.output)")
+            let second = try decree("restore", "--salvage", and: options)
+            let isTableGone = damage.path.hasPrefix("a/table") && [.missing, .empty].contains(damage.kind)
+            guard second.isDone else {
+                cluster.expect(isTableGone || "\(damage)".contains("key_transfers"), "nothing is salvaged: \(second.output)")
+                return false
+            }
+            cluster.expect(second.output.contains("WRITES MAY BE MISSING"), "a salvage does not warn: \(second.output)")
+            let rows = try decree("sql", out, Specimen.query).output
+            cluster.expect(isTableGone || rows.contains("a:ttl|kept"), "a salvage drops a sound key: \(second.output)")
+            mayBeOlder = !isAllLeft
+        }
+        expectRows(try decree("sql", out, Specimen.query), mayBeOlder: mayBeOlder, from: "the restore")
+        let users = (try? String(contentsOfFile: out + "/users.json", encoding: .utf8)) ?? ""
+        cluster.expect(users.contains("second") || mayBeOlder || losesUsers, "the restore lacks a user: \(first.output)")
+        return first.isDone
+    }
+
+    /// Whether table and log still have every write.
+    private var isAllLeft: Bool {
+        guard damage.path.hasSuffix("ledger.sqlite") else { return false }
+        if case .value(let table, _) = damage.kind { return table != "log_rows" }
+        return folder == "stopped"
+    }
+
+    /// A single node has its users only in this folder.
+    private var losesUsers: Bool { damage.path == "cluster.map" }
+
+    /// The other nodes are lost before the victim can heal.
+    private func recover() throws {
+        if !isAlone {
+            try layOut()
+            try cluster.start(victim)
+        }
+        cluster.expect(Deadline(60).wait { cluster.status(victim) != nil || hasEnded }, "it neither starts nor ends")
+        guard !hasEnded else { return }
+        let command = try ChildProcess(
+            [DecreeExecutable.path, "recover", "--endpoint", "\(victim.client)", "--lost", "dc1,dc2"],
+            standardError: cluster.directory + "/recover.log")
+        defer { command.killAndWait() }
+        cluster.expect(Deadline(120).wait { command.poll() != nil || hasEnded }, "recover does not end")
+        guard command.poll() == .exited(0) else { return }
+        cluster.expect(!isAlone, "a single node is recovered")
+        expectRows((true, awaitRows() ?? "none"), mayBeOlder: mayGoUnnoticed, from: "the recovered node")
+    }
+
+    // MARK: Starts
+
+    private var hasEnded: Bool { cluster.process(victim)?.poll() != nil }
+
+    /// Nil if the victim ends instead.
+    private func awaitRows() -> String? {
+        var rows: String?
+        let isSettled = Deadline(60).wait {
+            rows = Specimen.rows(at: victim, withUsers: !losesUsers)
+            return rows != nil || hasEnded
+        }
+        cluster.expect(isSettled, "it neither serves nor ends:\n\(cluster.lastLines(victim, 6))")
+        return rows
+    }
+
+    private func startTwice(isVerified: Bool) throws {
+        let files = cluster.databases(of: victim)
+        for node in cluster.nodes.dropLast() { try cluster.start(node) }
+        let serves = try [start(), start()]
+        if !serves[1] {
+            let reason = cluster.lastLines(victim, 1)
+            expectCause(in: reason)
+            cluster.expect(!isVerified, "verify passes what a start refuses: \(reason)")
+            cluster.expect(Set(files).isSubset(of: cluster.databases(of: victim)), "a start that refuses has deleted some of \(files)")
+            guard try follow(reason) else { return }
+        }
+        guard !isAlone else { return }
+        // Only an older copy needs an operator.
+        let votes = try Deadline(120).wait {
+            if hasEnded { _ = try start() }
+            guard let status = cluster.status(victim), let map = status.map?.replica else { return false }
+            let older = status.shards.filter { $0.olderCopy != nil }.map(\.name) + (map.olderCopy == nil ? [] : ["cluster.map/replica"])
+            if let name = older.first {
+                cluster.kill([victim])
+                rename("\(target)/\(name)", "\(cluster.directory)/kept.\(UUID())")
+            }
+            return status.votesEverywhere
+        }
+        cluster.expect(votes, "it does not vote again:\n\(cluster.lastLines(victim, 6))")
+    }
+
+    /// Returns whether the victim serves. A supervisor starts a node again that has given up its table.
+    private func start(mayRetry: Bool = true) throws -> Bool {
+        cluster.process(victim)?.killAndWait()
+        try cluster.start(victim)
+        guard let rows = awaitRows() else {
+            return try mayRetry && cluster.lastLines(victim, 3).contains(" critical ") && start(mayRetry: false)
+        }
+        expectRows((true, rows), mayBeOlder: mayGoUnnoticed && isAlone, from: "a start")
+        return true
+    }
+
+    /// Follows the advice of a refused start. Returns whether the victim then serves all keys.
+    private func follow(_ advice: String) throws -> Bool {
+        if advice.contains("rename it") {
+            rename("\(target)/\(damage.path)", "\(target)/\(damage.path).damaged")
+            cluster.expect(try start(), "the advice does not help: \(advice)")
+            return true
+        }
+        cluster.expect(isAlone && advice.contains("restore a backup"), "no way out: \(advice)")
+        guard let mark = advice.firstMatch(of: /delete (\S+)$/)?.1 else { return false }
+        unlink(String(mark))
+        try cluster.start(victim)
+        cluster.expect(awaitRows()?.contains(":last|3") == true, "the other shard is not served after: \(advice)")
+        return false
+    }
+}
