@@ -43,7 +43,33 @@ package struct OutputFile: ~Copyable {
         try Self.syncDirectory(of: path)
     }
 
-    private static func syncDirectory(of path: String) throws(ExitFailure) {
+    /// Finishes two files that belong together. Both are durable before either gets its name, and no sync lies between the two renames.
+    package consuming func finish(before other: consuming OutputFile) throws(ExitFailure) {
+        let files: [(descriptor: Int32, part: String, path: String)] = [
+            (descriptor, partPath, path), (other.descriptor, other.partPath, other.path),
+        ]
+        for file in files where fsync(file.descriptor) != 0 { throw Self.failure("sync", file.part) }
+        for file in files where rename(file.part, file.path) != 0 { throw Self.failure("rename", file.part) }
+        try Self.syncDirectory(of: path)
+        try Self.syncDirectory(of: other.path)
+    }
+
+    /// Makes a directory and those above it, as far as they are missing. The new names are durable on return.
+    package static func makeDirectories(_ path: String) throws(ExitFailure) {
+        for name in path.split(separator: "/") {
+            let directory = String(path[..<name.endIndex])
+            guard access(directory, F_OK) != 0 else { continue }
+            guard mkdir(directory, 0o777) == 0 || errno == EEXIST else { throw failure("make", directory) }
+            try syncName(ofDirectory: directory)
+        }
+    }
+
+    /// Makes the name of a new directory durable. A parent that this user may not read can't be synced.
+    package static func syncName(ofDirectory path: String) throws(ExitFailure) {
+        if access(path + "/..", R_OK) == 0 { try syncDirectory(of: path + "/../") }
+    }
+
+    package static func syncDirectory(of path: String) throws(ExitFailure) {
         let directory = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
         let descriptor = open(directory.isEmpty ? "/" : directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw failure("open", directory) }

@@ -92,15 +92,7 @@ struct ReportOptions: ParsableArguments {
     }
 
     func write(json jsonText: @autoclosure () throws -> String, html htmlText: @autoclosure () -> String) throws {
-        if let json { try write(jsonText(), to: json) }
-        if let html { try write(htmlText(), to: html) }
-    }
-
-    private func write(_ text: String, to path: String) throws {
-        do {
-            try text.write(toFile: path, atomically: true, encoding: .utf8)
-        } catch {
-            throw ExitFailure.inputOutput("can't write \(path): \(error.localizedDescription)")
-        }
+        if let json { try OutputFile.write(jsonText(), to: json) }
+        if let html { try OutputFile.write(htmlText(), to: html) }
     }
 }

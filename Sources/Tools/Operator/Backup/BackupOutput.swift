@@ -23,6 +23,7 @@ enum BackupOutput {
     private static func write(directory: String, _ fill: (String) throws -> Void) throws {
         let isNew: Bool = mkdir(directory, 0o755) == 0
         guard isNew || errno == EEXIST else { throw OutputFile.failure("make", directory) }
+        if isNew { try OutputFile.syncName(ofDirectory: directory) }
         let lock: Int32 = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard lock >= 0 else { throw errno == ENOTDIR ? taken(directory) : OutputFile.failure("open", directory) }
         defer { close(lock) }

@@ -36,7 +36,7 @@ package struct JoinedCluster {
         _ = try LoginPreview(try checked(text), configurationPath: path, directory: directory)
         guard text != (try? FileText.read(path)) else { return }
         let folder = (path as NSString).deletingLastPathComponent
-        if !folder.isEmpty { try? FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true) }
+        try OutputFile.makeDirectories(folder)
         let file = try OutputFile(path)
         try file.write(Array(text.utf8))
         try file.finish()

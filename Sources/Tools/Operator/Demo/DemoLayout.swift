@@ -31,12 +31,8 @@ struct DemoLayout {
         try checkPort(port, in: path)
         try checkPorts()
         guard text != former else { return }
-        do {
-            try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
-            try text.write(toFile: path, atomically: true, encoding: .utf8)
-        } catch {
-            throw ExitFailure.inputOutput("can't write \(path): \(error.localizedDescription)")
-        }
+        try OutputFile.makeDirectories(directory)
+        try OutputFile.write(text, to: path)
     }
 
     private func checkPort(_ port: Int, in path: String) throws(ExitFailure) {

@@ -23,9 +23,7 @@ package struct CertificateFolder {
         guard client != "authority", cluster.node(named: "authority") == nil else {
             throw .configuration("authority.pem and authority.key are the files of the cluster's authority: choose another name")
         }
-        do { try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true) } catch {
-            throw .inputOutput("\(path) can't be made: \(String(cString: strerror(errno)))")
-        }
+        try OutputFile.makeDirectories(path)
         do {
             let maker = try authority(cluster.name)
             if let client {
@@ -62,14 +60,16 @@ package struct CertificateFolder {
             CertificateMaker.Pair(certificate: try String(contentsOfFile: certificatePath, encoding: .utf8), key: key), now: Date())
     }
 
-    /// Only the owner may read the key. Each file is replaced atomically.
-    private func write(_ pair: CertificateMaker.Pair, _ name: String) throws {
-        for (suffix, text, mode) in [("key", pair.key, 0o600), ("pem", pair.certificate, 0o644)] {
-            let (path, draft) = ("\(self.path)/\(name).\(suffix)", "\(self.path)/.\(name).\(suffix).new")
-            unlink(draft)
-            guard FileManager.default.createFile(atPath: draft, contents: Data(text.utf8), attributes: [.posixPermissions: mode]),
-                rename(draft, path) == 0
-            else { throw ExitFailure.inputOutput("\(path) can't be written: \(String(cString: strerror(errno)))") }
-        }
+    /// Only the owner may read the key. The certificate comes last, since an authority counts as made once it has one.
+    private func write(_ pair: CertificateMaker.Pair, _ name: String) throws(ExitFailure) {
+        // A leftover file would keep its mode.
+        unlink("\(path)/\(name).key.part")
+        let key = try OutputFile("\(path)/\(name).key", mode: 0o600)
+        let certificate = try OutputFile("\(path)/\(name).pem")
+        // A node may run as another user, whatever this one's umask is.
+        chmod("\(path)/\(name).pem.part", 0o644)
+        try key.write(Array(pair.key.utf8))
+        try certificate.write(Array(pair.certificate.utf8))
+        try key.finish(before: certificate)
     }
 }

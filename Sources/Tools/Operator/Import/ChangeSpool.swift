@@ -51,6 +51,8 @@ final class ChangeSpool: Sendable {
     private static func opened(_ start: Int, in folder: String) throws(ExitFailure) -> Int32 {
         let descriptor: Int32 = open(path(start, in: folder), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw OutputFile.failure("open", path(start, in: folder)) }
+        // A later file must not outlive this one's name.
+        try OutputFile.syncDirectory(of: path(start, in: folder))
         return descriptor
     }
 

@@ -30,6 +30,7 @@ final class ImportFolder {
     init(_ path: String) throws(ExitFailure) {
         self.path = path
         guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw OutputFile.failure("make", path) }
+        try OutputFile.syncName(ofDirectory: path)
     }
 
     deinit { for descriptor in [lock, request] where descriptor >= 0 { close(descriptor) } }

@@ -43,7 +43,7 @@ package struct SingleNode {
         let file: ParsedFile = try SingleNodeFile.changed(try SingleNodeFile.first(of: node), by: settings, path: path)
         try checkLogin(file.cluster, at: file.cluster.nodes[0].client, followsOptions: true)
         try checkPorts(of: file.cluster.nodes[0])
-        try? FileManager.default.createDirectory(atPath: node.directory, withIntermediateDirectories: true)
+        try OutputFile.makeDirectories(node.directory)
         try OutputFile.write(file.text, to: path)
     }
 
