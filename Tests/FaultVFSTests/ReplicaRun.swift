@@ -56,6 +56,9 @@ final class Reports: Sendable {
         var notices: [String] = []
         var stalls: [StorageStall] = []
         var room: [Bool] = []
+        var offers: [SnapshotOffer?] = []
+        var shortages: [DiskShortage] = []
+        var refusals: [String] = []
         var appliedUpTo = Slot.none
         var durableUpTo = Slot.none
     }
@@ -74,8 +77,11 @@ final class Reports: Sendable {
                     case .roomChanged(let hasRoom): seen.room.append(hasRoom)
                     case .applied(let slot, _): seen.appliedUpTo = slot
                     case .tableDurable(let slot): seen.durableUpTo = slot
-                    case .readsDropped, .expiry, .hashed, .rowsHashed, .snapshotOffered, .snapshotRead, .snapshotStored,
-                        .snapshotInstalled, .snapshotRefused, .jobDone, .longAnswer, .answeredLate, .wantsStep, .parts:
+                    case .snapshotOffered(let offer): seen.offers.append(offer)
+                    case .snapshotLacksRoom(let shortage): seen.shortages.append(shortage)
+                    case .snapshotRefused(_, let reason): seen.refusals.append(reason)
+                    case .readsDropped, .expiry, .hashed, .rowsHashed, .snapshotSealed, .snapshotRead, .snapshotStored,
+                        .snapshotInstalled, .jobDone, .longAnswer, .answeredLate, .wantsStep, .parts:
                         break
                     case .answers(let answers): seen.outcomes += answers
                     }

@@ -174,7 +174,8 @@ import Testing
         replica = try open()
         setFree(30_000)
         replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
-        #expect(reports.seen.notices.count == 1 && reports.seen.notices[0].hasPrefix("no snapshot could be made: "))
+        #expect(reports.seen.offers == [nil])
+        #expect(reports.seen.shortages.count == 1)
         #expect(reports.seen.failures.isEmpty)
         replica.close()
     }

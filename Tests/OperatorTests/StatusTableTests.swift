@@ -44,6 +44,14 @@ import Testing
         #"{ "name": "dc\#(number)", "datacenter": "Datacenter\#(number)", "client": "h:\#(number)", \#(rest) }"#
     }
 
+    @Test(arguments: [("", "make"), (#""fetching": { "slot": 9, "storedBytes": 0, "byteCount": 9 },"#, "receive")])
+    func aDiskWithoutRoomForASnapshotIsNamedWithWhatItLacks(fetching: String, verb: String) throws {
+        let fields = #""boot": 1, \#(fetching) "snapshotLacks": { "bytes": 5242880, "inodes": 0 }"#
+        let status = status(of: "dc1", peer: "dc2", role: "follower", applied: 1).replacing(#""boot": 1"#, with: fields)
+        let findings = ClusterDiagnosis(try cluster([answer(1, #""status": \#(status)"#)])).findingsBesideTable
+        #expect(findings.map(\.text).contains("dc1 needs 5 MiB more room on its disk to \(verb) a snapshot of shard1."))
+    }
+
     @Test func thePictureShowsLeadersLagAndWhoIsDown() throws {
         let cluster = try cluster([
             answer(1, #""status": \#(status(of: "dc1", peer: "dc2", role: "leader", applied: 12))"#),

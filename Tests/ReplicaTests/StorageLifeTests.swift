@@ -118,6 +118,39 @@ struct StorageLifeTests {
         #expect(read == .refused("ERR the snapshot at slot 8 is not kept any more: make a new one"))
     }
 
+    @Test func aBackupLearnsHowMuchRoomIsLacking() throws {
+        let shard = try LoneShard()
+        var made: AdministrationReply?
+        shard.server.administer(.makeSnapshot) { made = $0 }
+        shard.tell(.snapshotLacksRoom(DiskShortage(bytes: 3 << 20 + 1)))
+        shard.tell(.snapshotOffered(nil))
+        #expect(made == .refused("UNAVAILABLE this node needs 4 MiB more room on its disk to make a snapshot of shard1"))
+    }
+
+    @Test func aShortageIsLoggedOnceAndReportedWhileItRecurs() throws {
+        let shard = try LoneShard()
+        let shortage = DiskShortage(bytes: 1)
+        for _ in 0..<20 { shard.tell(.snapshotLacksRoom(shortage)) }
+        #expect(shard.problems == [.snapshotLacksRoom(shortage)])
+        #expect(shard.server.report.snapshotShortage == shortage)
+        shard.run(for: .milliseconds(30_000))
+        #expect(shard.server.report.snapshotShortage == nil)
+    }
+
+    @Test func peersAreAskedForTheirHashesBeforeASnapshotIsFinished() throws {
+        let shard = try LoneShard(nodes: 3, awaiting: Slot(5))
+        let members = shard.server.report.members
+        shard.tell(
+            .snapshotInstalled(
+                InstalledSnapshot(
+                    slot: Slot(9), appliedUpTo: Slot(9), stamp: Stamp(rawValue: 1),
+                    configurations: [ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: members))],
+                    settings: [ChosenSettings(slot: Slot(1), settings: ReplicatedSettings(level: .newest, alpha: 64))],
+                    membership: Membership(stage: .bootstrapped, genesis: members))))
+        shard.tell(.snapshotSealed(Slot(9)))
+        #expect(shard.sent.filter { $0.message == .rowsHashWanted(slot: 9) }.map(\.to.rawValue) == [2, 3])
+    }
+
     @Test func administratorsWaitInABoundedQueue() throws {
         let shard = try LoneShard()
         var replies: [AdministrationReply] = []

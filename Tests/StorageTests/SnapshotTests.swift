@@ -255,6 +255,64 @@ import Testing
         #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.sound])
     }
 
+    /// Another process writes the byte, because closing a table's file here would release SQLite's locks on it.
+    private func spoil(_ path: String) throws {
+        let script = #"printf X | dd of="$0" bs=1 conv=notrunc seek=$(grep -abo value7 "$0" | head -1 | cut -d: -f1)"#
+        try run("/bin/sh", ["-c", script, path])
+    }
+
+    @Test(arguments: [false, true]) func aSnapshotThatIsDamagedWhileTheNodeRunsIsNotOfferedAgain(isFresh: Bool) throws {
+        let recorder = Recorder()
+        let replica = try filled(source, through: 20, recorder)
+        defer { replica.close() }
+        replica.snapshots.offer(atLeast: Slot(1), isFresh: false)
+        replica.snapshots.judge(Slot(20), .isRight)
+        try spoil(source.path + "/snapshots/20.sqlite")
+        replica.snapshots.offer(atLeast: Slot(1), isFresh: isFresh)
+        let offer = try #require(recorder.seen.offers.last.flatMap { $0 })
+        #expect(Checksum.of(try piece(replica, recorder, offer, 0).bytes) == offer.hash)
+        #expect(recorder.seen.notices.contains { $0.contains("20.sqlite is not what was written") })
+    }
+
+    @Test(arguments: ["rm", "truncate -s 100"]) func aSnapshotThatIsLostInTransferEndsOnlyTheTransfer(command: String) throws {
+        let recorder = Recorder()
+        let replica = try filled(source, through: 20, recorder)
+        defer { replica.close() }
+        replica.snapshots.offer(atLeast: Slot(1), isFresh: false)
+        try run("/bin/sh", ["-c", command + #" "$0""#, source.path + "/snapshots/20.sqlite"])
+        replica.snapshots.read(SnapshotPiece(token: 1, slot: Slot(20), offset: 0))
+        #expect(recorder.seen.chunks == [nil])
+        #expect(recorder.seen.failures == [])
+    }
+
+    @Test func damageThatWasCopiedFromTheTableIsSentOnlyOnce() throws {
+        try filled(source, through: 20, Recorder()).close()
+        try spoil(source.tablePath())
+        let recorder = Recorder()
+        let replica = try source.open(recorder)
+        defer { replica.close() }
+        replica.snapshots.offer(atLeast: Slot(1), isFresh: false)
+        replica.snapshots.judge(Slot(20), .isRight)
+        replica.snapshots.read(SnapshotPiece(token: 1, slot: Slot(20), offset: 0))
+        for _ in 0..<2 { replica.snapshots.offer(atLeast: Slot(1), isFresh: false) }
+        #expect(recorder.seen.offers.map { $0?.slot } == [Slot(20), nil, nil])
+        #expect(recorder.seen.notices.count { $0.contains("the table has the same damage") } == 1)
+    }
+
+    @Test func aSnapshotStandsAtTheSlotThatWasAnnounced() throws {
+        let recorder = Recorder()
+        let replica = try filled(source, through: 20, recorder, value: String(repeating: "v", count: 150_000))
+        defer { replica.close() }
+        source.executor.runDelayed()
+        let next = set(21, "key2", "changed")
+        replica.ledger.commit(LedgerWrite(number: 2, entries: [next], chosenUpTo: Slot(21)))
+        replica.table.apply([next])
+        replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
+        #expect(recorder.seen.sealed == [Slot(21)])
+        #expect(try shell(source.path + "/snapshots/21.sqlite", "SELECT value FROM keys WHERE key = 'key2'") == "changed")
+        #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.sound])
+    }
+
     @Test func aCheckpointSaysWhatTheTableHoldsDurably() throws {
         let recorder = Recorder()
         let replica = try filled(source, through: 20, recorder)

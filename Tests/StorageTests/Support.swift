@@ -60,6 +60,7 @@ final class Recorder: Sendable {
         var room: [Bool] = []
         var compactedUpTo: [Slot] = []
         var durableUpTo: [Slot] = []
+        var sealed: [Slot] = []
         var offers: [SnapshotOffer?] = []
         var chunks: [SnapshotChunk?] = []
         var storedUpTo: [UInt64] = []
@@ -96,13 +97,14 @@ final class Recorder: Sendable {
                     case .readsDropped(let count): seen.droppedReadCount += count
                     case .expiry(let expiry): seen.expiries.append(expiry)
                     case .tableDurable(let upTo): seen.durableUpTo.append(upTo)
+                    case .snapshotSealed(let slot): seen.sealed.append(slot)
                     case .snapshotOffered(let offer): seen.offers.append(offer)
                     case .snapshotRead(_, let chunk): seen.chunks.append(chunk)
                     case .snapshotStored(_, let upTo): seen.storedUpTo.append(upTo)
                     case .snapshotInstalled(let installed): seen.installed.append(installed)
                     case .snapshotRefused(_, let line): seen.refusals.append(line)
                     case .longAnswer(_, _, let outcome): seen.longAnswers.append(outcome)
-                    case .jobDone, .answeredLate, .wantsStep, .parts: break
+                    case .jobDone, .answeredLate, .wantsStep, .parts, .snapshotLacksRoom: break
                     }
                 }
                 if case .ledgerCommitted = event { self.receipt.signal() }

@@ -58,11 +58,13 @@ struct UnhashedRowsTests {
             expected.append(hash(of: reference.rows))
             if number % 4 == 1 { replica.snapshots.offer(atLeast: slotted.slot, isFresh: true) }
             if number == 5 { replica.table.hashRows(at: Slot(3)) }
+            // A replica that lags is asked before it has the slot.
+            if number == 5 { replica.table.hashRows(at: Slot(7)) }
         }
         for number in UInt64(1)...41 { replica.table.hashRows(at: Slot(number)) }
         let found = recorder.seen.rowsHashes.suffix(41).map { $0?.value }
         #expect(found[3] == nil, "the memory for strings has a bound")
-        for number in [3, 5, 9, 39, 40] { #expect(found[number - 1] == expected[number - 1], "slot \(number)") }
+        for number in [3, 5, 7, 9, 39, 40] { #expect(found[number - 1] == expected[number - 1], "slot \(number)") }
         #expect(zip(found, expected).allSatisfy { $0 == nil || $0 == $1 })
     }
 

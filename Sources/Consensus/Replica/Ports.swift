@@ -144,7 +144,7 @@ package struct TableExpiry: Hashable, Sendable {
 /// table's own, in small steps, so that neither applying nor reading waits for long.
 package protocol SnapshotPort: AnyObject {
     /// Offers the newest snapshot at `atLeast` or above. Makes one now if there is none, or if `isFresh`. Answered by `snapshotOffered` once
-    /// the snapshot is complete, with nil if none can be made (the table is below `atLeast`).
+    /// the snapshot is complete, with nil if none can be made (the table is below `atLeast`, or the disk lacks room).
     func offer(atLeast: Slot, isFresh: Bool)
     /// Reads a piece of a snapshot that was offered; answered by `snapshotRead`, with nil if the snapshot is not kept any more.
     func read(_ request: SnapshotPiece)
@@ -286,13 +286,17 @@ package enum StorageEvent: Sendable {
     case tableDurable(upTo: Slot)
     /// The free disk space has fallen below the reserve, or is above it again.
     case roomChanged(hasRoom: Bool)
+    /// The snapshot that is being made will stand at this slot, which the table has just applied.
+    case snapshotSealed(Slot)
+    /// A snapshot is not made, and `snapshotOffered` follows. Or a peer's snapshot waits to be stored, and this event repeats.
+    case snapshotLacksRoom(DiskShortage)
     case snapshotOffered(SnapshotOffer?)
     case snapshotRead(SnapshotPiece, SnapshotChunk?)
     /// All bytes before `upTo` are stored, and an interrupted transfer of this snapshot continues there. After a restart it continues from
     /// the last sync, which is at most 4 MiB earlier.
     case snapshotStored(slot: Slot, upTo: UInt64)
     case snapshotInstalled(InstalledSnapshot)
-    /// A received snapshot was unusable and has been deleted. The text is for an operator.
+    /// A received snapshot was unusable, or its transfer was abandoned, and it has been deleted. The text is for an operator.
     case snapshotRefused(slot: Slot, String)
 }
 

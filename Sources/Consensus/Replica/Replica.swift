@@ -436,7 +436,9 @@ final class Replica {
             steps.isWanted = isWanted
             timing.requestIteration()
         case .parts: retryLocked()
-        case .hashed, .rowsHashed, .tableDurable, .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused, .jobDone: break
+        case .hashed, .rowsHashed, .tableDurable, .snapshotSealed, .snapshotLacksRoom, .snapshotOffered, .snapshotRead, .snapshotStored,
+            .snapshotRefused, .jobDone:
+            break
         }
     }
 

@@ -78,7 +78,7 @@ final class ReplicaLog {
         case .ledgerEntries(let read, let rows):
             catchUpCost.read(rows.entries)
             localReads.removeValue(forKey: read.token)?(rows.entries)
-        case .snapshotOffered(let offer?): catchUpCost.made(offer)
+        case .snapshotOffered(let offer): catchUpCost.made(offer)
         case .snapshotInstalled(let snapshot):
             compactedUpTo = max(compactedUpTo, snapshot.slot)
             syncedChosenUpTo = max(syncedChosenUpTo, snapshot.appliedUpTo)

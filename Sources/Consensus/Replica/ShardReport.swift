@@ -60,6 +60,8 @@ package struct ShardReport: Hashable, Sendable {
     package let fetching: SnapshotFetch.Progress?
     /// The last snapshot that was made or offered here since the process started.
     package let newestSnapshot: SnapshotOffer?
+    /// What the disk has lately lacked to make or receive a snapshot.
+    package let snapshotShortage: DiskShortage?
     /// What a leader knows about the other replicas.
     package let peers: [PeerProgress]
     package let level: FeatureLevel
@@ -116,6 +118,7 @@ package struct ShardReport: Hashable, Sendable {
         let isAwaiting = group.awaitsSnapshot != nil
         fetching = snapshots.progress ?? (isAwaiting ? SnapshotFetch.Progress.none : nil)
         newestSnapshot = snapshots.newest
+        snapshotShortage = snapshots.shortage
         let isRecent: Bool = role == .leader || staleness.map { $0 < .milliseconds(10_000) } ?? false
         clockLeadMilliseconds = isRecent && !replica.isWitness && !isAwaiting ? replica.expiry.leadMilliseconds : nil
         peers = group.peerProgress
@@ -133,6 +136,7 @@ package enum ShardProblem: Hashable, Sendable {
     /// Other replicas had other rows at the slot of a snapshot of this replica's table.
     case snapshotContradicted(Slot, byQuorum: Bool)
     case snapshotRefused(Slot, String)
+    case snapshotLacksRoom(DiskShortage)
     /// A node needs a snapshot, and its program can't read those of this node.
     case tooOldForSnapshot(NodeID)
     /// The shard's time is ahead of a quorum's wall clocks.

@@ -204,7 +204,8 @@ package final class ShardServer: CommandExecutor {
         replica.completed(event)
         carryOutRequests()
         switch event {
-        case .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused: snapshots.completed(event)
+        case .snapshotSealed, .snapshotLacksRoom, .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused:
+            snapshots.completed(event)
         case .jobDone:
             if localProcedures?.finishJob() != true { proposals.procedures?.jobDone() }
             carryOutRequests()

@@ -108,7 +108,7 @@ package struct AwaitedCompletions: Hashable, Sendable {
         case .applied: applied
         case .ledgerEntries, .hashed, .rowsHashed, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep, .parts,
             .expiry, .tableDurable, .roomChanged,
-            .snapshotOffered,
+            .snapshotSealed, .snapshotLacksRoom, .snapshotOffered,
             .snapshotRead, .snapshotStored, .snapshotInstalled, .snapshotRefused, .jobDone:
             true
         }

@@ -26,6 +26,8 @@ package struct Backup: ~Copyable {
         sqlite3_backup_finish(pointer)
     }
 
+    package var copiedPages: Int { Int(sqlite3_backup_pagecount(pointer) - sqlite3_backup_remaining(pointer)) }
+
     /// Copies at most `pages` more pages. Returns true once all are copied. Throws `busy` if the source's connection is in a write transaction.
     package borrowing func step(pages: Int) throws(SQLiteError) -> Bool {
         switch sqlite3_backup_step(pointer, Int32(pages)) {

@@ -62,6 +62,9 @@ package struct SQLiteError: Error, Hashable, Sendable, CustomStringConvertible {
         SQLiteError(code: SQLITE_CORRUPT, message: "the row with id \(id) of \(table) is not there")
     }
 
+    /// SQLite retries a file that it can't create for reading only, and so loses the cause.
+    package var mayBeFailedCreation: Bool { code & 0xFF == SQLITE_CANTOPEN || code & 0xFF == SQLITE_READONLY }
+
     package var kind: Kind {
         switch code & 0xFF {
         case SQLITE_BUSY, SQLITE_LOCKED: .busy

@@ -77,6 +77,9 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         case .corrupt:
             let advice = path.hasSuffix("ledger.sqlite") ? "; " + Self.mustNotVote(path) : ""
             self.init(.damaged, "\(path) is damaged: \(error)\(advice)")
+        // The failed connection has deleted the companion files that it could make, so a few inodes may be free again.
+        case .inputOutput where error.mayBeFailedCreation && FileSystem().freeInodes(in: FileSystem.parent(of: path)) ?? .max < 4:
+            self.init(.full, "\(path): the disk has no room for more files (inodes); delete other files there and try again")
         case .inputOutput: self.init(.inputOutput, "\(path): \(error); check the disk and the file's permissions, then start again")
         case .other: self.init(.other, "\(path): \(error)")
         }

@@ -33,19 +33,23 @@ final class BackupRequests {
     private var logIsBusy: AdministrationReply { .busy("other backups are reading the log of \(shard); try again") }
 
     func makeSnapshot(completion: @escaping (AdministrationReply) -> Void) {
-        let none: AdministrationReply = .unavailable(
-            "this node's replica of \(shard) has no table to copy, or one that others contradict: look with decree status, and ask another node"
-        )
         lastToken += 1
         let token: UInt64 = lastToken
         making[token] = replica.group.appliedUpTo.next
-        let isTaken: Bool = snapshots.makeSnapshot { [weak self] offer in
+        let isTaken: Bool = snapshots.makeSnapshot { [weak self, shard] offer in
             self?.made(offer, token)
-            completion(offer.map(AdministrationReply.snapshot) ?? none)
+            completion(offer.map(AdministrationReply.snapshot) ?? Self.refusal(of: shard, self?.snapshots.shortage))
         }
         guard !isTaken else { return }
         made(nil, token)
         completion(tooMany)
+    }
+
+    private static func refusal(of shard: String, _ shortage: DiskShortage?) -> AdministrationReply {
+        if let shortage { return .unavailable("this node needs \(shortage) on its disk to make a snapshot of \(shard)") }
+        return .unavailable(
+            "this node's replica of \(shard) has no table to copy, or one that others contradict: look with decree status, and ask another node"
+        )
     }
 
     private func made(_ offer: SnapshotOffer?, _ token: UInt64) {

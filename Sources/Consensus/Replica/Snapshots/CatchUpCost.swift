@@ -22,7 +22,8 @@ package struct CatchUpCost: Hashable {
         }
     }
 
-    package mutating func made(_ offer: SnapshotOffer) { newest = offer }
+    /// After nil, for a snapshot that could not be made, peers get the log.
+    package mutating func made(_ offer: SnapshotOffer?) { newest = offer }
 
     package enum Choice: Hashable {
         case log

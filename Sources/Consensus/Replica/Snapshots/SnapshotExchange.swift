@@ -25,8 +25,10 @@ final class SnapshotExchange {
     private var comparisons: [(comparison: SnapshotComparison, recipient: Recipient)] = []
     /// The last comparison in which the rows differed and no hash had a quorum.
     private var disputed: (dispute: TableDispute, at: Instant)?
-    /// A node that lacks a snapshot keeps asking. If no new dispute arises for this long, the last one is over.
-    private static let disputeMemory = TimeSpan.milliseconds(30_000)
+    /// What the disk lacked for the last snapshot, unless one has found room since.
+    private var lacked: (shortage: DiskShortage, at: Instant)?
+    /// A node that lacks a snapshot keeps asking. If no new dispute or shortage arises for this long, the last one is over.
+    private static let problemMemory = TimeSpan.milliseconds(30_000)
     /// Peers whose program can't read this node's snapshots. Each is reported once.
     private var outdatedPeers: Set<NodeID> = []
     /// Peers that have asked for rows which the log had dropped because of its size.
@@ -53,6 +55,7 @@ final class SnapshotExchange {
 
     var deadline: Instant { comparisons.reduce(fetch.deadline) { min($0, $1.comparison.deadline) } }
     var progress: SnapshotFetch.Progress? { fetch.progress }
+    var shortage: DiskShortage? { lacked.flatMap { timing.now < $0.at + Self.problemMemory ? $0.shortage : nil } }
     var load: Int { serving.load + offers.count + comparisons.count + localReads.count }
     /// Slots from which some peer will need the log.
     var neededSlots: [Slot] { serving.needed(at: timing.now) }
@@ -100,11 +103,19 @@ final class SnapshotExchange {
 
     func completed(_ event: StorageEvent) {
         switch event {
+        case .snapshotSealed(let slot):
+            // A replica keeps a hash that it was asked for. So the comparison finds it, however long the snapshot takes from here.
+            for node in electorate?.voters ?? [] { loopback.send(.rowsHashWanted(slot: slot.rawValue), to: node) }
+        case .snapshotLacksRoom(let lacking):
+            if shortage == nil { onProblem(.snapshotLacksRoom(lacking)) }
+            lacked = (lacking, timing.now)
         case .snapshotOffered(let offer): offered(offer)
         case .snapshotRead(let piece, let chunk):
             if let completion = localReads.removeValue(forKey: piece.token) { return completion(chunk) }
             if let actions = serving.read(piece, chunk, isLeader: isLeader) { perform(actions) }
-        case .snapshotStored(let slot, let upTo): perform(fetch.stored(slot: slot, upTo: upTo, at: timing.now))
+        case .snapshotStored(let slot, let upTo):
+            lacked = nil
+            perform(fetch.stored(slot: slot, upTo: upTo, at: timing.now))
         case .snapshotRefused(let slot, let text):
             onProblem(.snapshotRefused(slot, text))
             perform(fetch.refused(at: timing.now))
@@ -113,9 +124,8 @@ final class SnapshotExchange {
     }
 
     private func offered(_ offer: SnapshotOffer?) {
-        if let offer { newest = offer }
+        if let offer { (newest, lacked) = (offer, nil) }
         guard let recipient = offers.popFirst() else { return }
-        if case .sizing = recipient { return }
         guard let offer, let rows = offer.rows, electorate != nil else { return give(offer, to: recipient) }
         comparisons.append((SnapshotComparison(offer, rows: rows, of: replica.group.identity.node, at: timing.now), recipient))
         compare()
@@ -132,7 +142,7 @@ final class SnapshotExchange {
     // MARK: Comparing
 
     var dispute: TableDispute? {
-        disputed.flatMap { timing.now < $0.at + Self.disputeMemory ? $0.dispute : nil }
+        disputed.flatMap { timing.now < $0.at + Self.problemMemory ? $0.dispute : nil }
     }
 
     private func compare() {
@@ -190,7 +200,7 @@ final class SnapshotExchange {
 
     /// Asks for a snapshot, new or existing, so that its size is known.
     func requestSize(atLeast slot: Slot) {
-        guard offers.isEmpty else { return }
+        guard offers.isEmpty, comparisons.isEmpty, shortage == nil else { return }
         offers.append(.sizing)
         port.offer(atLeast: slot, isFresh: false)
     }

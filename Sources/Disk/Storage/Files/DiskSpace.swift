@@ -8,15 +8,19 @@ struct DiskSpace {
     private let reservePath: String
     private let reserveBytes: UInt64
     private let fileSystem: any StorageFileSystem
+    let snapshots: SnapshotSpace
     private(set) var hasRoom = true
 
     /// `directory` is the node's.
     init(directory: String, _ medium: StorageMedium) {
         self.directory = directory
-        reservePath = directory + "/RESERVE"
+        reservePath = Self.reservePath(in: directory)
         reserveBytes = medium.limits.reserveBytes
         fileSystem = medium.fileSystem
+        snapshots = SnapshotSpace(directory: directory, medium)
     }
+
+    static func reservePath(in directory: String) -> String { directory + "/RESERVE" }
 
     var isShort: Bool { fileSystem.freeBytes(in: directory).map { $0 < reserveBytes } ?? false }
 
@@ -26,9 +30,15 @@ struct DiskSpace {
         _ = fileSystem.releaseSpace(reservePath)
     }
 
-    /// Call it periodically. Returns whether there is free space if that has changed, else nil.
-    mutating func check() -> Bool? {
+    /// Returns the free bytes for `check`, or nil if they are unknown. Snapshots give way before they cost a write, and deleting them may take a while.
+    func measure() -> UInt64? {
         guard let free = fileSystem.freeBytes(in: directory) else { return nil }
+        return hasRoom && free >= reserveBytes ? free : snapshots.yieldToWrites() ?? free
+    }
+
+    /// Call it periodically. Returns whether there is free space if that has changed, else nil.
+    mutating func check(free: UInt64?) -> Bool? {
+        guard let free else { return nil }
         var isKept = fileSystem.fileNumber(of: reservePath) != nil
         var left = free
         if !isKept, free >= reserveBytes * 2 + reserveBytes / 10, fileSystem.reserveSpace(reservePath, byteCount: reserveBytes) {

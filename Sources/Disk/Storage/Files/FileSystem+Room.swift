@@ -14,6 +14,12 @@ extension FileSystem {
         return UInt64(status.f_bavail) * UInt64(status.f_frsize)
     }
 
+    func freeInodes(in directory: String) -> UInt64? {
+        var status = statvfs()
+        // File systems without a fixed number of inodes report none at all.
+        return statvfs(directory, &status) == 0 && status.f_files > 0 ? UInt64(status.f_favail) : nil
+    }
+
     func reserveSpace(_ path: String, byteCount: UInt64) -> Bool {
         let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         guard descriptor >= 0 else { return false }

@@ -7,10 +7,14 @@ struct FileSystem: StorageFileSystem {
     func makeDirectory(_ path: String) throws(StorageError) {
         guard mkdir(path, 0o755) == 0 || errno == EEXIST else { throw Self.failure("make directory", path) }
         // Sync the parent even if the directory existed before. The process that made it may have ended before it synced the name.
+        try syncDirectory(Self.parent(of: path))
+    }
+
+    static func parent(of path: String) -> String {
         var parent = path[...]
         while parent.count > 1, parent.hasSuffix("/") { parent = parent.dropLast() }
         let end = parent.lastIndex(of: "/")
-        try syncDirectory(end.map { $0 == parent.startIndex ? "/" : String(parent[..<$0]) } ?? ".")
+        return end.map { $0 == parent.startIndex ? "/" : String(parent[..<$0]) } ?? "."
     }
 
     func names(in directory: String) throws(StorageError) -> [String] {

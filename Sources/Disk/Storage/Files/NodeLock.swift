@@ -7,23 +7,38 @@ package final class NodeLock: Sendable {
     /// -1 if there is nothing to lock.
     private let descriptor: Int32
 
-    /// Makes the directory if there is none.
+    /// A start may write this much before it opens a replica, such as the cluster file.
+    private static let startBytes: UInt64 = 128 << 10
+
+    private static var isDiskFull: Bool { errno == ENOSPC || errno == EDQUOT }
+
+    /// Makes the directory if there is none. On a full disk it gives up the reserve.
     package init(directory: String) throws(StorageError) {
         // Every change of a directory begins here, also in a program that embeds a node.
         if let problem = SQLiteLibrary.problem { throw StorageError(.other, problem) }
         try FileSystem().makeDirectory(directory)
         let path = directory + "/LOCK"
-        let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
+        let reserve: String = DiskSpace.reservePath(in: directory)
+        var descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
+        if descriptor < 0, Self.isDiskFull {
+            unlink(reserve)
+            descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
+        }
         guard descriptor >= 0 else { throw FileSystem.failure("open", path) }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
             defer { close(descriptor) }
             guard errno == EWOULDBLOCK else { throw FileSystem.failure("lock", path) }
             throw StorageError(.inUse, "\(directory) is in use by \(Self.holder(descriptor)): one node, one directory")
         }
+        if FileSystem().freeBytes(in: directory) ?? .max < Self.startBytes { unlink(reserve) }
         let line = Array("\(getpid())\n".utf8)
-        guard ftruncate(descriptor, 0) == 0, pwrite(descriptor, line, line.count, 0) == line.count else {
-            defer { close(descriptor) }
-            throw FileSystem.failure("write", path)
+        if ftruncate(descriptor, 0) != 0 || pwrite(descriptor, line, line.count, 0) != line.count {
+            guard Self.isDiskFull else {
+                defer { close(descriptor) }
+                throw FileSystem.failure("write", path)
+            }
+            // The number only serves a message. The writes that follow need the reserve.
+            unlink(reserve)
         }
         self.descriptor = descriptor
     }

@@ -15,6 +15,7 @@ package struct StorageMedium: Sendable {
     /// The tables of a node share one.
     package var batchPace: BatchPace = BatchPace()
     package var expiredTotals: ExpiredTotals = ExpiredTotals()
+    package var snapshotRegistry: SnapshotRegistry = SnapshotRegistry()
 
     package init(
         vfs: String?, pacedVFS: String? = nil, fileSystem: any StorageFileSystem, limits: StorageLimits = StorageLimits(),
@@ -45,9 +46,11 @@ package protocol StorageFileSystem: Sendable {
     func fileNumber(of path: String) -> FileNumber?
     /// How many bytes may still be written to the file system that holds a directory. Nil if that is unknown.
     func freeBytes(in directory: String) -> UInt64?
+    /// How many files may still be made there. Nil if that is unknown, or has no limit.
+    func freeInodes(in directory: String) -> UInt64?
     /// Makes a file that only reserves disk space. If there is not enough space, returns false and leaves no file.
     func reserveSpace(_ path: String, byteCount: UInt64) -> Bool
-    /// Deletes such a file. Returns false if there is none.
+    /// Deletes a file for the sake of its space. Returns false if there is none.
     func releaseSpace(_ path: String) -> Bool
     /// Other processes that hold locks of the database at `path`, as far as the system reports them.
     func lockHolders(of path: String) -> [LockHolder]

@@ -168,6 +168,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     }
 
     private func hasMet(_ obstacle: StorageObstacle) {
+        if obstacle == .noRoom { state.withLock { $0.room }.snapshots.deleteIdle() }
         let (milliseconds, hasRoom) = state.withLock { state in
             (state.reports.waited(), obstacle == .noRoom ? state.room.noteDiskFull() : nil)
         }
@@ -213,11 +214,12 @@ package final class LedgerStore: LedgerPort, Sendable {
 
     /// Runs maintenance in small steps, even while a write waits.
     private func runMaintenance() {
+        let free: UInt64? = state.withLock { $0.room }.measure()
         let (isIdle, isLongIdle, checksFiles, hasRoom, crowded) = state.withLock { state in
             defer { state.hasCommitted = false }
             state.maintenanceRuns += 1
             let checksFiles = state.maintenanceRuns.isMultiple(of: Self.runsBetweenFileChecks) || state.pause > Self.interval
-            let hasRoom = state.room.check()
+            let hasRoom = state.room.check(free: free)
             let isLongIdle = !state.hasCommitted && state.pause == Self.intervalMax
             let isLonger = !state.hasCommitted && state.room.hasRoom
             state.pause = isLonger ? min(state.pause + state.pause, Self.intervalMax) : Self.interval

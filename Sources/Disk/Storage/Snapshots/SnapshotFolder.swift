@@ -8,16 +8,13 @@ import ShardState
 /// `SLOT.hash` also says whether a quorum had the same rows at the slot. Only then does the snapshot outlive the process, and may it become this
 /// replica's own table.
 ///
-/// SQLite opens a file here only to make it or to check it. No file changes once it has its name.
+/// SQLite opens a file here only to make it or to check it. No file changes once it has its name, but `SnapshotSpace` may delete it at any time.
 struct SnapshotFolder: Sendable {
     let path: String
     let fileSystem: any StorageFileSystem
     /// Newest first.
     private(set) var kept: [SnapshotOffer] = []
-    /// Snapshots that were read since the last one was added. A transfer may still be reading them.
-    private var inUse: Set<Slot> = []
-    /// Snapshots whose bytes this process has checked against their hash.
-    private var verified: Set<Slot> = []
+    private var uses: [Slot: SnapshotUse] = [:]
 
     /// A copy of the table that is not complete yet.
     var makingPath: String { path + "/making.sqlite" }
@@ -60,15 +57,19 @@ struct SnapshotFolder: Sendable {
     /// The newest snapshot at `slot` or above that a quorum has agreed on. Its bytes may not have been checked yet.
     func newestAgreed(atLeast slot: Slot) -> SnapshotOffer? { kept.first { $0.slot >= slot && $0.rows == nil } }
 
+    subscript(slot: Slot) -> SnapshotUse {
+        get { uses[slot] ?? SnapshotUse() }
+        set { uses[slot] = newValue }
+    }
+
+    func exists(_ slot: Slot) -> Bool { fileSystem.fileNumber(of: filePath(slot)) != nil }
+
     func offer(at slot: Slot) -> SnapshotOffer? { kept.first { $0.slot == slot } }
 
-    /// Makes the closed file at `makingPath` the snapshot of this state; durable on return. Beyond `countMax` it deletes the oldest snapshots, but
+    /// Makes the synced file at `makingPath` the snapshot of this state; durable on return. Beyond `countMax` it deletes the oldest snapshots, but
     /// none that is being read, and not the newest that a quorum has agreed on.
-    mutating func keep(_ state: TableState, countMax: Int) throws(StorageError) -> SnapshotOffer {
+    mutating func keep(_ state: TableState, byteCount size: UInt64, hash: UInt64, countMax: Int) throws(StorageError) -> SnapshotOffer {
         let slot = state.appliedUpTo
-        try fileSystem.sync(makingPath)
-        let size = try fileSystem.byteCount(of: makingPath) ?? 0
-        let hash = try SnapshotHash.of(makingPath, byteCount: size, fileSystem)
         let rows = TableHash(slot: slot, value: state.rowsHash, isCopy: state.isCopy)
         let offer = SnapshotOffer(slot: slot, byteCount: size, hash: hash, rows: rows)
         try delete(slot)
@@ -78,12 +79,11 @@ struct SnapshotFolder: Sendable {
         try fileSystem.syncDirectory(path)
         kept.append(offer)
         kept.sort { $0.slot > $1.slot }
-        verified.insert(slot)
+        uses[slot] = SnapshotUse(isCovered: true)
         let agreed = newestAgreed(atLeast: .none)?.slot
-        for old in kept.dropFirst(max(1, countMax)) where !inUse.contains(old.slot) && old.slot != slot && old.slot != agreed {
-            try delete(old.slot)
+        for old in kept.dropFirst(max(1, countMax)) where old.slot < slot && old.slot != agreed {
+            if self[old.slot].stage != .beingRead || !self[old.slot].isInTransfer { try delete(old.slot) }
         }
-        inUse = []
         return offer
     }
 
@@ -103,35 +103,61 @@ struct SnapshotFolder: Sendable {
         try fileSystem.delete(filePath(slot))
         try fileSystem.delete(hashPath(slot))
         kept.removeAll { $0.slot == slot }
-        verified.remove(slot)
-        inUse.remove(slot)
+        uses[slot] = nil
     }
 
-    /// Reads the whole file, unless this process has done so before. If the disk has changed the file, deletes it and returns false.
+    /// Reads the whole file. If the disk has changed it, deletes it and returns false.
     mutating func isSound(_ offer: SnapshotOffer) throws(StorageError) -> Bool {
-        if verified.contains(offer.slot) { return true }
         guard try fileSystem.byteCount(of: filePath(offer.slot)) == offer.byteCount,
             try SnapshotHash.of(filePath(offer.slot), byteCount: offer.byteCount, fileSystem) == offer.hash
         else {
             try delete(offer.slot)
             return false
         }
-        verified.insert(offer.slot)
         return true
     }
 
-    mutating func read(_ offer: SnapshotOffer, at offset: UInt64) throws(StorageError) -> [UInt8] {
-        inUse.insert(offer.slot)
-        return try fileSystem.read(filePath(offer.slot), at: offset, count: SnapshotChunk.bytesMax)
+    /// Returns a piece. Nil if the file turns out to be damaged; it is deleted then.
+    mutating func read(_ offer: SnapshotOffer, at offset: UInt64) throws(StorageError) -> [UInt8]? {
+        // A transfer may go on from an earlier process, without an offer.
+        if self[offer.slot].stage == .unused, try !isSound(offer) { return nil }
+        let bytes: [UInt8] = try fileSystem.read(filePath(offer.slot), at: offset, count: SnapshotChunk.bytesMax)
+        let end: UInt64 = offset + UInt64(bytes.count)
+        guard end == min(offer.byteCount, offset + UInt64(SnapshotChunk.bytesMax)) else {
+            try delete(offer.slot)
+            return nil
+        }
+        self[offer.slot].stage = end == offer.byteCount ? .sent : .beingRead
+        return bytes
+    }
+
+    /// Deletes the unused snapshots that the log does not continue. Neither a peer, nor a start, nor a restore could go on from them.
+    mutating func review(coveredUpTo: Slot, compactedUpTo: Slot) throws(StorageError) {
+        for slot in kept.map(\.slot) {
+            self[slot].idleReviews += 1
+            if slot <= coveredUpTo { self[slot].isCovered = true }
+            if !exists(slot) || self[slot].isCovered && self[slot].isLongUnused && slot < compactedUpTo { try delete(slot) }
+        }
+    }
+
+    /// The snapshots that the table covers, oldest first.
+    func expendable(noticed: @escaping @Sendable (String) -> Void) -> [SnapshotSpace.Expendable] {
+        kept.reversed().filter { self[$0.slot].isCovered }.map {
+            SnapshotSpace.Expendable(
+                path: filePath($0.slot), byteCount: $0.byteCount, isInTransfer: self[$0.slot].isInTransfer, noticed: noticed)
+        }
     }
 }
 
 /// The `Checksum` of a snapshot's whole file, read in pieces. Part of the disk and wire formats.
 enum SnapshotHash {
-    static func of(_ path: String, byteCount: UInt64, _ fileSystem: any StorageFileSystem) throws(StorageError) -> UInt64 {
+    /// The result is of no use if `goesOn` has returned false.
+    static func of(_ path: String, byteCount: UInt64, _ fileSystem: any StorageFileSystem, while goesOn: () -> Bool = { true })
+        throws(StorageError) -> UInt64
+    {
         var hash = ChecksumStream()
         var offset: UInt64 = 0
-        while offset < byteCount {
+        while offset < byteCount, goesOn() {
             let piece = try fileSystem.read(path, at: offset, count: SnapshotChunk.bytesMax)
             // The file is shorter than it was. Its hash is wrong, whatever the rest holds.
             guard !piece.isEmpty else { return ~hash.checksum }

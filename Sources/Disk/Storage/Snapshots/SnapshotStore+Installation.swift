@@ -59,7 +59,7 @@ extension SnapshotStore {
 
     private func refuse(_ slot: Slot, _ line: String) {
         let isOpen: Void? = desk.perform { (desk) throws(StorageError) in
-            try desk.receiver.drop()
+            try dropIncoming(&desk)
             try desk.folder.clearAdopting()
             desk.isInstalling = false
         }
@@ -116,6 +116,7 @@ extension SnapshotStore {
     private func deleteTables(before state: TableState) {
         _ = desk.perform { (desk) throws(StorageError) in
             try TableFiles(directory, medium.fileSystem).deleteOthers(than: state.generation)
+            desk.tableHealth = .trusted
             desk.isInstalling = false
         }
         make()

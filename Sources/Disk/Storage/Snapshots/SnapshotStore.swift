@@ -1,6 +1,6 @@
 package import Paxos
 package import Replica
-package import ShardState
+import ShardState
 
 /// A replica's snapshots on the disk, with an executor of their own. Most are copies of the table, made for others. One may be a peer's, received to
 /// become the table.
@@ -14,6 +14,8 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     let expected: TableState
     let directory: String
     let desk: GuardedFile<SnapshotStoreState>
+
+    var space: SnapshotSpace { table.writer.snapshotSpace }
 
     /// How long to wait after an attempt that found the disk full.
     static let retryInterval = TimeSpan.milliseconds(500)
@@ -29,7 +31,13 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         self.ledger = ledger
         self.expected = expected
         self.directory = directory
+        var desk: SnapshotStoreState = desk
+        let hasFiles: Bool = desk.hasFiles
+        desk.isReviewPlanned = hasFiles
         self.desk = GuardedFile(desk, failed: handlers.failed)
+        guard hasFiles else { return }
+        review()
+        watchTransfer()
     }
 
     package func offer(atLeast: Slot, isFresh: Bool) {
@@ -50,9 +58,8 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         executor.enqueue { [self] in
             let chunk: SnapshotChunk?? = desk.perform { (desk) throws(StorageError) in
                 guard let offer = desk.folder.offer(at: request.slot), request.offset < offer.byteCount,
-                    try isSound(offer, &desk)
+                    let bytes = try use(offer, &desk, { (desk) throws(StorageError) in try desk.folder.read(offer, at: request.offset) })
                 else { return nil }
-                let bytes = try desk.folder.read(offer, at: request.offset)
                 return SnapshotChunk(
                     slot: offer.slot.rawValue, byteCount: offer.byteCount, hash: offer.hash, offset: request.offset, bytes: bytes)
             }
@@ -60,19 +67,10 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         }
     }
 
-    package func store(_ chunk: SnapshotChunk) {
-        executor.enqueue { [self] in
-            let isFirst = desk.perform { (desk) throws(StorageError) in
-                desk.chunks.append(chunk)
-                return desk.chunks.count == 1
-            }
-            if isFirst == true { storeChunks() }
-        }
-    }
-
     package func judge(_ slot: Slot, _ judgement: SnapshotJudgement) {
         executor.enqueue { [self] in
-            let isOpen: Void? = desk.perform { (desk) throws(StorageError) in
+            // On a full disk the snapshot stays without its agreement.
+            let isOpen: Result<Void, StorageError>? = desk.attempt { (desk) throws(StorageError) in
                 switch judgement {
                 case .isRight: try desk.folder.agree(on: slot)
                 case .isDisputed, .isWrong: try desk.folder.delete(slot)
@@ -87,41 +85,74 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     /// Ends the work under way, then closes what is open.
     package func close() {
         desk.beginClosing()
-        executor.enqueue { [self] in desk.close() }
-    }
-
-    /// Stores the chunks one after the other. If the disk is full, the rest waits.
-    private func storeChunks() {
-        while true {
-            let stored: (slot: Slot, upTo: UInt64)?? = desk.perform { (desk) throws(StorageError) in
-                guard let chunk = desk.chunks.first else { return nil }
-                do throws(StorageError) {
-                    let upTo = try desk.receiver.store(chunk)
-                    desk.chunks.removeFirst()
-                    return (Slot(chunk.slot), upTo)
-                } catch {
-                    guard error.kind == .full else { throw error }
-                    executor.enqueue(after: Self.retryInterval) { [weak self] in self?.storeChunks() }
-                    return nil
-                }
+        executor.enqueue { [self] in
+            _ = desk.perform { (desk) throws(StorageError) in
+                space.setExpendable([], in: desk.folder.path)
+                space.release(desk.folder.adoptingPath)
+                space.release(desk.folder.makingPath)
             }
-            guard let stored, let stored else { return }
-            handlers.completed(.snapshotStored(slot: stored.slot, upTo: stored.upTo))
+            desk.close()
         }
     }
 
     private func soundOffer(atLeast: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) -> SnapshotOffer? {
         while let offer = desk.folder.newestAgreed(atLeast: atLeast) {
-            if try isSound(offer, &desk) { return offer }
+            if try offerAgain(offer, &desk) { return offer }
         }
         return nil
     }
 
-    private func isSound(_ offer: SnapshotOffer, _ desk: inout SnapshotStoreState) throws(StorageError) -> Bool {
-        if try desk.folder.isSound(offer) { return true }
-        handlers.noticed(
-            "\(desk.folder.filePath(offer.slot)) is not what was written, and is gone: a new snapshot will be made when needed")
-        return false
+    /// Checks a kept snapshot for its next reader. If it is damaged, deletes it and returns false.
+    private func offerAgain(_ offer: SnapshotOffer, _ desk: inout SnapshotStoreState) throws(StorageError) -> Bool {
+        let slot: Slot = offer.slot
+        let isOffered: Bool? = try use(offer, &desk) { (desk) throws(StorageError) in
+            guard try desk.folder.isSound(offer) else { return nil }
+            // The last reader may have refused it. The hash does not show damage that was copied from the table.
+            if desk.folder[slot].stage == .sent, desk.folder[slot].isCovered, !desk.folder[slot].areRowsChecked {
+                guard try damage(in: desk.folder.filePath(slot)) == nil else {
+                    desk.tableHealth = .suspect
+                    try desk.folder.delete(slot)
+                    return nil
+                }
+                desk.folder[slot].areRowsChecked = true
+            }
+            desk.folder[slot].stage = .offered
+            return true
+        }
+        return isOffered != nil
+    }
+
+    /// Runs `body`, which reads a kept snapshot, and returns nil if it has deleted it as damaged. The result is also nil if the file is gone.
+    private func use<Value>(
+        _ offer: SnapshotOffer, _ desk: inout SnapshotStoreState, _ body: (inout SnapshotStoreState) throws(StorageError) -> Value?
+    ) throws(StorageError) -> Value? {
+        defer { publish(&desk) }
+        do throws(StorageError) {
+            if desk.folder.exists(offer.slot) {
+                if let value = try body(&desk) { return value }
+                handlers.noticed(
+                    "\(desk.folder.filePath(offer.slot)) is not what was written, and is gone: a new snapshot will be made when needed")
+            }
+        } catch {
+            if desk.folder.exists(offer.slot) {
+                // The error ends this process. The file must not end the next one too.
+                if desk.folder[offer.slot].isCovered { try? desk.folder.delete(offer.slot) }
+                throw error
+            }
+        }
+        try desk.folder.delete(offer.slot)
+        return nil
+    }
+
+    /// Reads all rows of a snapshot's file.
+    private func damage(in path: String) throws(StorageError) -> StorageError? {
+        do throws(StorageError) {
+            _ = try SnapshotContents(path: path, vfs: medium.vfs)
+            return nil
+        } catch {
+            guard error.kind == .damaged else { throw error }
+            return error
+        }
     }
 
     // MARK: Making
@@ -135,6 +166,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
             return desk.folder.makingPath
         }
         guard let path, let path else { return }
+        guard desk.perform({ (desk) throws(StorageError) in desk.tableHealth }) != .damaged else { return answer(nil) }
         table.makeSnapshot(at: path) { [self] result in
             switch result {
             case .failure(let error): executor.enqueue { [self] in giveUp(error) }
@@ -147,25 +179,52 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     }
 
     private func finish(_ state: TableState, _ group: GroupRecord) {
-        let outcome: Result<SnapshotOffer, StorageError>? = desk.attempt { (desk) throws(StorageError) in
-            // The table is still the same. Keep the old file, since a transfer may be reading it.
-            if let offer = desk.folder.offer(at: state.appliedUpTo), try isSound(offer, &desk) {
-                try desk.folder.clearMaking()
-                return offer
-            }
-            try SnapshotFile.finish(desk.folder.makingPath, group, vfs: medium.vfs)
-            return try desk.folder.keep(state, countMax: medium.limits.snapshotsMax)
-        }
-        switch outcome {
+        let outcome = desk.attempt { (desk) throws(StorageError) in try keep(state, group, &desk) }
+        switch outcome?.mapError(SnapshotFailure.other).flatMap({ $0 }) {
         case nil: return
-        case .failure(let error): giveUp(error)
+        case .failure(let failure): giveUp(failure)
         case .success(let offer): answer(offer)
         }
     }
 
-    private func giveUp(_ error: StorageError) {
-        handlers.noticed("no snapshot could be made: \(error)")
+    private func keep(
+        _ state: TableState, _ group: GroupRecord, _ desk: inout SnapshotStoreState
+    ) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> {
+        // The table is still the same. Keep the old file, since a transfer may be reading it.
+        if let offer = desk.folder.offer(at: state.appliedUpTo), try offerAgain(offer, &desk) {
+            try desk.folder.clearMaking()
+            return .success(offer)
+        }
+        let path: String = desk.folder.makingPath
+        try SnapshotFile.finish(path, group, vfs: medium.vfs)
+        if desk.tableHealth == .suspect, let damage = try damage(in: path) {
+            desk.tableHealth = .damaged
+            let advice: String = "the table has the same damage, and gives no more snapshots: stop the node, and run decree verify"
+            return .failure(.other(StorageError(.damaged, "\(damage); \(advice)")))
+        }
+        desk.tableHealth = .trusted
+        let size: UInt64 = try medium.fileSystem.byteCount(of: path) ?? 0
+        var shortage: DiskShortage?
+        let hash: UInt64 = try SnapshotHash.of(path, byteCount: size, medium.fileSystem) {
+            shortage = space.claim(path, byteCount: size, written: size)
+            return shortage == nil
+        }
+        if let shortage { return .failure(.lacksRoom(shortage)) }
+        try medium.fileSystem.sync(path)
+        let offer: SnapshotOffer = try desk.folder.keep(state, byteCount: size, hash: hash, countMax: medium.limits.snapshotsMax)
+        desk.folder[offer.slot].stage = .offered
+        publish(&desk)
+        return .success(offer)
+    }
+
+    private func giveUp(_ failure: SnapshotFailure) {
         _ = desk.perform { (desk) throws(StorageError) in try desk.folder.clearMaking() }
+        switch failure {
+        case .lacksRoom(let shortage): handlers.completed(.snapshotLacksRoom(shortage))
+        case .other(let error):
+            handlers.noticed("no snapshot could be made: \(error)")
+            if error.kind == .full { space.deleteIdle() }
+        }
         answer(nil)
     }
 
@@ -173,6 +232,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         let waiting = desk.perform { (desk) throws(StorageError) in
             defer { desk.waiting = [] }
             desk.isMaking = false
+            space.release(desk.folder.makingPath)
             return desk.waiting
         }
         // If the table is below the slot that was asked for, its snapshot is of no use there.
@@ -180,8 +240,17 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     }
 }
 
+/// Why no snapshot was made. The replica goes on.
+enum SnapshotFailure: Error {
+    case lacksRoom(DiskShortage)
+    case other(StorageError)
+}
+
 /// The state of a snapshot store.
 struct SnapshotStoreState: Sendable {
+    /// Whether the table's file passes damage on to its copies. The next copy of a suspect table is read whole before it is offered.
+    enum TableHealth { case trusted, suspect, damaged }
+
     var folder: SnapshotFolder
     var receiver: SnapshotReceiver
     /// Chunks that are not stored yet, in order. The sender limits how many there are.
@@ -190,4 +259,11 @@ struct SnapshotStoreState: Sendable {
     var isInstalling = false
     /// The lowest slot that each unanswered request for an offer accepts.
     var waiting: [Slot] = []
+    var tableHealth: TableHealth = .trusted
+    var isReviewPlanned: Bool = false
+    var isWatchPlanned: Bool = false
+    /// How often the incoming transfer was checked since its last piece was stored.
+    var idleChecks: Int = 0
+
+    var hasFiles: Bool { !folder.kept.isEmpty || receiver.incoming != nil }
 }

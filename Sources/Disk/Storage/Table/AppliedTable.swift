@@ -65,6 +65,8 @@ struct AppliedTable: ~Copyable {
     private(set) var isBatchUnderWay = false
     /// Callbacks that wait until everything applied up to a slot is in the file. They are called in order.
     private var flushes: [(slot: Slot, then: @Sendable () -> Void)] = []
+    /// Set while the copy for a snapshot waits for its last batch. It gets that batch's slot.
+    var snapshotSeal: (@Sendable (Slot) -> Void)?
     private var expiry: ExpiryReports = ExpiryReports()
     /// Work that arrived while nothing could be applied, in order.
     var backlog: [TableWork] = []
@@ -422,9 +424,10 @@ struct AppliedTable: ~Copyable {
 
     // MARK: Writing
 
-    /// It is time to write what has been applied since the last batch: `schedule` says so, or memory is full, or a flush waits for it.
+    /// It is time to write what has been applied since the last batch: `schedule` says so, or memory is full, or a flush or a snapshot waits for it.
     var isBatchDue: Bool {
-        (isFull || !flushes.isEmpty || schedule.isDue(pagedBytes: rows.memory.changes.pagedBytes)) && isDirty && !isBatchUnderWay
+        (isFull || !flushes.isEmpty || snapshotSeal != nil || schedule.isDue(pagedBytes: rows.memory.changes.pagedBytes)) && isDirty
+            && !isBatchUnderWay
             && !isPaused
     }
 
@@ -469,6 +472,7 @@ struct AppliedTable: ~Copyable {
         reportedWantsStep = other.reportedWantsStep
         recorder.owesAllParts = true
         flushes = other.flushes
+        snapshotSeal = other.snapshotSeal
         schedule.takesOver(from: other.schedule)
     }
 

@@ -11,8 +11,10 @@ struct RowsHashes: Sendable {
     /// Without the checksums that `unhashed` adds.
     private var values: Deque<UInt64>
     private var unhashed: UnhashedHistory
-    /// The hashes that were asked for last. `decree trust` names one of them later, when `unhashed` may have forgotten its slot.
+    /// The hashes that were asked for last. A finished snapshot or `decree trust` names one of them later, when its slot may be forgotten.
     private var answers: Deque<(slot: Slot, hash: UInt64)> = []
+    /// Slots that were asked for before they were applied. Their hashes join `answers`, since the peer asks again.
+    private var awaited: [Slot] = []
     private var last: Slot
 
     init(_ hash: UInt64, at slot: Slot, stringBytesMax: Int) {
@@ -24,6 +26,7 @@ struct RowsHashes: Sendable {
     /// `slot` has to follow the last one.
     mutating func append(_ hash: UInt64, at slot: Slot) {
         invariant(slot == last.next, "hashes are kept without a gap")
+        if !awaited.isEmpty, let index = awaited.firstIndex(of: last) { _ = value(at: awaited.remove(at: index)) }
         if values.count == Self.countMax { values.removeFirst() }
         values.append(hash)
         last = slot
@@ -43,6 +46,7 @@ struct RowsHashes: Sendable {
 
     mutating func value(at slot: Slot) -> UInt64? {
         if let answer = answers.first(where: { $0.slot == slot }) { return answer.hash }
+        if slot > last, !awaited.contains(slot) { awaited = awaited.suffix(Self.answersMax - 1) + [slot] }
         guard slot <= last, slot.distance(to: last) < values.count, let sum = unhashed.sum(at: slot) else { return nil }
         let hash: UInt64 = sum &+ values[values.count - 1 - slot.distance(to: last)]
         if answers.count == Self.answersMax { answers.removeFirst() }

@@ -1,11 +1,26 @@
+import Paxos
 import SQLite
 
 /// A snapshot that is being copied. The source is the table's own connection, so that commits can happen between two steps.
 struct TableBackup: ~Copyable {
+    enum Step: Sendable {
+        case first, next
+        /// Copies all that is left, once the file has this slot.
+        case last(atLeast: Slot)
+    }
+
+    enum Progress: Sendable {
+        case hasMore, needsLastBatch
+        /// An obstacle holds up the last batch.
+        case awaitsBatch
+        case ended(Result<TableState, SnapshotFailure>)
+    }
+
+    let path: String
     private let backup: Backup
     private let destination: Connection
 
-    /// This is 1 MiB. Other work of the table's writer waits for one step at most.
+    /// This is 1 MiB. Other work of the table's writer waits for one step at most. The last step also copies what the last batch has added.
     static let pagesPerStep = 256
 
     /// `path` is free. The file there becomes a database only when the copy is complete.
@@ -15,25 +30,42 @@ struct TableBackup: ~Copyable {
         try destination.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -4096")
         backup = try Backup(from: table, to: destination)
         self.destination = destination
+        self.path = path
     }
 
+    var copiedPages: Int { backup.copiedPages }
+
     /// Returns true once the copy is the table as of its last commit.
-    borrowing func step() throws(SQLiteError) -> Bool { try backup.step(pages: Self.pagesPerStep) }
+    borrowing func step(pages: Int = pagesPerStep) throws(SQLiteError) -> Bool { try backup.step(pages: pages) }
 }
 
 extension TableFile {
-    /// Call it outside of any transaction: SQLite does not copy while its own connection writes.
-    mutating func beginBackup(to path: String, vfs: String?) throws(StorageError) {
-        backup = nil
-        backup = try stored(path) { () throws(SQLiteError) in try TableBackup(of: connection, to: path, vfs: vfs) }
+    func pageCount() throws(StorageError) -> Int {
+        Int(try stored(path) { () throws(SQLiteError) in try connection.integer("PRAGMA page_count") } ?? 0)
     }
 
-    /// Returns the state of the table that the snapshot holds, or nil while there is more to copy.
-    mutating func stepBackup(to path: String) throws(StorageError) -> TableState? {
-        let isDone = try stored(path) { () throws(SQLiteError) in try backup?.step() }
-        guard let isDone else { throw StorageError(.busy, "\(path): the table has become another one meanwhile") }
-        guard isDone else { return nil }
+    /// Call it outside of any transaction: SQLite does not copy while its own connection writes.
+    mutating func stepBackup(_ step: TableBackup.Step, to path: String, _ medium: StorageMedium) throws(StorageError)
+        -> TableBackup.Progress
+    {
+        if case .first = step {
+            // SQLite would not say why it can't make the file.
+            try medium.fileSystem.write([], to: path, at: 0)
+            backup = try stored(path) { () throws(SQLiteError) in try TableBackup(of: connection, to: path, vfs: medium.vfs) }
+        }
+        guard let copied = backup?.copiedPages else {
+            throw StorageError(.busy, "\(path): the table was replaced meanwhile, or its writes needed the room")
+        }
+        var pages: Int = TableBackup.pagesPerStep
+        if case .last(let slot) = step {
+            guard committedUpTo >= slot else { return .awaitsBatch }
+            pages = Int(Int32.max)
+        } else if try pageCount() <= copied + pages {
+            return .needsLastBatch
+        }
+        let isDone: Bool? = try stored(path) { () throws(SQLiteError) in try backup?.step(pages: pages) }
+        guard isDone == true else { return .hasMore }
         backup = nil
-        return state
+        return .ended(.success(state))
     }
 }

@@ -4,10 +4,28 @@ import SQLite
 
 /// The table's part in making and installing snapshots, on its own executor.
 extension TableStore {
-    /// Copies the table, with everything applied by now, to `path`, which is free. It copies in steps, with other work between them. If the disk is
-    /// full, or a lock persists, `then` gets an error. That ends the copy and nothing else.
-    func makeSnapshot(at path: String, then: @escaping @Sendable (Result<TableState, StorageError>) -> Void) {
-        flush { [writer] in writer.stepSnapshot(at: path, begins: true, then) }
+    /// Copies the table, with everything applied by now, to `path`, which is free. It copies in steps, with other work between them. A failure ends
+    /// the copy and nothing else.
+    func makeSnapshot(at path: String, then: @escaping @Sendable (Result<TableState, SnapshotFailure>) -> Void) {
+        writer.executor.enqueue { [self] in copy(.first, to: path, then) }
+    }
+
+    /// The file may be seconds behind the table, and the peers forget the hashes of such slots. So the copy ends with a batch of its own.
+    private func copy(_ step: TableBackup.Step, to path: String, _ then: @escaping @Sendable (Result<TableState, SnapshotFailure>) -> Void)
+    {
+        switch writer.copy(step, to: path) {
+        case nil: return
+        case .hasMore: writer.executor.enqueue { [self] in copy(.next, to: path, then) }
+        case .needsLastBatch: sealSnapshot { [self] in copy(.last(atLeast: $0), to: path, then) }
+        case .awaitsBatch: writer.executor.enqueue(after: TableWriter.retryInterval) { [self] in copy(step, to: path, then) }
+        case .ended(let result): then(result)
+        }
+    }
+
+    func findAppliedSlot(then: @escaping @Sendable (Slot) -> Void) {
+        executor.enqueue { [self] in
+            if let slot = table.perform({ (table) throws(StorageError) in table.appliedUpTo }) { then(slot) }
+        }
     }
 
     /// Abandons a table that differs from a quorum's. The next start rebuilds it.

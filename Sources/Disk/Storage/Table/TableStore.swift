@@ -179,9 +179,16 @@ package final class TableStore: TablePort, Sendable {
     }
 
     /// Calls `then` on the writer's executor, once everything that was applied before is in the file.
-    func flush(then: @escaping @Sendable () -> Void) {
+    private func flush(then: @escaping @Sendable () -> Void) {
         executor.enqueue { [self] in
             runWithFollowUp { (table, _) throws(StorageError) in table.flush(then: then) }
+        }
+    }
+
+    /// Takes a batch as soon as possible, and reports its slot. Calls `then` on the writer's executor, between that batch and the next.
+    func sealSnapshot(then: @escaping @Sendable (Slot) -> Void) {
+        executor.enqueue { [self] in
+            runWithFollowUp { (table, _) throws(StorageError) in table.snapshotSeal = then }
         }
     }
 
@@ -217,6 +224,11 @@ package final class TableStore: TablePort, Sendable {
             appliedKeyCount.store(table.keyCount, ordering: .relaxed)
             after.continuations += table.takeFlushes().map { done in { [writer] in writer.executor.enqueue(done) } }
             if let batch = table.dueBatch() { after.batches = [batch] }
+            if !table.isDirty, let seal = table.snapshotSeal.take() {
+                let slot: Slot = table.appliedUpTo
+                after.events.append(.snapshotSealed(slot))
+                after.continuations.append { [writer] in writer.executor.enqueue { seal(slot) } }
+            }
             // The batch does not count any more, so memory has room again.
             if !after.batches.isEmpty, !table.isWaiting { try perform(table.takeBacklog(), &table, &after) }
             after.needsInterval = table.beginsInterval()

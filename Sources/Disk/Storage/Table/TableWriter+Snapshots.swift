@@ -1,26 +1,41 @@
 import Paxos
+import Replica
 import Rows
 import SQLite
 import ShardState
 
 /// The part of a table's writer in snapshots. It copies the file, and replaces it with another one.
 extension TableWriter {
-    /// Call it on the executor.
-    func stepSnapshot(at path: String, begins: Bool, _ then: @escaping @Sendable (Result<TableState, StorageError>) -> Void) {
-        // The inner value is nil while there is more to copy.
-        let result: Result<TableState, StorageError>?? = file.perform { (file) throws(StorageError) in
+    /// Call it on the executor. Nil once the file is closed.
+    func copy(_ step: TableBackup.Step, to path: String) -> TableBackup.Progress? {
+        guard !file.isClosing else { return nil }
+        return file.perform { (file) throws(StorageError) in
             do throws(StorageError) {
-                if begins { try file.beginBackup(to: path, vfs: medium.vfs) }
-                return try file.stepBackup(to: path).map { .success($0) }
+                if let shortage = try claimSpace(forCopyAt: path, &file) { return .ended(.failure(.lacksRoom(shortage))) }
+                return try file.stepBackup(step, to: path, medium)
             } catch {
                 file.backup = nil
                 guard error.kind == .full || error.kind == .busy else { throw error }
-                return .failure(error)
+                return .ended(.failure(.other(error)))
             }
         }
-        guard let result else { return }
-        if let result { return then(result) }
-        executor.enqueue { [self] in stepSnapshot(at: path, begins: false, then) }
+    }
+
+    /// Snapshots give way before each batch. A copy that waits for this batch takes no step at which it could.
+    func yieldSpace(to file: inout TableFile) throws(StorageError) {
+        if let path = file.backup?.path { _ = try claimSpace(forCopyAt: path, &file) }
+        snapshotSpace.yieldToWrites()
+    }
+
+    /// Deletes the copy if the rest of it does not fit.
+    private func claimSpace(forCopyAt path: String, _ file: inout TableFile) throws(StorageError) -> DiskShortage? {
+        let byteCount = UInt64(try file.pageCount() * DatabaseKind.pageBytes)
+        let written: UInt64 = try medium.fileSystem.byteCount(of: path) ?? 0
+        guard let shortage = snapshotSpace.claim(path, byteCount: byteCount, written: written) else { return nil }
+        file.backup = nil
+        try medium.fileSystem.delete(path)
+        snapshotSpace.release(path)
+        return shortage
     }
 
     /// Replaces the open file, and its state, with the file at `path`. It retries while a lock or a full disk blocks it.

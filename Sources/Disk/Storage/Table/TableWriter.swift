@@ -12,6 +12,7 @@ final class TableWriter: Sendable {
     let medium: StorageMedium
     let file: GuardedFile<TableFile>
     let share: CacheShare?
+    let snapshotSpace: SnapshotSpace
     private let nodeDirectory: String
     /// Called when the file of an idle table has been closed.
     private let hasClosed: @Sendable (TableState) -> Void
@@ -46,6 +47,7 @@ final class TableWriter: Sendable {
         self.medium = medium
         share = medium.cacheBudget.map(CacheShare.init)
         self.nodeDirectory = nodeDirectory
+        snapshotSpace = SnapshotSpace(directory: nodeDirectory, medium)
         spread = Int64((file.state.incarnation.rawValue ^ UInt64(file.state.owner.shard.rawValue)) % 1000)
         let logPath = file.path + "-wal"
         self.file = GuardedFile(file, failed: failed)
@@ -93,6 +95,7 @@ final class TableWriter: Sendable {
     private func writeFirst(_ written: @escaping @Sendable () -> Void) {
         let attempt: Attempt? = file.perform { (file) throws(StorageError) in
             guard let batch = file.waiting.first else { return .nothingWaits }
+            try yieldSpace(to: &file)
             // With a small cache, a batch would write the same pages many times.
             try fitCache(of: &file, atLeast: DatabaseKind.table.cacheBytes)
             if let obstacle = try file.write(batch) { return .met(obstacle) }
@@ -148,6 +151,7 @@ final class TableWriter: Sendable {
     var stall: StorageStall? { reports.withLock { $0.stall } }
 
     private func giveReserveUp() {
+        snapshotSpace.deleteIdle()
         var room = DiskSpace(directory: nodeDirectory, medium)
         _ = room.noteDiskFull()
     }
@@ -233,6 +237,7 @@ final class TableWriter: Sendable {
         file.beginClosing()
         executor.enqueue { [self] in
             _ = file.perform { (file) throws(StorageError) in
+                if let path = file.backup?.path { snapshotSpace.release(path) }
                 file.backup = nil
                 while let batch = file.waiting.first, try file.write(batch) == nil { file.waiting.removeFirst() }
             }

@@ -35,6 +35,7 @@ final class NodeStorage: Sendable {
         let prefetchPool: ThreadPool
         let batchPace: BatchPace = BatchPace()
         let expiredTotals: ExpiredTotals = ExpiredTotals()
+        let snapshotRegistry: SnapshotRegistry = SnapshotRegistry()
         let log: Logger
 
         var folders: ReplicaFolders { ReplicaFolders(in: directory) }
@@ -75,6 +76,7 @@ final class NodeStorage: Sendable {
             medium.prefetchPool = prefetchPool
             medium.batchPace = batchPace
             medium.expiredTotals = expiredTotals
+            medium.snapshotRegistry = snapshotRegistry
             let files = try replica.open(
                 ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
                 snapshotExecutor: queues.snapshots, readerExecutor: queues.reader, handlers: handlers(ordinal, shard, mailbox),

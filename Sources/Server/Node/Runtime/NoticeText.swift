@@ -30,6 +30,7 @@ enum NoticeText {
             own release, or once it has been upgraded
             """
         case .clockAhead(let lead): "the shard's time is \(ClusterStatus.effect(ofClockLead: lead)). \(ClusterStatus.clockAdvice)"
+        case .snapshotLacksRoom(let shortage): "the disk needs \(shortage) for a snapshot, which a backup or a replica waits for"
         case .snapshotRefused(let slot, let text): "the snapshot at slot \(slot) was refused, another is fetched: \(text)"
         }
     }

@@ -57,7 +57,7 @@ package struct ClusterDiagnosis {
     private var others: [ClusterFinding] {
         if hasTwoHistories { return [] }
         return status.nodes.flatMap(findings) + status.findingsOfChanges(hasMajorities: withoutMajority.isEmpty) + waitingTransactions
-            + status.clockFindings
+            + status.clockFindings + status.shortageFindings
     }
 
     // MARK: Shards
@@ -113,7 +113,7 @@ package struct ClusterDiagnosis {
                 note(row.isMember(row.nodes[node].name, name) ? .lost(node: node) : .spare(node: node))
             } else if leader?.hasLostMember(on: row.nodes[node].name, to: replica) == true {
                 note(.lost(node: node))
-            } else if replica.fetching != nil {
+            } else if replica.fetching != nil, all.allSatisfy({ $0.replica.snapshotLacks == nil }) {
                 note(.fetching(node: node))
             }
         }

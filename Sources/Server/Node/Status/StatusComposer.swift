@@ -77,6 +77,7 @@ package struct StatusComposer {
             snapshot: report.newestSnapshot.map {
                 .init(slot: $0.slot.rawValue, byteCount: $0.byteCount, hash: hexadecimal($0.hash))
             },
+            snapshotLacks: report.snapshotShortage.map { StatusDocument.Shortage(bytes: $0.bytes, inodes: $0.inodes) },
             followers: report.peers.map { peer in
                 let acknowledged = min(peer.acknowledged, report.chosenUpTo)
                 return .init(

@@ -107,6 +107,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var fetching: Fetching?
         /// The last snapshot that was made or named here since the process started.
         package var snapshot: Snapshot?
+        /// Set if the disk had no room to make or receive a snapshot in the last 30 s.
+        package var snapshotLacks: Shortage?
         /// Filled in by the leader: how far the other replicas have come.
         package var followers: [Follower]
         /// The feature level that all replicas of the shard support together; nil from release 0.1.0, where it is 1.
@@ -196,6 +198,11 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var storedBytes: UInt64
         /// 0 while the size is not known.
         package var byteCount: UInt64
+    }
+
+    package struct Shortage: Codable, Hashable, Sendable {
+        package var bytes: UInt64
+        package var inodes: UInt64
     }
 
     package struct Snapshot: Codable, Hashable, Sendable {

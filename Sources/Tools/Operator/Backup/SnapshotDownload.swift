@@ -46,12 +46,16 @@ struct SnapshotDownload {
     ) throws -> SnapshotDownload {
         let hosts: [String] = status.replicas(of: shard).filter(\.replica.hasKeys).map(\.node.client)
         var reasons: [String] = hosts.isEmpty ? ["none of those that answer has its table"] : []
-        for node in hosts.filter({ $0 == endpoint }) + hosts.filter({ $0 != endpoint }) {
+        var pending: ArraySlice<String> = (hosts.filter { $0 == endpoint } + hosts.filter { $0 != endpoint })[...]
+        var retried: Set<String> = []
+        while let node = pending.popFirst() {
             do {
                 let snapshot: SnapshotDownload = try SnapshotDownload(
                     shard, at: node, atLeast: status.chosenMax(shard), source, meanwhile: meanwhile)
                 source.report("\(shard): slot \(snapshot.slot), \(snapshot.byteCount) bytes, from \(node)")
                 began(snapshot)
+                // The snapshot may be damaged, or give way to clients' writes. Then the node makes another, or says how much room it needs.
+                if retried.insert(node).inserted { pending.append(node) }
                 try snapshot.copy(to: path, fileSystem, meanwhile: meanwhile)
                 return snapshot
             } catch let error as ExitFailure where error.isUnavailable {

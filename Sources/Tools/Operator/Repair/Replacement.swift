@@ -36,9 +36,11 @@ package struct Replacement {
             for (shard, step) in steps { perform(step, shard, status) }
             if steps.allSatisfy({ $0.1 == .votes }) { return printNow("\(node) votes in every shard") }
             guard time(nil) < deadline else {
-                let open = steps.filter { $0.1 != .votes }.map(\.0).joined(separator: ", ")
+                let open = steps.filter { $0.1 != .votes }.map(\.0)
+                let shortages: String = status.shortages(of: open).map { "\($0); " }.joined()
                 throw .unavailable(
-                    "\(node) does not vote in \(open) after \(waitSeconds) s; what has begun goes on by itself: "
+                    "\(node) does not vote in \(open.joined(separator: ", ")) after \(waitSeconds) s; \(shortages)"
+                        + "what has begun goes on by itself\(shortages.isEmpty ? "" : " once there is room"): "
                         + "look with decree status, or run this again")
             }
             usleep(200_000)
@@ -116,7 +118,10 @@ package struct Replacement {
         case .noLeader: progress.report("has no leader at the moment", of: shard)
         case .noReport: progress.report("\(node) does not answer, or has yet to learn of this shard", of: shard)
         case .catchesUp(let applied, let chosen):
-            progress.report("\(node) is a learner, catching up: \(applied) of \(chosen) slots", of: shard)
+            let shortages: [String] = status.shortages(of: [shard])
+            let state: String =
+                shortages.isEmpty ? "catching up: \(applied) of \(chosen) slots" : "and " + shortages.joined(separator: "; ")
+            progress.report("\(node) is a learner, \(state)", of: shard)
         case .needsReplica(let isWitness):
             do throws(QueryError) {
                 _ = try status.ask(node, ["REPLICA", isWitness ? "WITNESS" : "ADD", shard], access)

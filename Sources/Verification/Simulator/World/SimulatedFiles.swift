@@ -5,6 +5,9 @@ package import Storage
 package struct SimulatedFiles: StorageFileSystem {
     let process: DiskProcess
 
+    /// The number that `freeInodes` reports. The disk does not enforce it.
+    package var freeInodeCount: UInt64?
+
     package init(process: DiskProcess) { self.process = process }
 
     package func makeDirectory(_ path: String) throws(StorageError) {
@@ -63,6 +66,8 @@ package struct SimulatedFiles: StorageFileSystem {
 
     /// A disk without a capacity reports more free space than any replica needs.
     package func freeBytes(in directory: String) -> UInt64? { UInt64(process.freeBytes ?? 1 << 40) }
+
+    package func freeInodes(in directory: String) -> UInt64? { freeInodeCount }
 
     package func reserveSpace(_ path: String, byteCount: UInt64) -> Bool {
         let isTaken = (try? process.fill(path, byteCount: Int(byteCount))) != nil

@@ -1,0 +1,17 @@
+/// What a disk lacks to make or receive a snapshot.
+package struct DiskShortage: Hashable, Sendable, CustomStringConvertible {
+    package let bytes: UInt64
+    package let inodes: UInt64
+
+    package init(bytes: UInt64, inodes: UInt64 = 0) {
+        self.bytes = bytes
+        self.inodes = inodes
+    }
+
+    /// The amount is rounded up, so that freeing it is enough.
+    package var description: String {
+        let room: [String] = bytes > 0 ? ["\((bytes - 1) >> 20 + 1) MiB more room"] : []
+        return (room + (inodes > 0 ? ["room for \(inodes) more \(inodes == 1 ? "file" : "files") (inodes)"] : [])).joined(
+            separator: " and ")
+    }
+}

@@ -1,0 +1,111 @@
+import Replica
+import Synchronization
+
+/// The snapshots on one node's disk: the copies that are under way, and the kept files that may be deleted. All replicas of the node share it.
+package final class SnapshotRegistry: Sendable {
+    fileprivate struct State {
+        /// By the path of the growing file.
+        var copies: [String: (written: UInt64, remaining: UInt64)] = [:]
+        /// By the path of their folder, oldest first.
+        var expendable: [String: [SnapshotSpace.Expendable]] = [:]
+    }
+
+    /// Files are deleted under this lock, so that no thread finds the disk full while another one frees it.
+    fileprivate let state: Mutex<State> = Mutex(State())
+
+    package init() {}
+}
+
+/// Divides a disk between clients' writes, which come first, snapshots in transfer, and kept snapshots, which come last
+/// (docs/internals/snapshot-files.md, "Disk space").
+struct SnapshotSpace: Sendable {
+    /// A snapshot whose contents the replica's table has too. Any thread may delete its file.
+    struct Expendable: Sendable {
+        let path: String
+        let byteCount: UInt64
+        let isInTransfer: Bool
+        let noticed: @Sendable (String) -> Void
+    }
+
+    /// A copy takes up to four inodes. The others stay for the write-ahead logs and the node's small files.
+    private static let freeInodesMin: UInt64 = 16
+
+    private let directory: String
+    private let reserveBytes: UInt64
+    private let fileSystem: any StorageFileSystem
+    private let registry: SnapshotRegistry
+
+    /// `directory` is the node's.
+    init(directory: String, _ medium: StorageMedium) {
+        self.directory = directory
+        reserveBytes = medium.limits.reserveBytes
+        fileSystem = medium.fileSystem
+        registry = medium.snapshotRegistry
+    }
+
+    /// Snapshots give way when less than this is free. It leaves one batch of a table before writes are refused.
+    private var floorBytes: UInt64 {
+        reserveBytes + reserveBytes / 2 + (fileSystem.fileNumber(of: DiskSpace.reservePath(in: directory)) == nil ? reserveBytes : 0)
+    }
+
+    /// Claims space for the file at `path` to grow to `byteCount`, or renews the claim. It deletes idle snapshots if that is enough. Otherwise it
+    /// returns what a new attempt would lack, and the caller has to delete the file and `release` it.
+    func claim(_ path: String, byteCount: UInt64, written: UInt64) -> DiskShortage? {
+        registry.state.withLock { state in
+            let folder: String = FileSystem.parent(of: path)
+            guard let free = fileSystem.freeBytes(in: folder) else { return nil }
+            let isNew: Bool = state.copies[path] == nil
+            // A peer names the size of its snapshot, and no sum may overflow.
+            let remaining: UInt64 = min(byteCount - min(written, byteCount), 1 << 50)
+            let toContinue: UInt64 = floorBytes + remaining
+            // The margin keeps a disk at the limit from beginning and abandoning one copy after the other.
+            let toBegin: UInt64 = state.copies.reduce(toContinue + reserveBytes / 2) { $1.key == path ? $0 : $0 + $1.value.remaining }
+            let needed: UInt64 = isNew ? toBegin : toContinue
+            let idle: [Expendable] = free < needed ? existing(state).filter { !$0.isInTransfer } : []
+            let available: UInt64 = idle.reduce(free) { $0 + $1.byteCount }
+            let inodes: UInt64 = isNew ? Self.freeInodesMin - min(fileSystem.freeInodes(in: folder) ?? .max, Self.freeInodesMin) : 0
+            guard available >= needed, inodes == 0 else { return DiskShortage(bytes: toBegin - min(available, toBegin), inodes: inodes) }
+            _ = delete(idle, free: free, until: needed)
+            state.copies[path] = (written, remaining)
+            return nil
+        }
+    }
+
+    func release(_ path: String) { registry.state.withLock { $0.copies[path] = nil } }
+
+    func setExpendable(_ snapshots: [Expendable], in folder: String) {
+        registry.state.withLock { $0.expendable[folder] = snapshots.isEmpty ? nil : snapshots }
+    }
+
+    /// Deletes kept snapshots while too little is free for clients' writes. Returns the bytes that those writes can count on, or nil without
+    /// any snapshot. They include the copies under way, which give way at their next step.
+    @discardableResult
+    func yieldToWrites() -> UInt64? {
+        registry.state.withLock { state in
+            guard !state.expendable.isEmpty || !state.copies.isEmpty, var free = fileSystem.freeBytes(in: directory) else { return nil }
+            if free < floorBytes {
+                let all: [Expendable] = existing(state)
+                free = delete(all.filter { !$0.isInTransfer } + all.filter(\.isInTransfer), free: free, until: floorBytes)
+            }
+            return state.copies.values.reduce(free) { $0 + $1.written }
+        }
+    }
+
+    /// Deletes the idle snapshots after a write has failed for lack of space. A quota may not show in the free bytes.
+    func deleteIdle() { registry.state.withLock { _ = delete(existing($0).filter { !$0.isInTransfer }, free: 0, until: .max) } }
+
+    private func existing(_ state: SnapshotRegistry.State) -> [Expendable] {
+        state.expendable.sorted { $0.key < $1.key }.flatMap(\.value).filter { fileSystem.fileNumber(of: $0.path) != nil }
+    }
+
+    /// Returns the free bytes afterwards. It counts them, since some file systems report freed blocks late.
+    private func delete(_ snapshots: [Expendable], free: UInt64, until needed: UInt64) -> UInt64 {
+        var free: UInt64 = free
+        for snapshot in snapshots where free < needed {
+            guard fileSystem.releaseSpace(snapshot.path) else { continue }
+            free += snapshot.byteCount
+            snapshot.noticed("\(snapshot.path) is deleted to make room: the table has all of its writes")
+        }
+        return free
+    }
+}
