@@ -50,7 +50,15 @@ extension ClusterTests {
             cluster.expect(try cluster.decree(["sql", data, "DELETE FROM logged_keys"], endsWith: 8).contains("readonly"), "it may write")
             let command = try cluster.succeed("sql", data, "SELECT command FROM writes WHERE key = 'order:1'")
             cluster.expect(command == "hash set 'order:1' 'status' 'open' 'total' '5'\n", "a released column has changed: \(command)")
+            for (view, count) in [("hashes", 3), ("sorted_sets", 2), ("state", shards.count)] {
+                let found = try cluster.succeed("sql", data, "SELECT count(*) FROM \(view)")
+                cluster.expect(found == "\(count)\n", "rows of \(view): \(found)")
+            }
+            cluster.expect(try cluster.decree(["sql", data, "SELECT * FROM key_values"], endsWith: 1).contains("--shard"), "no advice")
             guard furtherShards == 0 else { return }
+            let query = "SELECT name FROM low.sqlite_schema WHERE type IN ('table', 'view') EXCEPT SELECT name FROM temp.sqlite_schema"
+            let unjoined = try cluster.succeed("sql", data, query)
+            cluster.expect(unjoined.isEmpty, "these names lead to the first shard alone: \(unjoined)")
             let hashes = try cluster.succeed("sql", data, "SELECT count(*) FROM high.hashes WHERE field = 'status'")
             cluster.expect(hashes == "0\n", "a string with a TTL is taken for a hash: \(hashes)")
             for view in ["strings", "key_sizes", "hash_fields", "set_members", "zset_members", "list_elements", "stream_fields"] {

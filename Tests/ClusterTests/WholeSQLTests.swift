@@ -56,4 +56,17 @@ extension ClusterTests {
             cluster.expect(try cluster.succeed("sql", "--partial", data, query) == "10\n", "--partial does not answer")
         }
     }
+
+    /// With `.bail on`, SQLite 3.52 and 3.53 exit with 0 after such a statement.
+    @Test(.timeLimit(.minutes(2))) func sqlPassesNoStatementAsAnOption() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
+            try cluster.startAll()
+            cluster.insist("SET", "k", "v")
+            try cluster.script(
+                """
+                mkdir scratch bin; ln -s /bin/echo bin/sqlite3; (PATH=$PWD/bin; decree sql dc1) > words
+                if grep -e '-cmd [^.]' words; then exit 1; fi; cat words
+                """, says: "-cmd .read")
+        }
+    }
 }

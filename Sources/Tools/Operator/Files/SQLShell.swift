@@ -11,12 +11,6 @@ import Storage
 package struct SQLShell {
     private typealias Part = SQLTables.Part
 
-    private static let views: [String] = [
-        "keys", "strings", "key_sizes", "hash_fields", "set_members", "zset_members", "list_elements", "stream_fields",
-    ]
-    /// The limit of the usual builds of SQLite.
-    private static let attachedMax: Int = 10
-
     /// Reading so much of the logs takes about a second.
     private static let unaskedLedgerBytesMax: UInt64 = 32 << 20
 
@@ -40,7 +34,7 @@ package struct SQLShell {
             ScratchDirectory.delete(scratch.directory)
             signals.release()
         }
-        let lookUp: SQLLookUp? = SQLLookUp(arguments: arguments).flatMap { (Self.views + ["writes"]).contains($0.view) ? $0 : nil }
+        let lookUp: SQLLookUp? = SQLLookUp(arguments: arguments).flatMap { (SQLViews.keyViews + ["writes"]).contains($0.view) ? $0 : nil }
         let named: Set<String>? = lookUp.map { [$0.view] } ?? Self.names(in: arguments)
         let tables: SQLTables = SQLTables(source, scratch: scratch, staysOpen: named == nil)
         let parts: [Part] = try failing { try self.parts(for: lookUp, tables) }
@@ -48,11 +42,8 @@ package struct SQLShell {
         let (file, statements): (String?, [String]) = try failing {
             try prepare(named, of: parts, key: lookUp?.key, readsLogs: readsLogs, scratch)
         }
-        // After an error the shell would go on, and answer from the shards that it has got so far.
-        let ending: [String] = arguments.contains { ["-bail", "--bail"].contains($0) } ? [] : [".bail off"]
-        let commands: [String] = [".bail on", ".timeout 5000"] + statements + ["PRAGMA query_only = ON"] + ending
-        let options: [String] = commands.flatMap { ["-cmd", $0] }
-        let code: Int32 = try shell.run([file ?? ":memory:"] + options + arguments)
+        let script: String = ".timeout 5000\n" + (statements + ["PRAGMA query_only = ON"]).map { $0 + ";\n" }.joined()
+        let code: Int32 = try shell.run(on: file ?? ":memory:", after: script, arguments)
         for part in parts where source.isRunning && part.table.haveKeysMoved {
             printWarning("\(part.table.name) has moved keys meanwhile, so an answer may lack them or have them twice: ask again")
         }
@@ -70,13 +61,14 @@ package struct SQLShell {
         } else if named == nil {
             do {
                 if try ledgerBytes(of: parts) <= Self.unaskedLedgerBytesMax { file = try writesFile(of: parts, key: nil, scratch) }
-                if file == nil { hint = Self.withoutWrites("the logs are long: run decree sql --writes") }
+                if file == nil { hint = [SQLViews.refusal(of: "writes", "the logs are long: run decree sql --writes")] }
             } catch let error as StorageError where error.kind == .full || error.kind == .inputOutput {
-                hint = Self.withoutWrites(error.description)
+                hint = [SQLViews.refusal(of: "writes", error.description)]
             }
         }
-        guard parts.count > Self.attachedMax else { return (file, attaching(parts) + hint) }
-        return (try file ?? scratch.path(), copying(Self.views.filter { named?.contains($0) ?? true }, of: parts) + hint)
+        let views = SQLViews(parts: parts)
+        if file == nil, views.needsCopies { file = try scratch.path() }
+        return (file, views.statements(for: named) + hint)
     }
 
     /// Only what a query names has to be made. Nil for queries from standard input or from a file, which may name anything.
@@ -109,53 +101,5 @@ package struct SQLShell {
         let file: WritesFile = try WritesFile(path: path)
         for part in parts { try LoggedWrites.add(of: part.table, key: key, to: file) }
         return path
-    }
-
-    /// A query of `writes` gets the reason in its error, as the name of a missing table.
-    private static func withoutWrites(_ reason: String) -> [String] { ["CREATE TEMP VIEW writes AS SELECT * FROM \(quoted(reason))"] }
-
-    private func attaching(_ parts: [Part]) -> [String] {
-        // The names of schemas have no case, and two are taken.
-        var taken: Set<String> = ["main", "temp"]
-        let schemas: [String] = parts.map(\.table.name).enumerated().map { taken.insert($1.lowercased()).inserted ? $1 : "\($1).\($0)" }
-        return zip(parts, schemas).map { attach($0.table, as: $1) }
-            + Self.views.map { view in
-                let selects: [String] = zip(parts, schemas).map { select(view, of: $0, in: $1) }
-                return "CREATE TEMP VIEW \(view) AS \(selects.joined(separator: " UNION ALL "))"
-            }
-    }
-
-    private func copying(_ views: [String], of parts: [Part]) -> [String] {
-        var script: [String] = ["PRAGMA synchronous = OFF"]
-        for (index, part) in parts.enumerated() where !views.isEmpty {
-            let copies: [String] = views.map {
-                (index == 0 ? "CREATE TABLE main.\($0) AS " : "INSERT INTO main.\($0) ") + select($0, of: part, in: "one")
-            }
-            script += [attach(part.table, as: "one")] + copies + ["DETACH one"]
-        }
-        return script
-    }
-
-    /// A file without a write-ahead log is not in use. Opening it in the usual way would leave one behind.
-    private func attach(_ table: CurrentTable, as schema: String) -> String {
-        let path: String =
-            URL(fileURLWithPath: table.path).path.addingPercentEncoding(withAllowedCharacters: .alphanumerics.union(["/"])) ?? ""
-        return
-            "ATTACH 'file:\(path)?\(FileManager.default.fileExists(atPath: table.path + "-wal") ? "mode=ro" : "immutable=1")' AS \(Self.quoted(schema))"
-    }
-
-    private func select(_ view: String, of part: Part, in schema: String) -> String {
-        "SELECT *, \(Self.quoted(part.table.name)) AS shard FROM \(Self.quoted(schema)).\(view)" + Self.filter(part.ranges)
-    }
-
-    private static func quoted(_ text: String) -> String { "'\(text.replacing("'", with: "''"))'" }
-
-    private static func filter(_ ranges: [KeyBounds]?) -> String {
-        guard let ranges else { return "" }
-        func blob(_ key: [UInt8]) -> String { "x'\(key.map { String(256 + Int($0), radix: 16).dropFirst() }.joined())'" }
-        let conditions: [String] = ranges.map { range in
-            "CAST(key AS BLOB) >= \(blob(range.lower))" + (range.upper.map { " AND CAST(key AS BLOB) < \(blob($0))" } ?? "")
-        }
-        return " WHERE " + (conditions.isEmpty ? "0" : conditions.joined(separator: " OR "))
     }
 }
