@@ -64,7 +64,7 @@ package struct Authority: Sendable {
         switch await verifier.validate(leaf: leaf, intermediates: CertificateStore(chain.dropFirst())) {
         case .validCertificate: return .success(leaf.nodeNames)
         case .couldNotValidate(let failures):
-            let reason: String? = failures.first.map { "is refused: \($0.policyFailureReason)" }
+            let reason: String? = failures.first.map { "is refused: \(Self.text(of: $0.policyFailureReason))" }
             return .failure(EncryptionProblem(cause(in: chain, otherwise: reason ?? "is not from this cluster's authority")))
         }
     }
@@ -79,6 +79,12 @@ package struct Authority: Sendable {
             return (trusted.isEmpty ? shown : trusted).max { $0.notValidAfter < $1.notValidAfter }
         }
         return Array(path.dropFirst().prefix(chain.count))
+    }
+
+    /// The reasons of the library's own policy print whole certificates as Swift values.
+    private static func text(of reason: PolicyFailureReason) -> String {
+        guard "\(reason)".contains("RFC5280Policy") || "\(reason)".contains("(") else { return "\(reason)" }
+        return "an issuer lacks CA:TRUE, or its path length or name constraints forbid it; openssl verify says which"
     }
 
     /// The verifier does not say which of its rules was broken.

@@ -26,7 +26,7 @@ package final class Encryption: Sendable {
                 fromPeers = try files.peerContext(isServer: true)
                 fromClients = try files.clientContext(settings.clientsNeedCertificates ? .noHostnameVerification : .none)
                 fromBrowsers = try files.clientContext(.optionalVerification)
-            } catch { throw EncryptionProblem("the node's certificate and its private key do not belong together: \(error)") }
+            } catch { throw EncryptionProblem("the node's certificate and its private key do not belong together: replace both files") }
         }
     }
 

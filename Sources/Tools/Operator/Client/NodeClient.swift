@@ -35,22 +35,27 @@ package struct NodeAccess: Sendable {
     package let authorityPath: String?
     /// Nil unless the cluster lets only certified clients in.
     package let certificate: ClientCertificate?
+    /// A server that is reached by its IP address may show a certificate for this name instead. The nodes of a hosted cluster share one.
+    let serverName: String?
     /// Copies share what has been found out from this endpoint.
     let routes: RouteTable = RouteTable()
 
     package init(
-        endpoint: String, user: String? = nil, password: String? = nil, authorityPath: String? = nil, certificate: ClientCertificate? = nil
+        endpoint: String, user: String? = nil, password: String? = nil, authorityPath: String? = nil, certificate: ClientCertificate? = nil,
+        serverName: String? = nil
     ) {
         self.endpoint = endpoint
         self.user = user
         self.password = password
         self.authorityPath = authorityPath
         self.certificate = certificate
+        self.serverName = serverName
     }
 
     func at(_ other: String) -> NodeAccess {
         guard other != endpoint else { return self }
-        return NodeAccess(endpoint: other, user: user, password: password, authorityPath: authorityPath, certificate: certificate)
+        return NodeAccess(
+            endpoint: other, user: user, password: password, authorityPath: authorityPath, certificate: certificate, serverName: serverName)
     }
 }
 
@@ -172,6 +177,7 @@ final class NodeClient: Sendable {
     struct TLS: Sendable {
         let context: NIOSSLContext
         let authority: Authority
+        let serverName: String?
     }
 
     /// `handler` gets what the node sends, decrypted if there is a `context`.
@@ -183,7 +189,7 @@ final class NodeClient: Sendable {
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     if let context {
-                        let name = (try? SocketAddress(ipAddress: address.host, port: 0)) == nil ? address.host : nil
+                        let name: String? = address.hostName ?? context.serverName
                         try channel.pipeline.syncOperations.addHandler(try context.authority.handler(context.context, serverName: name))
                     }
                     try channel.pipeline.syncOperations.addHandler(handler)
@@ -201,7 +207,7 @@ final class NodeClient: Sendable {
         do {
             let authority: Authority = Authority(try NIOSSLCertificate.fromPEMFile(path))
             authority.add(to: &configuration)
-            return TLS(context: try NIOSSLContext(configuration: configuration), authority: authority)
+            return TLS(context: try NIOSSLContext(configuration: configuration), authority: authority, serverName: access.serverName)
         } catch {
             throw QueryError("\(path) has no certificate in PEM form that could be read")
         }
@@ -222,14 +228,25 @@ final class NodeClient: Sendable {
         case _ where "\(error)".contains("CERTIFICATE_VERIFY_FAILED"):
             return
                 "no encrypted connection: the node's certificate has expired, or is not from this authority; decree check there says which"
-        case is NIOSSLError, is BoringSSLError, is NIOSSLExtraError:
-            return "no encrypted connection (\(error)): does the node use TLS, with a certificate of this authority for this address?"
+        case let error as NIOSSLExtraError where error == .failedToValidateHostname:
+            return "no encrypted connection: the node's certificate is not for this address; use one of its names, or issue it for this one"
+        case is NIOSSLExtraError: return "no encrypted connection: TLS can't use this host name"
+        case NIOSSLError.uncleanShutdown, is NIOSSLCloseTimedOutError, is ChannelError: return "it has closed the connection"
+        case _ where "\(error)".contains("WRONG_VERSION_NUMBER"):
+            return "no encrypted connection: it answers without TLS; check the port, or leave --tls out"
+        case is NIOSSLError, is BoringSSLError:
+            let code: Substring? = "\(error)".firstMatch(of: /OPENSSL_internal:(\w+)/)?.1
+            let cause: String = code?.lowercased().replacing("_", with: " ") ?? "it has closed the connection"
+            return "no encrypted connection (\(cause)): does the node use TLS 1.2 or 1.3 at this port?"
         default: return "\(error)"
         }
     }
 }
 
 extension Address {
+    /// The host, unless it is an IP address.
+    var hostName: String? { (try? SocketAddress(ipAddress: host, port: 0)) == nil ? host : nil }
+
     /// A client address as a status reports it.
     init(client: String) throws(QueryError) {
         do { try self.init(text: client) } catch { throw QueryError("no address: \(client)") }

@@ -61,7 +61,7 @@ struct HandshakeFailure {
         guard let context = (try? NodeClient.context(of: access))?.context else { return [] }
         let loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()
         let shown: EventLoopPromise<[NIOSSLCertificate]> = loop.makePromise()
-        let name: String? = (try? SocketAddress(ipAddress: address.host, port: 0)) == nil ? address.host : nil
+        let name: String? = address.hostName ?? access.serverName
         let bootstrap: ClientBootstrap = ClientBootstrap(group: loop).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
                 let handler: NIOSSLClientHandler = try NIOSSLClientHandler(context: context, serverHostname: name) { chain, verdict in

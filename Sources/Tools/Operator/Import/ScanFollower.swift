@@ -20,9 +20,6 @@ struct ScanFollower {
         }
     }
 
-    /// The source rests this many times as long as its last scan has taken.
-    private static let restFactor: Int = 4
-
     let server: SourceServer
     let folder: ImportFolder
     let reader: ImportReader
@@ -45,22 +42,21 @@ struct ScanFollower {
     func follow(_ cutOver: CutOver, first: Start?) throws {
         var digests: SourceDigests = try SourceDigests(path: folder.digestsPath(ofScan: scanCount))
         var writeMark: String? = first?.writeMark
-        var endedAt: ContinuousClock.Instant = .now
-        var rest: Duration = .zero
+        var schedule = ScanSchedule(at: .now)
         var busyRounds: Int = 0
         while true {
             let isWanted: Bool = cutOver.isWanted
             if !isWanted { _ = cutOver.isDue(isQuiet: false) }
-            guard endedAt.duration(to: .now) >= max(isWanted ? .zero : rest, .seconds(1)) else {
+            guard schedule.isPollDue(at: .now, isCuttingOver: isWanted) else {
                 Thread.sleep(forTimeInterval: 0.05)
                 continue
             }
             let start: Start = Start(server)
             var isQuiet: Bool = writeMark != nil && start.writeMark == writeMark
             do {
-                if !isQuiet {
+                if !isQuiet, isWanted || start.writeMark != writeMark || schedule.isScanDue(at: start.time) {
                     let scan: SourceScan = try SourceScan(server, since: digests, to: folder.snapshotPath)
-                    rest = start.time.duration(to: .now) * Self.restFactor
+                    schedule.noteScan(from: start.time, to: .now, hasChanges: scan.changeCount > 0)
                     try write(scan, begunAt: start.time)
                     digests = scan.found
                     writeMark = start.writeMark
@@ -77,7 +73,7 @@ struct ScanFollower {
                 }
                 printNow("has lost the source, and tries again: \(error)")
             }
-            endedAt = .now
+            schedule.notePoll(at: .now)
             if cutOver.isDue(isQuiet: isWanted && isQuiet) { return }
             guard isWanted, !isQuiet else { continue }
             busyRounds += 1

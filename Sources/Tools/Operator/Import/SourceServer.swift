@@ -15,7 +15,8 @@ package struct SourceServer: Sendable {
 
     /// `redis://[user[:password]@]host[:port]`, or `rediss://` for TLS. Nil for a path.
     package init?(url text: String, password: String?, authorityPath: String?, certificate: ClientCertificate?) throws(ExitFailure) {
-        guard text.contains("://") else { return nil }
+        // An address with a login is no path, or the error about the missing file would show the password.
+        guard text.contains("://") || (text.contains(/:.*@|@.*:/) && !FileManager.default.fileExists(atPath: text)) else { return nil }
         guard let url = URLComponents(string: text), let scheme = url.scheme?.lowercased(), let host = url.host,
             ["redis", "rediss", "valkey", "valkeys"].contains(scheme), let address = try? Address(text: "\(host):\(url.port ?? 6379)")
         else { throw .usage("--from: write redis://HOST:PORT or rediss://HOST:PORT, with USER@ before the host if there are users") }
@@ -25,7 +26,7 @@ package struct SourceServer: Sendable {
         access = NodeAccess(
             endpoint: address.description, user: user, password: url.password ?? password ?? (user == nil ? nil : ""),
             authorityPath: authorityPath ?? (scheme.hasSuffix("ss") || scheme == "valkeys" ? Self.systemAuthorities : nil),
-            certificate: certificate)
+            certificate: certificate, serverName: address.hostName)
     }
 
     private init(_ address: Address, _ access: NodeAccess) {

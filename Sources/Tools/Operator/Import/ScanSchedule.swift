@@ -1,0 +1,39 @@
+/// Says when an import asks a source for changes. The longer the source has been idle, the rarer that gets: hosted servers bill each command.
+///
+/// A poll reads the source's count of writes. A source without such a count has to be scanned to find out.
+package struct ScanSchedule {
+    package typealias Instant = ContinuousClock.Instant
+
+    private var changedAt: Instant
+    private var polledAt: Instant
+    private var scannedAt: Instant
+    private var scanDuration: Duration = .zero
+
+    /// The source rests at least this many times as long as its last scan has taken.
+    private static let restFactor: Int = 4
+    private static let pollIntervalMin: Duration = .seconds(1)
+    private static let pollIntervalMax: Duration = .seconds(60)
+    private static let scanIntervalMax: Duration = .seconds(4 * 3600)
+
+    package init(at now: Instant) {
+        changedAt = now
+        polledAt = now
+        scannedAt = now
+    }
+
+    package func isPollDue(at now: Instant, isCuttingOver: Bool) -> Bool {
+        let rest: Duration = max(scanDuration * Self.restFactor, min((polledAt - changedAt) / 4, Self.pollIntervalMax))
+        return now - polledAt >= max(isCuttingOver ? .zero : rest, Self.pollIntervalMin)
+    }
+
+    /// Whether a source that counts no writes has to be scanned. Each scan that finds nothing doubles the interval.
+    package func isScanDue(at now: Instant) -> Bool { now - scannedAt >= min(scannedAt - changedAt, Self.scanIntervalMax) }
+
+    package mutating func notePoll(at now: Instant) { polledAt = now }
+
+    package mutating func noteScan(from start: Instant, to end: Instant, hasChanges: Bool) {
+        scanDuration = end - start
+        scannedAt = end
+        if hasChanges { changedAt = end }
+    }
+}
