@@ -47,4 +47,15 @@ import Testing
             #expect(try FileManager.default.contentsOfDirectory(atPath: root).sorted() == ["in", "stream"])
         }
     }
+
+    @Test func whatMacOSAddsIsSkipped() throws {
+        var attributes = member("PaxHeader/b", "28 SCHILY.xattr.a=\n9 size=1\n" + "20 path=./nightly/b\n")
+        // The kind becomes `x`. The opposite change of the name keeps the checksum.
+        attributes[156] += 72
+        attributes[0] -= 72
+        let added = ["./._nightly", ".DS_Store", "__MACOSX/nightly/._a", "./nightly/._a"].flatMap { member($0) }
+        let path = try unpack(added + member("./nightly/a") + attributes + member("short", "last") + end)
+        #expect(try FileManager.default.contentsOfDirectory(atPath: path).sorted() == ["a", "b"])
+        #expect(try String(contentsOfFile: path + "/b", encoding: .utf8) == "last")
+    }
 }

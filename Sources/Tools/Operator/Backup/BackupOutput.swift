@@ -31,7 +31,9 @@ enum BackupOutput {
         guard flock(lock, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
             throw ExitFailure.unavailable("another backup is being written into \(directory): name another place")
         }
-        guard try names(in: directory).allSatisfy({ $0 == "lost+found" || $0.hasPrefix(ScratchDirectory.prefix) }) else {
+        guard
+            try names(in: directory).allSatisfy({ $0 == "lost+found" || MacMetadata.matches($0) || $0.hasPrefix(ScratchDirectory.prefix) })
+        else {
             throw taken(directory)
         }
         guard access(directory, W_OK | X_OK) == 0 else { throw OutputFile.failure("write into", directory) }

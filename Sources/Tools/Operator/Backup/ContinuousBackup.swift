@@ -40,7 +40,9 @@ package final class ContinuousBackup {
         if let old = status.nodes.first(where: { $0.status.map { $0.supportedFeatureLevel ?? 0 < FeatureLevel.v3.rawValue } ?? false }) {
             throw ExitFailure.configuration("\(old.name) runs a release that does not give its log: upgrade all nodes first")
         }
-        if let other = names.first(where: { !["LOCK", "lost+found"].contains($0) && !FollowManifest.isGeneration($0) }) {
+        if let other = names.first(where: {
+            !["LOCK", "lost+found"].contains($0) && !FollowManifest.isGeneration($0) && !MacMetadata.matches($0)
+        }) {
             throw ExitFailure.configuration("\(out) has \(other): name a new directory, or one that --follow has made")
         }
         do {

@@ -82,7 +82,7 @@ final class SourceFile: RDBSource {
         }
         var manifest: String = path
         if let names = try? FileManager.default.contentsOfDirectory(atPath: path) {
-            let found: [String] = names.filter { $0.hasSuffix(".manifest") && !$0.hasPrefix("temp-") }
+            let found: [String] = names.filter { $0.hasSuffix(".manifest") && !$0.hasPrefix("temp-") && !MacMetadata.matches($0) }
             if found.isEmpty, let inner = ["appendonlydir", "dump.rdb"].first(where: names.contains) {
                 throw ExitFailure.usage(
                     "\(path) is a directory without an AOF's manifest: name \(path)/\(inner), if that is the current data")

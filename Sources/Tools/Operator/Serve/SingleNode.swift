@@ -36,7 +36,7 @@ package struct SingleNode {
 
     private func create() throws(ExitFailure) {
         let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: node.directory)) ?? []
-        guard names.allSatisfy({ $0 == "lost+found" || $0 == "cluster.yaml.part" }) else {
+        guard names.allSatisfy({ $0 == "lost+found" || MacMetadata.matches($0) || $0 == "cluster.yaml.part" }) else {
             throw .configuration(
                 "\(node.directory) has files, and no cluster.yaml: name its cluster file with --config, or an empty directory with --data")
         }

@@ -71,14 +71,29 @@ package struct TarReader {
             header.name = attributes["path"] ?? header.name
             header.byteCount = attributes["size"].flatMap { UInt64($0) } ?? header.byteCount
             attributes = [:]
-            if header.kind == .file { try writeFile(header) }
+            guard header.kind == .file else { return }
+            let isMetadata: Bool = header.name.split(separator: "/").contains { MacMetadata.matches($0) }
+            if isMetadata { try readContents(of: header) { _ in } } else { try writeFile(header) }
         case .longName?: attributes["path"] = TarHeader.text(try readAttributes(header)[...])
-        case .attributes?:
-            for line in String(decoding: try readAttributes(header), as: UTF8.self).split(separator: "\n") {
-                if let match = line.wholeMatch(of: /[0-9]+ (path|size)=(.*)/) { attributes[String(match.1)] = String(match.2) }
-            }
+        case .attributes?: try takeRecords(try readAttributes(header).prefix(Int(header.byteCount)))
         case .globalAttributes?: _ = try readAttributes(header)
         case nil: throw .inputOutput("the stream has '\(header.name)', a link or a special file: pack only the files of a backup")
+        }
+    }
+
+    /// A record of pax is `LENGTH NAME=VALUE\n`. The value of an extended attribute may have any bytes.
+    private mutating func takeRecords(_ bytes: ArraySlice<UInt8>) throws(ExitFailure) {
+        var rest: ArraySlice<UInt8> = bytes
+        while rest.first ?? 0 != 0 {
+            let digits: ArraySlice<UInt8> = rest.prefix { $0 != UInt8(ascii: " ") }
+            guard let length = Int(TarHeader.text(digits)), length > digits.count, length <= rest.count else { throw damage }
+            let record: ArraySlice<UInt8> = rest.prefix(length - 1).dropFirst(digits.count + 1)
+            let name: String = TarHeader.text(record.prefix { $0 != UInt8(ascii: "=") })
+            guard !name.hasPrefix("GNU.sparse.") else {
+                throw .inputOutput("the stream has a sparse file: unpack it with tar, and name that directory")
+            }
+            if name == "path" || name == "size" { attributes[name] = String(decoding: record.dropFirst(name.count + 1), as: UTF8.self) }
+            rest = rest.dropFirst(length)
         }
     }
 
@@ -92,10 +107,14 @@ package struct TarReader {
         let file: Int32 = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw OutputFile.failure("make", path) }
         defer { close(file) }
+        try readContents(of: header) { (piece) throws(ExitFailure) in try OutputFile.write(piece, to: file, named: path) }
+    }
+
+    private mutating func readContents(of header: TarHeader, _ take: ([UInt8]) throws(ExitFailure) -> Void) throws(ExitFailure) {
         var rest: UInt64 = header.byteCount
         while rest > 0 {
             let piece: [UInt8] = try read(Int(min(rest, UInt64(StandardStream.pieceBytes))), in: header.name)
-            try OutputFile.write(piece, to: file, named: path)
+            try take(piece)
             rest -= UInt64(piece.count)
         }
         _ = try read(header.paddingBytes, in: header.name)
