@@ -101,6 +101,19 @@ extension ClusterTests {
         let (ending, output) = try Program.run(["prlimit", "--pid", "\(process.identifier)", "--nofile=\(count):"])
         guard ending == .exited(0) else { throw HarnessFailure(description: "prlimit: \(output)") }
     }
+
+    /// libfaketime does the same as this library.
+    @Test(.timeLimit(.minutes(2)), .enabled(if: Program.path(of: "clang") != nil, "no C compiler"))
+    func argumentsSurviveAPreloadedLibraryThatSetsAVariable() async throws {
+        try await withCluster(try Cluster(nodeCount: 1)) { cluster in
+            try cluster.script(
+                """
+                mkdir scratch; echo '__attribute__((constructor)) static void early(void) { setenv("EARLY", "1", 1); }' > early.c
+                clang -shared -fPIC -include stdlib.h early.c -o early.so
+                LD_PRELOAD=$PWD/early.so "$program" verify 'not there'
+                """, endsWith: 74, says: "not there")
+        }
+    }
 }
 
 extension BlockingSocket {

@@ -21,7 +21,10 @@ struct Decree: AsyncParsableCommand {
         ProcessSetup.endOnSignals()
         ProcessSetup.openStandardStreams()
         do {
-            var command = try parseAsRoot()
+            guard !ProcessSetup.arguments.isEmpty else {
+                throw ExitFailure.usage("can't read the arguments: mount /proc, or unset LD_PRELOAD")
+            }
+            var command = try parseAsRoot(Array(ProcessSetup.arguments.dropFirst()))
             // Help needs no library.
             if !(command is Decree), type(of: command).configuration.commandName != "help" { try ProcessSetup.checkLibraries() }
             if var command = command as? any AsyncParsableCommand {

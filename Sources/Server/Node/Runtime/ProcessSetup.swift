@@ -1,10 +1,19 @@
 package import ClusterFile
-import Glibc
+import Foundation
 import Processes
 import SQLite
 
 /// Guards a server against the state that its process inherits.
 package enum ProcessSetup {
+    /// The command line, beginning with the program. Empty if it can't be found.
+    ///
+    /// Swift's runtime looks for it beside `environ`. That has moved if a preloaded library, such as libfaketime, has set a variable.
+    package static let arguments: [String] = {
+        guard CommandLine.arguments.isEmpty else { return CommandLine.arguments }
+        let bytes: Data = (try? FileHandle(forReadingAtPath: "/proc/self/cmdline")?.readToEnd()) ?? Data()
+        return bytes.split(separator: 0, omittingEmptySubsequences: false).dropLast().map { String(decoding: $0, as: UTF8.self) }
+    }()
+
     /// Has to run before anything else is opened. The parent process may have closed the standard streams. The next file would then get one of their
     /// descriptors, and log lines would be written into it.
     package static func openStandardStreams() {

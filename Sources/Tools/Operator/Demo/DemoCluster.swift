@@ -1,5 +1,6 @@
 package import ClusterFile
 import Foundation
+import Node
 import Paxos
 import Processes
 import Sharding
@@ -67,7 +68,7 @@ package enum DemoCluster {
               redis-cli -p \(ports[ports.count - 1]) GET a:1
               redis-cli -p \(ports[ports.count - 1]) SET b:1 world
               sqlite3 \(layout.data(of: first.description))/\(shard)/ledger.sqlite 'SELECT * FROM log_entries'
-              \(CommandLine.arguments[0]) status --endpoint \(first.description.client)
+              \(ProcessSetup.arguments[0]) status --endpoint \(first.description.client)
               kill -9 \(first.processID ?? 0)      kills \(first.description.datacenter); type 1 and Enter here to start it again
             \(distance > 0 ? tour(layout, distance: distance) : "")
             Ctrl-C stops all three; what was acknowledged stays in \(layout.directory)/.
@@ -91,7 +92,7 @@ package enum DemoCluster {
               \(far) INCR a:n     # a write: \(isOn ? "one and a half round trips" : "one round trip, from any datacenter")
             \(change)
               \(isOn ? "sed -i '/^reads:/d'" : "echo 'reads: everywhere' >>") \(file)
-              \(CommandLine.arguments[0]) apply --config \(file)
+              \(ProcessSetup.arguments[0]) apply --config \(file)
 
             """
     }

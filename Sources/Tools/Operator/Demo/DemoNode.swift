@@ -23,7 +23,7 @@ struct DemoNode {
     }
 
     /// The command with which a user can start this node.
-    var commandLine: String { ([CommandLine.arguments[0]] + arguments).joined(separator: " ") }
+    var commandLine: String { ([ProcessSetup.arguments[0]] + arguments).joined(separator: " ") }
 
     func start() throws(ExitFailure) {
         let path = layout.log(of: description)
