@@ -110,7 +110,7 @@ final class OverviewTests {
         var report: FindingReport = measured
         for (system, figure) in figures { measured.add(Measurement([figure], errors: errors), scenario, system) }
         report.append(measured, as: part, command: "c")
-        let delay: SyncDelay = try #require(try SyncDelay.parse("3ms"))
+        let delay: SyncDelay = try #require(try SyncDelay(microseconds: 3000))
         try GeneratedDocs(root: root).write(OverviewFigures(report, options: Overview.parse([]), delay: delay))
     }
 

@@ -5,20 +5,20 @@ import Testing
 
 @Suite("Delayed syncs")
 struct SlowDiskTests {
-    @Test("A delay has a unit", arguments: [("2ms", 2_000_000), ("0.5ms", 500_000), ("750us", 750_000), ("1s", 1_000_000_000)])
-    func parsed(text: String, nanoseconds: Int) throws { #expect(try SyncDelay.parse(text)?.nanoseconds == UInt64(nanoseconds)) }
+    @Test("A delay keeps its length", arguments: [1, 750, 1_000_000])
+    func kept(count: Int) throws { #expect(try SyncDelay(microseconds: count)?.nanoseconds == UInt64(count) * 1000) }
 
-    @Test("Zero is no delay", arguments: ["0", "0ms"])
-    func zero(text: String) throws { #expect(try SyncDelay.parse(text) == nil) }
+    @Test("Zero is no delay")
+    func zero() throws { #expect(try SyncDelay(microseconds: 0) == nil) }
 
-    @Test("Other text is wrong usage", arguments: ["", "2", "ms", "-1ms", "2s", "nanms", "infs", "2 ms", "1ns", "1e-9us"])
-    func refused(text: String) {
-        #expect(#expect(throws: BenchFailure.self) { try SyncDelay.parse(text) }?.isUsage == true)
+    @Test("Other times are wrong usage", arguments: [-1000, 2_000_000])
+    func refused(count: Int) {
+        #expect(#expect(throws: BenchFailure.self) { try SyncDelay(microseconds: count) }?.isUsage == true)
     }
 
     @Test("Each sync of a launched process succeeds after the delay", .enabled(if: canDelay), arguments: [[], ["--data"]])
     func delayed(options: [String]) throws {
-        let disk: SlowDisk = try slowDisk("20ms")
+        let disk: SlowDisk = try slowDisk(milliseconds: 20)
         let start: UInt64 = Clock.now()
         #expect(try launch(["sync"] + options + [file, file, file], on: disk).wait(seconds: 60) == .exited(0))
         #expect(Clock.now() - start >= 60_000_000)
@@ -27,7 +27,7 @@ struct SlowDiskTests {
 
     @Test("Other calls, and the syncs of other processes, do not wait", .enabled(if: canDelay))
     func untouched() throws {
-        let disk: SlowDisk = try slowDisk("1ms")
+        let disk: SlowDisk = try slowDisk(milliseconds: 1)
         #expect(try launch(["cat", file], on: disk).wait(seconds: 60) == .exited(0))
         #expect(try ChildProcess(["sync", file], standardError: "/dev/null").wait(seconds: 60) == .exited(0))
         #expect(disk.totals.count == 0)
@@ -35,7 +35,7 @@ struct SlowDiskTests {
 
     @Test("Syncs wait concurrently, and a killed process holds up no other", .enabled(if: canDelay))
     func concurrent() throws {
-        let disk: SlowDisk = try slowDisk("1s")
+        let disk: SlowDisk = try slowDisk(milliseconds: 1000)
         let processes: [ChildProcess] = try (0..<4).map { _ in try launch(["sync"] + Array(repeating: file, count: 100), on: disk) }
         defer { for process in processes { process.killAndWait() } }
         #expect(Deadline(60).wait { disk.totals.mostAtOnce == 4 })
@@ -46,9 +46,9 @@ struct SlowDiskTests {
     @Test("A kernel that refuses the filter is named in one line", .enabled(if: canDelay))
     func unavailable() throws {
         // A thread can have only one filter with a listener, and a new thread inherits its creator's.
-        let failure: String? = try slowDisk("1ms").launch {
+        let failure: String? = try slowDisk(milliseconds: 1).launch {
             do {
-                _ = try slowDisk("1ms")
+                _ = try slowDisk(milliseconds: 1)
                 return nil
             } catch {
                 return "\(error)"
@@ -74,4 +74,4 @@ private let canDelay: Bool = {
         && status.contains("Seccomp:\t0")
 }()
 
-private func slowDisk(_ delay: String) throws -> SlowDisk { try SlowDisk(#require(try SyncDelay.parse(delay))) }
+private func slowDisk(milliseconds: Int) throws -> SlowDisk { try SlowDisk(#require(try SyncDelay(microseconds: milliseconds * 1000))) }

@@ -196,15 +196,18 @@ import Testing
         ),
         ("shards:", "reads: fast\nshards:", "cluster.yaml:6: reads: 'fast' is not known: write lease or quorum or everywhere"),
         ("shards:", "transport: carrier pigeon\nshards:", "cluster.yaml:6: transport: 'carrier pigeon' is not known: write udp or tcp"),
-        ("shards:", "request-timeout: 5\nshards:", "cluster.yaml:6: request-timeout: '5' is no time from 10ms to 600s, as in 300ms or 5s"),
+        (
+            "shards:", "request-timeout: 5\nshards:",
+            "cluster.yaml:6: request-timeout: '5' is no time: write one with its unit, as 300ms, 1.5s or 10 min"
+        ),
+        ("shards:", "staleness: 1h\nshards:", "cluster.yaml:6: staleness: '1h' is out of range: write 10ms to 600s"),
         (
             "shards:", "limits: { key-bytes: 4KBit }\nshards:",
-            "cluster.yaml:6: limits.key-bytes: '4KBit' is no size from 1 to 65535 bytes, as in 2048 or 2KiB"
+            "cluster.yaml:6: limits.key-bytes: '4KBit' is no size: write one as 2048, 2KiB or 1.5Gi"
         ),
         (
             "shards:", "limits: { disk-reserve: 9999999999999999999GiB }\nshards:",
-            "cluster.yaml:6: limits.disk-reserve: '9999999999999999999GiB' is no size from 1048576 to 1099511627776 bytes, "
-                + "as in 2048 or 2KiB"
+            "cluster.yaml:6: limits.disk-reserve: '9999999999999999999GiB' is out of range: write 1048576 to 1099511627776 bytes"
         ),
         (
             "shards:", "limits: { snapshots: 0 }\nshards:",

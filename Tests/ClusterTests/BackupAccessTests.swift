@@ -25,6 +25,8 @@ extension ClusterTests {
             try save("open")
             cluster.insist("ACL", "SETUSER", "default", "resetpass", ">secret")
             try ["plain", "one.sqlite"].forEach(save)
+            let stream = "mkdir scratch; export DECREE_PASSWORD=secret; decree backup --endpoint \(node.client) --out - > tar"
+            try cluster.script("\(stream); stat -c 'mode %a' tar", says: "mode 600")
             cluster.awaitFollower()
             _ = follower.killAndWait()
             cluster.kill([node])

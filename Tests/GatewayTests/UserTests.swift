@@ -42,10 +42,10 @@ private let wrongPassword = "-WRONGPASS invalid username-password pair or user i
         ("usr a", 1, "a user's line begins with: user NAME"),
         ("\nuser a +nosuch", 2, "user a: '+nosuch': there is no such command or category"),
         ("user a on", 1, "user a is on and has no password: write one as #HASH, or nopass, or off"),
-        ("user a >secret >secret bad", 1, "user a: 'bad': there is no such rule"),
+        ("user a >secret >secret bad", 1, "user a: rule 3: there is no such rule"),
         ("user a off\nuser a on nopass", 2, "user a has a line already"),
         ("user a ~* ~b", 1, "user a: '~b': all keys are allowed already: begin with resetkeys"),
-        ("user a #12", 1, "user a: '#12': a password's hash has 64 digits, 0 to 9 and a to f: SHA-256"),
+        ("user a #12", 1, "user a: rule 1: a password's hash has 64 digits, 0 to 9 and a to f: SHA-256"),
     ])
     func whatIsWrongIsSaid(text: String, line: Int, problem: String) throws {
         let error = try #require(throws: UsersProblem.self) { try Users(text: text) }

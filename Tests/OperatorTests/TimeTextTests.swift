@@ -24,8 +24,9 @@ import Testing
 
     @Test func agesHaveUnits() {
         #expect(["10m ago", "1h30m ago", "2 Days 1 sec ago"].map(TimeText.age) == [600_000, 5_400_000, 172_801_000])
+        #expect(["5ms ago", "1.5h ago"].map(TimeText.age) == [5, 5_400_000])
         #expect(
-            ["10m", "10 ago", "1 month ago", "5ms ago", "-1m ago", "1.5h ago", "99999999999999999999d ago"].compactMap(TimeText.age).isEmpty
+            ["10m", "10 ago", "1 month ago", "-1m ago", "99999999999999999999d ago"].compactMap(TimeText.age).isEmpty
         )
     }
 

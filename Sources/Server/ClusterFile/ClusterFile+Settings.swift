@@ -12,7 +12,7 @@ extension ClusterFile {
     private static let snapshotsLimit = 1...100
     private static let diskReserveLimit = (1 << 20)...(1 << 40)
     private static let cacheBytesLimit = (16 << 20)...(1 << 40)
-    private static let timeoutLimit = TimeSpan.milliseconds(10)...TimeSpan.milliseconds(600_000)
+    private static let timeoutLimit = 10...600_000
 
     /// Those of Redis's `notify-keyspace-events`.
     private static let keyspaceEventLetters = "KEAg$lshzxetdmn"
@@ -24,8 +24,8 @@ extension ClusterFile {
         if let monitoring = try fields.choice("monitoring", of: ClusterSettings.Monitoring.self) { settings.monitoring = monitoring }
         if let mode = try fields.choice("replace", of: ClusterSettings.Replacement.self) { settings.replacement = mode }
         if let mode = try fields.choice("cluster-mode", of: ClusterMode.self) { settings.clusterMode = mode }
-        if let timeout = try fields.span("request-timeout", within: timeoutLimit) { settings.requestTimeout = timeout }
-        if let staleness = try fields.span("staleness", within: timeoutLimit) { settings.stalenessMax = staleness }
+        if let timeout = try fields.span("request-timeout", withinMilliseconds: timeoutLimit) { settings.requestTimeout = timeout }
+        if let staleness = try fields.span("staleness", withinMilliseconds: timeoutLimit) { settings.stalenessMax = staleness }
         if let events = try fields.optionalText("keyspace-events") {
             guard events.allSatisfy({ keyspaceEventLetters.contains($0) }) else {
                 throw fields.problem("keyspace-events", "'\(events)' may only have the letters \(keyspaceEventLetters), as in KEA")

@@ -28,7 +28,7 @@ package struct ClusterRows: Hashable, Sendable {
         for field in Self.fields(try? Yams.compose(yaml: text)) where !Self.localFields.contains(field.name) {
             if Self.lists.contains(field.name) { set(field.name, Self.fields(field.value)) } else { settings.append(field) }
         }
-        set("settings", settings.sorted { $0.name < $1.name })
+        set("settings", settings.sorted { $0.name < $1.name }.map { ($0.name, Self.portable($0.value, of: $0.name)) })
     }
 
     /// As a cluster file.
@@ -39,10 +39,13 @@ package struct ClusterRows: Hashable, Sendable {
         return lines("settings", indent: "") + "nodes:\n" + lines("nodes", indent: "  ") + "shards:\n" + lines("shards", indent: "  ")
     }
 
-    /// The cluster file with the `tls` and the users of another file.
-    package func text(withAccessOf file: String) -> String {
+    /// The cluster file with the `tls` and the users of another file. `users` replaces the lines of that file's field `users`.
+    package func text(withAccessOf file: String, users: [String]? = nil) -> String {
         let local = Self.fields(try? Yams.compose(yaml: file)).filter { Self.localFields.contains($0.name) }
-        return text + local.map { "\($0.name): \(Self.line($0.value))\n" }.joined()
+        let lines: [String] = local.map { name, value in
+            if name == "users", let users { "users: \(Self.block(users))\n" } else { "\(name): \(Self.line(value))\n" }
+        }
+        return text + lines.joined()
     }
 
     /// `source` is the name that errors use.
@@ -132,6 +135,30 @@ package struct ClusterRows: Hashable, Sendable {
 
     private static func fields(_ node: Yams.Node?) -> [(name: String, value: Yams.Node)] {
         node?.mapping?.map { (name: $0.key.scalar?.string ?? "", value: $0.value) } ?? []
+    }
+
+    /// Releases before 0.5.0 read the map too. They know no fractions, and times only as `300ms`, `5s` or `2m`.
+    private static func portable(_ value: Yams.Node, of setting: String) -> Yams.Node {
+        var value: Yams.Node = value
+        if setting == "limits" {
+            for (name, limit) in fields(value) {
+                guard let text = limit.scalar?.string, text.contains("."), let count = Quantity.byteCount(text) else { continue }
+                value[name] = Yams.Node(String(count))
+            }
+        } else if ["request-timeout", "staleness"].contains(setting), let text = value.scalar?.string,
+            text.wholeMatch(of: /\+?[0-9]+(?:ms|s|m)/) == nil, let count = Quantity.time(text, in: .milliseconds)
+        {
+            value = Yams.Node("\(count)ms")
+        }
+        return value
+    }
+
+    /// A block of YAML can't be empty, or hold every character.
+    private static func block(_ lines: [String]) -> String {
+        guard !lines.isEmpty, lines.joined().utf8.allSatisfy({ 0x20...0x7E ~= $0 }) else {
+            return quotedIfNeeded(lines.joined(separator: "\n") + "\n")
+        }
+        return (["|"] + lines).joined(separator: "\n  ")
     }
 
     private static func line(_ node: Yams.Node) -> String {

@@ -7,12 +7,17 @@ package struct ConfigurationProblem: Error, Hashable, Sendable, CustomStringConv
     package let text: String
 
     package init(file: String, line: Int?, text: String) {
-        self.file = file
+        self.file = Self.withoutPasswords(file)
         self.line = line
-        self.text = text
+        self.text = Self.withoutPasswords(text)
     }
 
     package var description: String {
         line.map { "\(file):\($0): \(text)" } ?? "\(file): \(text)"
+    }
+
+    /// A user's line in the wrong place becomes the name or the value of another field, which errors quote.
+    private static func withoutPasswords(_ text: String) -> String {
+        text.replacing(/(\s[<>])\S+|(\s[#!])[0-9a-f]{64}/) { "\($0.1 ?? $0.2 ?? "")…" }
     }
 }

@@ -10,6 +10,8 @@ package struct OutputFile: ~Copyable {
     /// Overwrites a `.part` file that an earlier attempt has left.
     package init(_ path: String, mode: mode_t = 0o644) throws(ExitFailure) {
         self.path = path
+        // An existing file would keep its permissions.
+        if mode & 0o004 == 0 { unlink(path + ".part") }
         descriptor = open(path + ".part", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw Self.failure("make", path + ".part") }
     }

@@ -51,9 +51,10 @@ package struct ParsedFile: Sendable {
     package func store(at given: String) throws(ExitFailure) {
         // A symbolic link stays one.
         let path: String = URL(fileURLWithPath: given).resolvingSymlinksInPath().path
-        // The file may hold hashes of passwords.
+        // The former file's permissions may be meant for hashes, and not for the passwords themselves.
         var former = stat()
-        let file = try OutputFile(path, mode: stat(path, &former) == 0 ? former.st_mode & 0o777 : 0o600)
+        let keepsMode: Bool = stat(path, &former) == 0 && (!hasPlainPasswords || (try? ParsedFile(path: path))?.hasPlainPasswords == true)
+        let file = try OutputFile(path, mode: keepsMode ? former.st_mode & 0o777 : 0o600)
         try file.write(Array(text.utf8))
         unlink(path + ".former")
         guard link(path, path + ".former") == 0 else { throw OutputFile.failure("keep the former cluster file as", path + ".former") }

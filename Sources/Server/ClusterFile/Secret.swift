@@ -12,14 +12,18 @@ package enum Secret {
             return text
         }
         guard let path = path(for: name) else { return nil }
-        do throws(ExitFailure) { return try inFile(path) } catch { throw .configuration("\(name)_FILE: \(error)") }
+        do throws(ExitFailure) { return try inFile(path, writtenAs: path) } catch { throw .configuration("\(name)_FILE: \(error)") }
     }
 
     /// The file that stands in for the variable `name`.
     package static func path(for name: String) -> String? { value(of: name + "_FILE").map { String(cString: $0) } }
 
     /// Line ends and a byte order mark do not belong to the password. Blanks do.
-    package static func inFile(_ path: String) throws(ExitFailure) -> String {
+    package static func inFile(_ path: String, writtenAs name: String) throws(ExitFailure) -> String {
+        // The operator may have written the password in the place of its file.
+        guard name.hasPrefix("/") || access(path, F_OK) == 0 else {
+            throw .configuration("the password's file can't be read: \(String(cString: strerror(errno))); write its path")
+        }
         let text: String
         do throws(ConfigurationProblem) { text = try FileText.read(path) } catch { throw .configuration("\(error)") }
         let lines: [Substring] = text.split { $0 == "\n" || $0 == "\r\n" || $0 == "\r" }

@@ -43,31 +43,21 @@ extension YAMLFields {
 
     mutating func size(_ field: String, within limits: ClosedRange<Int>) throws(ConfigurationProblem) -> Int? {
         guard let text = try optionalText(field) else { return nil }
-        guard let size = SizeText.byteCount(text), limits.contains(size) else {
-            throw problem(
-                field, "'\(text)' is no size from \(limits.lowerBound) to \(limits.upperBound) bytes, as in 2048 or 2KiB")
+        guard let size = Quantity.byteCount(text) else { throw problem(field, "'\(text)' is no size: write one as 2048, 2KiB or 1.5Gi") }
+        guard limits.contains(size) else {
+            throw problem(field, "'\(text)' is out of range: write \(limits.lowerBound) to \(limits.upperBound) bytes")
         }
         return size
     }
 
-    mutating func span(_ field: String, within limits: ClosedRange<TimeSpan>) throws(ConfigurationProblem) -> TimeSpan? {
+    mutating func span(_ field: String, withinMilliseconds limits: ClosedRange<Int>) throws(ConfigurationProblem) -> TimeSpan? {
         guard let text = try optionalText(field) else { return nil }
-        guard let span = TimeSpan(text: text), limits.contains(span) else {
-            let shortest = Int64(limits.lowerBound.milliseconds)
-            throw problem(
-                field, "'\(text)' is no time from \(shortest)ms to \(Int64(limits.upperBound.milliseconds) / 1000)s, as in 300ms or 5s")
+        guard let count = Quantity.time(text, in: .milliseconds) else {
+            throw problem(field, "'\(text)' is no time: write one with its unit, as 300ms, 1.5s or 10 min")
         }
-        return span
-    }
-}
-
-extension TimeSpan {
-    /// A whole number with a unit: `300ms`, `5s`, `2m`.
-    init?(text: String) {
-        let units: [(suffix: String, milliseconds: Int64)] = [("ms", 1), ("s", 1000), ("m", 60_000)]
-        guard let unit = units.first(where: { text.hasSuffix($0.suffix) }), let count = Int64(text.dropLast(unit.suffix.count)),
-            0...1_000_000 ~= count
-        else { return nil }
-        self = .milliseconds(count * unit.milliseconds)
+        guard limits.contains(count) else {
+            throw problem(field, "'\(text)' is out of range: write \(limits.lowerBound)ms to \(limits.upperBound / 1000)s")
+        }
+        return .milliseconds(Int64(count))
     }
 }

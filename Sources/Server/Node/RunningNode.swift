@@ -43,6 +43,7 @@ package final class RunningNode: Sendable {
         let storage = try NodeStorage(directory: directory, groups: groups, node: node, mailboxes: mailboxes, log: log)
         log.notice("decree \(Version.text): node \(node.name) (\(node.datacenter)) of cluster \(cluster.name), data in \(directory)")
         storage.describe(cluster, to: log)
+        for problem in SecretFiles.protectAll(in: directory) { log.warning("\(problem)") }
         let usualMax = GatewayLimits().clientsMax
         let clientsMax = openFiles.clientsMax(cluster, node, directory: directory, loops: loopCount, atMost: usualMax)
         if clientsMax < usualMax {
@@ -75,7 +76,7 @@ package final class RunningNode: Sendable {
         let nodeUsers: NodeUsers = NodeUsers(
             files: filedUsers, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, directory: directory,
             passwordGuard: PasswordGuard(cluster, needsPassword: needsPassword), runtime, log: log)
-        watching = Self.watch(access, nodeUsers, log)
+        watching = Self.watch(access, nodeUsers, requests, log)
         self.requests = requests
         let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, leftovers: leftovers, control: control)
         following = Task { await follower.run() }
@@ -113,13 +114,17 @@ package final class RunningNode: Sendable {
     }
 
     /// Until the task is cancelled.
-    private static func watch(_ access: AccessFiles, _ users: NodeUsers, _ log: Logger) -> Task<Void, Never> {
+    private static func watch(_ access: AccessFiles, _ users: NodeUsers, _ requests: NodeRequests, _ log: Logger) -> Task<Void, Never> {
         Task {
             async let _: Void? = access.encryption.map { CertificateWatch($0, log: log) }?.run()
             async let _: Void = users.watch()
             await access.watch { change in
                 switch change {
-                case .users(let files): await users.use(files: files)
+                case .users(let files):
+                    do throws(ExitFailure) {
+                        try await users.use(files: files)
+                        requests.usersChanged()
+                    } catch { log.error("the users stay as they were: \(error)") }
                 case .certificates:
                     log.notice("the certificates have been read again; new connections use them")
                 case .problem(let text): log.error("\(text)")

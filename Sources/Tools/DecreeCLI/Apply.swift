@@ -19,8 +19,8 @@ struct Apply: ParsableCommand {
     @Flag(help: "Only print what would happen.")
     var plan = false
 
-    @Option(help: ArgumentHelp("How long a move may stand still.", valueName: "seconds"))
-    var wait = 60
+    @Option(help: ArgumentHelp("How long a move may stand still.", valueName: "seconds"), transform: OptionValue.seconds)
+    var wait: Int = 60
 
     @Option(help: "Refuse if the map has changed since this epoch, which --plan shows.")
     var epoch: Int?

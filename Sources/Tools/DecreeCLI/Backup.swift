@@ -20,8 +20,10 @@ struct Backup: ParsableCommand {
     @Flag(help: "Keep running, and add the logs, so that decree restore can go back to any instant. It continues in the same directory.")
     var follow: Bool = false
 
-    @Option(help: ArgumentHelp("How far back --follow reaches at least, as in 90m, 24h or 7d. By default 24h.", valueName: "time"))
-    var keep: Seconds?
+    @Option(
+        help: ArgumentHelp("How far back --follow reaches at least, as in 90m, 24h or 7d. By default 24h.", valueName: "time"),
+        transform: OptionValue.period)
+    var keep: Int?
 
     @OptionGroup var log: LogOptions
 
@@ -35,7 +37,7 @@ struct Backup: ParsableCommand {
 
     func run() throws {
         try log.use()
-        guard !follow else { return try ContinuousBackup(access: connection.access, out: out, keptSeconds: keep?.count ?? 86_400).run() }
+        guard !follow else { return try ContinuousBackup(access: connection.access, out: out, keptSeconds: keep ?? 86_400).run() }
         try ClusterBackup(access: connection.access, out: out, needsLeaders: !withoutMajority).run()
     }
 }

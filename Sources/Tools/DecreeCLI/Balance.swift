@@ -28,10 +28,12 @@ struct Balance: ParsableCommand {
     @Flag(help: "Write the advice into the file, and carry it out as decree apply does.")
     var apply: Bool = false
 
-    @Option(help: ArgumentHelp("With --apply: keep running, and look again after this time, as in 10m.", valueName: "time"))
-    var every: Seconds?
+    @Option(
+        help: ArgumentHelp("With --apply: keep running, and look again after this time, as in 10m.", valueName: "time"),
+        transform: OptionValue.period)
+    var every: Int?
 
-    @Option(help: ArgumentHelp("How long a move may stand still.", valueName: "seconds"))
+    @Option(help: ArgumentHelp("How long a move may stand still.", valueName: "seconds"), transform: OptionValue.seconds)
     var wait: Int = 60
 
     func validate() throws {
@@ -46,7 +48,7 @@ struct Balance: ParsableCommand {
         try log.use()
         let access: NodeAccess = try login.access(endpoint: endpoint ?? Variable.endpoint.text ?? "")
         var balance: BalanceRun = BalanceRun(path: config, splitting: split, draining: drain, access: access)
-        if let every { try balance.apply(everySeconds: every.count, waitSeconds: wait) }
+        if let every { try balance.apply(everySeconds: every, waitSeconds: wait) }
         if apply { try balance.apply(waitSeconds: wait) } else { try balance.advise() }
     }
 }

@@ -20,10 +20,10 @@ struct LoadOptions: ParsableArguments {
     @Option(help: "How many keys there are.")
     var keys = 100_000
 
-    @Option(help: "Bytes of a key.")
+    @Option(help: "Bytes of a key.", transform: OptionValue.byteCount)
     var keySize = 16
 
-    @Option(help: "Bytes of a value.")
+    @Option(help: "Bytes of a value.", transform: OptionValue.byteCount)
     var valueSize = 256
 
     @Option(help: "How often which key: uniform, or zipfian (few keys often).")
@@ -41,13 +41,14 @@ struct LoadOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Redis: WAIT for so many replicas after each SET, as one operation.", valueName: "replicas"))
     var wait = 0
 
-    @Option(help: ArgumentHelp("Not measured, before the rest.", valueName: "seconds"))
+    @Option(help: ArgumentHelp("Not measured, before the rest.", valueName: "seconds"), transform: OptionValue.fractionalSeconds)
     var warmUp = 2.0
 
-    @Option(help: "How long is measured.")
+    @Option(help: "How long is measured.", transform: OptionValue.fractionalSeconds)
     var seconds = 10.0
 
-    @Option(help: ArgumentHelp("An operation that takes longer has failed.", valueName: "seconds"))
+    @Option(
+        help: ArgumentHelp("An operation that takes longer has failed.", valueName: "seconds"), transform: OptionValue.fractionalSeconds)
     var timeout = 10.0
 
     @Option(help: "The same seed, the same keys in the same order.")

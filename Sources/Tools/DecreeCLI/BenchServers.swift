@@ -80,8 +80,10 @@ struct TestbedOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Where a folder for data is made meanwhile: on the disk that is to be measured.", valueName: "dir"))
     var directory: String = "."
 
-    @Option(help: ArgumentHelp("Added to each sync of each server, as on a slower disk: 2ms, 500us.", valueName: "time"))
-    var syncDelay: String?
+    @Option(
+        help: ArgumentHelp("Added to each sync of each server, as on a slower disk: 2ms, 500us.", valueName: "time"),
+        transform: { $0 == "0" ? 0 : try OptionValue.time($0, in: .microseconds, defaultUnit: nil) })
+    var syncDelay: Int = 0
 
     @OptionGroup var output: ReportOptions
 
@@ -97,7 +99,7 @@ struct TestbedOptions: ParsableArguments {
             try output.check()
             // Decree's servers run as processes of this same program.
             let program = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().path
-            let delay: SyncDelay? = try syncDelay.flatMap(SyncDelay.parse)
+            let delay: SyncDelay? = try SyncDelay(microseconds: syncDelay)
             let folder: String = URL(fileURLWithPath: directory).path
             let report = try Testbed(program: program, directory: folder, syncDelay: delay, say: printProgress).run(benchmark)
             StandardOutput.write(lines: report.text)

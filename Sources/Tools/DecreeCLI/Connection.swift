@@ -52,6 +52,10 @@ struct TLSOptions: ParsableArguments {
     }
 
     func access(endpoint: String, user: String? = nil, password: String? = nil) throws(ExitFailure) -> NodeAccess {
+        // Later errors quote the address.
+        guard !endpoint.contains("@") else {
+            throw .usage("a node's address is HOST:PORT, without a login: give --user, and the password in DECREE_PASSWORD")
+        }
         var own: ClientCertificate?
         if let certificate { own = try ClientCertificate(path: certificate, keyPath: key) }
         return NodeAccess(endpoint: endpoint, user: user, password: password, authorityPath: tls, certificate: own)

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Bench
+import ClusterFile
 import Operator
 
 struct Demo: AsyncParsableCommand {
@@ -19,7 +20,8 @@ struct Demo: AsyncParsableCommand {
     @OptionGroup var log: LogOptions
 
     private static func milliseconds(_ text: String) throws -> Int {
-        guard let number = Int(text.hasSuffix("ms") ? String(text.dropLast(2)) : text), DemoCluster.distanceRange.contains(number) else {
+        let number: Int = try OptionValue.time(text, in: .milliseconds, defaultUnit: .milliseconds)
+        guard DemoCluster.distanceRange.contains(number) else {
             throw ValidationError("write a round trip from 0ms to \(DemoCluster.distanceRange.upperBound)ms, such as 30ms")
         }
         return number

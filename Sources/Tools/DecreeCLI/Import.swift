@@ -47,7 +47,8 @@ struct Import: ParsableCommand {
     @Option(help: "A directory for the import's progress, and for the snapshot and changes of a running source.", completion: .directory)
     var data: String = "decree-import"
 
-    @Option(help: ArgumentHelp("How long the cluster may fail before the command ends.", valueName: "seconds"))
+    @Option(
+        help: ArgumentHelp("How long the cluster may fail before the command ends.", valueName: "seconds"), transform: OptionValue.seconds)
     var wait: Int = 120
 
     @Option(help: ArgumentHelp("The authority's certificate, where the source encrypts.", valueName: "authority.pem"))

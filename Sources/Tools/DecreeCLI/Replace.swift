@@ -14,8 +14,8 @@ struct Replace: ParsableCommand {
     @Option(help: "The name of the node in the cluster file.")
     var node: String
 
-    @Option(help: ArgumentHelp("How long to wait until it votes.", valueName: "seconds"))
-    var wait = 60
+    @Option(help: ArgumentHelp("How long to wait until it votes.", valueName: "seconds"), transform: OptionValue.seconds)
+    var wait: Int = 60
 
     @OptionGroup var log: LogOptions
 

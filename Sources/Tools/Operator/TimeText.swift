@@ -1,13 +1,10 @@
+import ClusterFile
 import Foundation
 
 /// Instants as operators read and write them. The numbers are milliseconds since 1970.
 package enum TimeText {
     private static let wholeSeconds: Date.ISO8601FormatStyle = Date.ISO8601FormatStyle()
     private static let months: [Substring] = ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"]
-    private static let units: [(seconds: UInt64, names: [Substring])] = [
-        (1, ["s", "sec", "secs", "second", "seconds"]), (60, ["m", "min", "mins", "minute", "minutes"]), (3600, ["h", "hour", "hours"]),
-        (86_400, ["d", "day", "days"]),
-    ]
 
     /// As in a node's log.
     package static func of(_ time: UInt64) -> String {
@@ -34,13 +31,8 @@ package enum TimeText {
 
     /// The milliseconds of `10m ago`, `1h30m ago` or `2 hours ago`.
     package static func age(_ text: String) -> UInt64? {
-        guard let spans = text.lowercased().wholeMatch(of: /\s*((?:[0-9]{1,7} ?[a-z]+ ?){1,4}) ago\s*/)?.1 else { return nil }
-        var seconds: UInt64 = 0
-        for span in spans.matches(of: /([0-9]+) ?([a-z]+)/) {
-            guard let count = UInt64(span.1), let unit = units.first(where: { $0.names.contains(span.2) }) else { return nil }
-            seconds += count * unit.seconds
-        }
-        return seconds * 1000
+        guard let span = text.lowercased().wholeMatch(of: /\s*(.+) ago\s*/)?.1 else { return nil }
+        return Quantity.time(String(span), in: .milliseconds).flatMap { $0 < Int.max ? UInt64($0) : nil }
     }
 
     private static func milliseconds(_ fraction: Substring?) -> UInt64 { UInt64(((fraction ?? "") + "000").prefix(3)) ?? 0 }

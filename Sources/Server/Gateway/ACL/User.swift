@@ -136,21 +136,25 @@ extension UserDefinition {
     /// A server writes at least one of these into each line.
     private static let wordsOfServers: Set<String> = ["sanitize-payload", "skip-sanitize-payload", "resetchannels", "alldbs", "&*"]
 
+    /// The name for errors. It ends with a password if the line lacks a name or a space.
+    var shownName: String { name.firstIndex { "><#!".contains($0) }.map { "\(name[...$0])…" } ?? name }
+
     /// `user NAME RULE …`
     init(line: some StringProtocol, read: PasswordSource.Reader = PasswordSource.refuse) throws(RuleProblem) {
         let words: [String] = Self.joiningSelectors(line.split { $0 == " " || $0 == "\t" }.map { String($0) })
         guard words.first?.lowercased() == "user", words.count > 1 else { throw RuleProblem("a user's line begins with: user NAME") }
         self.init(name: words[1])
-        for word in words.dropFirst(2) {
-            do throws(RuleProblem) { try apply(word, read: read) } catch {
-                // A password does not belong into a log.
-                let shown: String = "><".contains(word.first ?? " ") ? "\(word.prefix(1))…" : word
-                throw RuleProblem("user \(name): '\(shown)': \(error.text)")
+        for index in words.indices.dropFirst(2) {
+            do throws(RuleProblem) { try apply(words[index], read: read) } catch {
+                // Any other word may be a mistyped password, or the rest of one with a space. It does not belong into a log.
+                let isShown: Bool =
+                    "+-~%&".contains(words[index].first ?? " ") && !words[index - 1...index].joined().contains { "><".contains($0) }
+                throw RuleProblem("user \(shownName): \(isShown ? "'\(words[index])'" : "rule \(index - 1)"): \(error.text)")
             }
         }
         // Such a user can't log in, which is a slip if a person has written the line.
         if isOn, !hasNoPassword, passwords.isEmpty, Self.wordsOfServers.isDisjoint(with: words) {
-            throw RuleProblem("user \(name) is on and has no password: write one as #HASH, or nopass, or off")
+            throw RuleProblem("user \(shownName) is on and has no password: write one as #HASH, or nopass, or off")
         }
     }
 

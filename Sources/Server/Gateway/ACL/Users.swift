@@ -26,7 +26,7 @@ package struct Users: Sendable {
                 throw UsersProblem(line: index + 1, text: error.text)
             }
             guard users.updateValue(User(definition), forKey: definition.name) == nil else {
-                throw UsersProblem(line: index + 1, text: "user \(definition.name) has a line already")
+                throw UsersProblem(line: index + 1, text: "user \(definition.shownName) has a line already")
             }
         }
         if users["default"] == nil { users["default"] = User(UserDefinition(name: "default")) }
@@ -41,6 +41,16 @@ package struct Users: Sendable {
             return ""
         }
         return sources
+    }
+
+    /// Returns the words of each user's line, with hashes in the place of passwords. They define the same users as the valid `text`.
+    package static func hashedLines(of text: String) -> [[String]] {
+        text.split(whereSeparator: \.isNewline).filter { line in (line.first { !$0.isWhitespace } ?? "#") != "#" }.map { line in
+            line.split { $0 == " " || $0 == "\t" }.enumerated().map { index, word -> String in
+                guard index >= 2, word.first == ">" || word.first == "<" else { return String(word) }
+                return (word.first == ">" ? "#" : "!") + Array(word.dropFirst().utf8).withUnsafeBytes(User.hash)
+            }
+        }
     }
 
     /// Nil deletes a user.

@@ -29,6 +29,7 @@ extension MapFollower {
                 else {
                     throw .configuration("every shard has a leader: there is nothing to recover")
                 }
+                try await checkRestart()
                 end(.recover)
                 return .done
             case .reportRecovery:
@@ -42,7 +43,7 @@ extension MapFollower {
                 }
                 let file = try ParsedFile(text: text)
                 try configuration.checkRemovals(in: file.cluster)
-                try await adopt(try configuration.changed(to: file), edit: file)
+                try await adopt(try await checkedConfiguration(for: file), edit: file)
                 restartIfNeeded()
                 return .done
             }
@@ -54,7 +55,7 @@ extension MapFollower {
     private func reply(toMap verb: String?, _ arguments: [String]) async throws(ExitFailure) -> AdministrationReply {
         switch (verb, arguments.count) {
         case (nil, 0): return .bytes(Array(JSONText.of(try await current()).utf8))
-        case ("CHECK", 1): return .bytes(Array(try effect(of: try ParsedFile(text: arguments[0])).rawValue.utf8))
+        case ("CHECK", 1): return .bytes(Array(try await effect(of: try ParsedFile(text: arguments[0])).rawValue.utf8))
         case ("SET", 2): try await set(try ClusterMap(json: arguments[1]), atEpoch: arguments[0])
         case ("TAKE", 1): try await follow(try ClusterMap(json: arguments[0]))
         case ("TAKE", 2): return try await take(try ClusterMap(json: arguments[0]), try ParsedFile(text: arguments[1]))
@@ -72,8 +73,14 @@ extension MapFollower {
         return map
     }
 
-    private func effect(of file: ParsedFile) throws(ExitFailure) -> FileEffect {
-        let next = try configuration.changed(to: file)
+    private func checkedConfiguration(for sent: ParsedFile) async throws(ExitFailure) -> NodeConfiguration {
+        let next: NodeConfiguration = try configuration.changed(to: sent)
+        try await checkAccess(of: next)
+        return next
+    }
+
+    private func effect(of file: ParsedFile) async throws(ExitFailure) -> FileEffect {
+        let next = try await checkedConfiguration(for: file)
         if control != nil, started.needsRestart(for: next.cluster) { return .restart }
         return next.rows == configuration.rows ? .same : .live
     }
@@ -98,7 +105,7 @@ extension MapFollower {
     private func take(_ map: ClusterMap, _ file: ParsedFile) async throws(ExitFailure) -> AdministrationReply {
         guard map.epoch >= epoch else { throw ClusterMap.conflict }
         guard map.rows == file.rows, map.epoch > ClusterMap.firstEpoch else { throw .usage("this map was not made from this file") }
-        var next = try configuration.changed(to: file)
+        var next = try await checkedConfiguration(for: file)
         var reply = AdministrationReply.done
         if control != nil, next.file.rows != file.rows {
             do throws(ExitFailure) {

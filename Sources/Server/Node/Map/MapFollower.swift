@@ -55,6 +55,10 @@ actor MapFollower {
                 if !isOver, epoch > self.epoch { leave(saying: "the map of \(configuration.cluster.node(peer)?.name ?? "a peer")") }
             case .called(let caller):
                 if !isOver { await called(by: caller) }
+            case .usersChanged:
+                // A node that joins would otherwise get former passwords, or none.
+                guard !isOver, let file = try? ParsedFile(path: configuration.path) else { break }
+                await runtime.show(fileText: file.publicText(with: configuration.rows))
             case .request(let request, let answer):
                 let reply = isOver ? NodeRequests.busy : await reply(to: request)
                 await show()
@@ -103,11 +107,23 @@ actor MapFollower {
         configuration = next
         let cluster = next.cluster.withSettings(of: started)
         await runtime.use(cluster, fileText: next.text)
+        await users.use(cluster)
         if former.http.map(former.listening) != next.node.http.map(next.node.listening) {
             await port?.stop()
             port = MonitoringPort(next, parts, runtime)
         }
         port?.use(cluster)
+    }
+
+    /// Throws unless the node can read the certificates and the users of `next`, and may take them up.
+    func checkAccess(of next: NodeConfiguration) async throws(ExitFailure) {
+        try await users.check(files: try AccessFiles.read(next.path, next.cluster, next.node).users)
+    }
+
+    /// A restart within the process reads the files again, without the checks of the command line.
+    func checkRestart() async throws(ExitFailure) {
+        try await checkAccess(
+            of: try NodeConfiguration(path: configuration.path, nodeName: parts.node.name, directory: configuration.directory))
     }
 
     func restartIfNeeded() {
@@ -160,8 +176,7 @@ actor MapFollower {
             await removeLeftovers()
             // During a change, `decree apply` restarts the nodes one by one. A node that it has missed restarts by itself afterwards.
             guard hasNewSettings, control != nil, configuration.copy?.map.change == nil else { return }
-            let next = try NodeConfiguration(path: configuration.path, nodeName: parts.node.name, directory: configuration.directory)
-            _ = try AccessFiles.read(next.path, next.cluster, next.node)
+            try await checkRestart()
             restartIfNeeded()
         } catch {
             let text = "it can't take up epoch \(map.epoch) of the map: \(error)"

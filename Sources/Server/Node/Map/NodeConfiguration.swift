@@ -49,7 +49,7 @@ struct NodeConfiguration: Sendable {
     }
 
     /// For `DECREE CONFIG`.
-    var text: String { rows == file.rows ? file.text : rows.text(withAccessOf: file.text) }
+    var text: String { file.publicText(with: rows) }
 
     /// The value that this node writes into an empty map. After the loss of the map, that is the node's copy.
     var firstMap: ClusterMap {
@@ -84,11 +84,15 @@ struct NodeConfiguration: Sendable {
         let next = try changed(to: sent.rows)
         // A client must not choose the users, or which local files the node reads. The comparison is with the file on disk, since its users may have changed
         // after the start.
-        guard try ParsedFile(path: path).cluster.hasAccess(of: sent.cluster) else {
+        let own = try ParsedFile(path: path)
+        if own.hasAccess(of: sent) { return next }
+        let lacksUsers: Bool = own.cluster.users != nil && sent.cluster.users == nil
+        guard lacksUsers || (own.cluster.encryption != nil && sent.cluster.encryption == nil) else {
             throw .configuration("tls and users change only on the node's own machine: put the new file at \(path) there, and try again")
         }
-        _ = try AccessFiles.read(path, next.cluster, next.node)
-        return next
+        throw .configuration(
+            "the new file lacks the \(lacksUsers ? "users" : "tls") of \(path), and would leave the cluster unprotected: copy that field "
+                + "into it. Such fields change only on the node's own machine")
     }
 
     private var ports: [(address: Address, networkProtocol: PortCheck.NetworkProtocol)] {

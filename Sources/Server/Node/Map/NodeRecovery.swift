@@ -12,6 +12,8 @@ package struct NodeRecovery {
 
     private let configuration: NodeConfiguration
 
+    /// Begins the name of the directory that keeps the files from before a recovery.
+    static let formerPrefix: String = "before-recovery."
     /// The lost nodes may have had later epochs, and would not believe an earlier one that says that they are removed.
     private static let epochsSkipped: Int = 1000
     private static let (unfinished, decided): (String, String) = ("recovery.part", "recovery.ready")
@@ -67,7 +69,7 @@ package struct NodeRecovery {
             }
             try move("\(ready)/new/\(name)", to: "\(directory)/\(name)")
         }
-        let former: String = "\(directory)/before-recovery.\(WallClock.microseconds() / 1000)"
+        let former: String = "\(directory)/\(formerPrefix)\(WallClock.microseconds() / 1000)"
         if FileManager.default.fileExists(atPath: "\(ready)/former") { try move("\(ready)/former", to: former) }
         try? FileManager.default.removeItem(atPath: ready)
         return former

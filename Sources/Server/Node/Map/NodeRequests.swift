@@ -12,6 +12,8 @@ final class NodeRequests: Sendable {
         /// A peer's map says that this node has been removed.
         case removed(by: NodeID, epoch: UInt64)
         case called(by: UnknownCaller)
+        /// The node has taken up the users of its changed files.
+        case usersChanged
     }
 
     static let busy = AdministrationReply.refused("BUSY this node is stopping, or has many such requests waiting; try again")
@@ -32,6 +34,8 @@ final class NodeRequests: Sendable {
     func removed(by peer: NodeID, epoch: UInt64) { queue.continuation.yield(.removed(by: peer, epoch: epoch)) }
 
     func called(by caller: UnknownCaller) { queue.continuation.yield(.called(by: caller)) }
+
+    func usersChanged() { queue.continuation.yield(.usersChanged) }
 
     func finish() {
         finished.store(true, ordering: .relaxed)

@@ -14,7 +14,7 @@ import Storage
 actor NodeUsers {
     private let path: String
     private let runtime: NodeRuntimeHandle
-    private let passwordGuard: PasswordGuard
+    private var passwordGuard: PasswordGuard
     private let log: Logger
     private var files: Users
     private var changes: UserChanges
@@ -86,7 +86,16 @@ actor NodeUsers {
         return true
     }
 
-    func use(files: Users) async {
+    func use(_ cluster: ClusterDescription) { passwordGuard.cluster = cluster }
+
+    /// Throws if these users must not replace those of the former files.
+    func check(files next: Users) throws(ExitFailure) {
+        guard let refusal = passwordGuard.refusal(ofChangeTo: changes.applied(to: next), from: changes.applied(to: files)) else { return }
+        throw .configuration(refusal)
+    }
+
+    func use(files: Users) async throws(ExitFailure) {
+        try check(files: files)
         self.files = files
         await useCurrent()
         log.notice("the users have been read again")

@@ -133,6 +133,9 @@ final class NodeRuntimeHandle: Sendable {
 
     func show(_ map: StatusDocument.Map, removed: [NodeID: String]) async { await onEveryLoop { $0.show(map, removed: removed) } }
 
+    /// Replaces the reply to `DECREE CONFIG`.
+    func show(fileText: String) async { await onEveryLoop { $0.gateway.clusterFile = fileText } }
+
     /// The first loop comes first: it passes messages on to the groups of the others.
     private func onEveryLoop(_ work: @escaping @Sendable (NodeRuntime) -> Void) async {
         for runtime in runtimes { try? await runtime.eventLoop.submit { work(runtime.value) }.get() }

@@ -72,6 +72,8 @@ final class NodeStorage: Sendable {
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), folder: shard.folder,
                 makesWitness: isWitness ?? shard.witnesses.contains(node.id))
             replica.replacesLost = folders.held.contains(shard.name)
+            // The map has the hashes of ACL SETUSER. If this fails, `open` says why.
+            if shard.isMap { mkdir("\(directory)/\(shard.folder)", 0o700) }
             var medium = StorageMedium.operatingSystem(limits: limits, cacheBudget: cacheBudget)
             medium.prefetchPool = prefetchPool
             medium.batchPace = batchPace

@@ -60,9 +60,13 @@ struct UsersText {
 
     private func password(from source: PasswordSource) throws(ExitFailure) -> String {
         switch source {
-        case .file(let name): return try Secret.inFile(AccessFiles.path(name, besides: path))
+        case .file(let name): return try Secret.inFile(AccessFiles.path(name, besides: path), writtenAs: name)
         case .variable(let name):
             if let password = try Secret.inEnvironment(name) { return password }
+            // The operator may have written the password in the place of its variable.
+            guard name.first?.isNumber == false, !name.contains(where: \.isLowercase) else {
+                throw .configuration("the variable is not set, or is empty: write its name after password-env=, and set it for the node")
+            }
             throw .configuration("\(name) is not set, or is empty: set it or \(name)_FILE for the node")
         }
     }

@@ -1,4 +1,5 @@
 import ClusterFile
+import Foundation
 import Node
 import Paxos
 import RESP
@@ -54,11 +55,15 @@ struct UsersDownload {
 
     private mutating func readSnapshot(_ status: ClusterStatus) throws {
         let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
-        defer { try? fileSystem.delete(scratchPath) }
+        // The snapshot has the hashes of passwords.
+        try? FileManager.default.removeItem(atPath: scratchPath)
+        guard mkdir(scratchPath, 0o700) == 0 else { throw OutputFile.failure("make", scratchPath) }
+        defer { try? FileManager.default.removeItem(atPath: scratchPath) }
+        let path: String = scratchPath + "/table.part"
         let snapshot: SnapshotDownload = try SnapshotDownload.copy(
-            Self.map, of: status, askingFirst: "", to: scratchPath, source, fileSystem, began: { _ in }, meanwhile: {})
+            Self.map, of: status, askingFirst: "", to: path, source, fileSystem, began: { _ in }, meanwhile: {})
         var found: SavedUsers = users ?? SavedUsers()
-        try found.take(table: scratchPath)
+        try found.take(table: path)
         users = found
         slot = snapshot.slot
     }

@@ -16,6 +16,7 @@ package struct JoinedCluster {
 
     /// Writes the file to `path`, replacing an older one. If the node does not answer, an existing file is used.
     package func takeFile(to path: String, directory: String, output: (String) -> Void) throws(ExitFailure) {
+        SecretFiles.protectClusterFile(at: path).forEach(output)
         let text: String
         let epoch: Int
         do throws(QueryError) {
@@ -32,14 +33,13 @@ package struct JoinedCluster {
         {
             return output("\(access.endpoint) has an older map than this node: going on with \(path)")
         }
+        let file: ParsedFile = try checked(text)
         // The node would not start without its users' passwords.
-        _ = try LoginPreview(try checked(text), configurationPath: path, directory: directory)
+        _ = try LoginPreview(file.cluster, configurationPath: path, directory: directory)
         guard text != (try? FileText.read(path)) else { return }
         let folder = (path as NSString).deletingLastPathComponent
         try OutputFile.makeDirectories(folder)
-        let file = try OutputFile(path)
-        try file.write(Array(text.utf8))
-        try file.finish()
+        try file.write(to: path)
         output("\(path) has come from \(access.endpoint)")
     }
 
@@ -56,11 +56,11 @@ package struct JoinedCluster {
     }
 
     /// Validates the received file before it replaces a good one.
-    private func checked(_ text: String) throws(ExitFailure) -> ClusterDescription {
+    private func checked(_ text: String) throws(ExitFailure) -> ParsedFile {
         let name = "the cluster file of \(access.endpoint)"
-        let cluster = try ParsedFile(text: text, name: name).cluster
-        guard cluster.node(named: nodeName) == nil else { return cluster }
-        let names = cluster.nodes.map(\.name).joined(separator: ", ")
+        let file = try ParsedFile(text: text, name: name)
+        guard file.cluster.node(named: nodeName) == nil else { return file }
+        let names = file.cluster.nodes.map(\.name).joined(separator: ", ")
         throw .configuration("\(name): has no node '\(nodeName)': the nodes are \(names). Add it to the cluster file, and run decree apply")
     }
 }

@@ -58,10 +58,16 @@ package struct DirectoryVerification {
             + SnapshotVerification.findings(inReplica: replica)
     }
 
+    private static func unreadableMap(in directory: String) -> [Finding] {
+        let path: String = "\(directory)/\(ReplicaPaths.mapFolder)"
+        guard access(path, R_OK | X_OK) != 0, errno == EACCES else { return [] }
+        return [Finding(.unchecked, path, "only the node's user may read it: run this as that user")]
+    }
+
     /// Checks the files beside the replicas, and that no replica is gone.
     private static func findings(ofNode directory: String, _ replicas: [String]) -> [Finding] {
         let folder = "\(directory)/\(ClusterDescription.mapName)"
-        var findings: [Finding] = []
+        var findings = unreadableMap(in: directory)
         func check(_ path: String, _ body: () throws -> Void) {
             guard FileManager.default.fileExists(atPath: path) else { return }
             do {
@@ -73,8 +79,7 @@ package struct DirectoryVerification {
         }
         var cluster: ClusterDescription?
         check(MapCopy.path(directory)) { cluster = try MapCopy.read(directory)?.map.rows.cluster(source: "the map") }
-        // Only the node's own user may read the users, and anybody may verify the keys.
-        if access("\(folder)/\(SavedUsers.name)", R_OK) == 0 { check("\(folder)/\(SavedUsers.name)") { _ = try SavedUsers(in: folder) } }
+        check("\(folder)/\(SavedUsers.name)") { _ = try SavedUsers(in: folder) }
         let held = HeldReplicas(in: directory)
         for name in held.lost(by: replicas.lazy.compactMap { try? StoredReplica(directory: $0).owner.nodeName }.first) {
             let count = cluster?.shards.first { $0.name == name }.flatMap { cluster?.nodes(of: $0).count }

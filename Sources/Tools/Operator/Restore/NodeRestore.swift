@@ -108,7 +108,7 @@ package struct NodeRestore {
 
     /// `decree serve` looks for it there.
     private func writeClusterFile(_ text: String) throws(ExitFailure) {
-        try OutputFile.write(text, to: "\(directory)/\(SavedClusterFile.name)")
+        try ParsedFile(text: text).write(to: "\(directory)/\(SavedClusterFile.name)")
         printNow("\(directory) has the backup's cluster file: the node starts with decree serve --node \(node.name) --data \(directory)")
         for missing in SavedClusterFile.missingFiles(of: cluster) {
             printNow("it also needs \(missing), which no backup has; a relative path begins in \(directory)")

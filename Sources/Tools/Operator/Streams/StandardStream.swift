@@ -62,6 +62,12 @@ package struct StandardStream {
         try failing { while let piece = try file.read(upToCount: Self.pieceBytes), !piece.isEmpty { try write(Array(piece)) } }
     }
 
+    /// Leaves the output to its owner, if it is a file of this user.
+    func protect() {
+        var status = stat()
+        if fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG { fchmod(descriptor, status.st_mode & 0o700) }
+    }
+
     /// Makes the output durable, if it is a file. A pipe or a socket answers `EINVAL`.
     func finish() throws(ExitFailure) {
         guard fsync(descriptor) == 0 || errno == EINVAL else { throw OutputFile.failure("sync", "the stream") }

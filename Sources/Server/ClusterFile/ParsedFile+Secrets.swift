@@ -1,0 +1,38 @@
+import Gateway
+import Sharding
+
+/// The passwords and hashes that stand in a cluster file.
+extension ParsedFile {
+    /// Whether the file has a password, or the hash of one.
+    package var hasSecrets: Bool { hasPlainPasswords || ruleWords.contains { "#!".contains($0.first ?? " ") && $0.count == 65 } }
+
+    var hasPlainPasswords: Bool { ruleWords.contains { "><".contains($0.first ?? " ") && $0.count > 1 } }
+
+    /// Returns a file for clients, with these rows. If it would show a password, it has the hash instead, and no comments.
+    package func publicText(with rows: ClusterRows) -> String {
+        guard hasPlainPasswords else { return rows == self.rows ? text : rows.text(withAccessOf: text) }
+        return rows.text(withAccessOf: text, users: hashedUsers?.map { $0.joined(separator: " ") })
+    }
+
+    /// Whether both files have the same `tls` and users. A password equals its hash, since a file may have come from `publicText`.
+    package func hasAccess(of other: ParsedFile) -> Bool {
+        guard let hashedUsers else { return cluster.hasAccess(of: other.cluster) }
+        return cluster.encryption == other.cluster.encryption && hashedUsers == other.hashedUsers
+    }
+
+    /// Writes a new file. If it has secrets, only its owner can read it.
+    package func write(to path: String) throws(ExitFailure) {
+        let file = try OutputFile(path, mode: hasSecrets ? 0o600 : 0o644)
+        try file.write(Array(text.utf8))
+        try file.finish()
+    }
+
+    private var usersText: String? { if case .text(let text, _)? = cluster.users { text } else { nil } }
+    private var hashedUsers: [[String]]? { usersText.map(Users.hashedLines) }
+
+    /// The words that may be rules. A line that is commented out still has its password.
+    private var ruleWords: [Substring] {
+        let lines: [Substring] = (text + "\n" + (usersText ?? "")).split(whereSeparator: \.isNewline)
+        return lines.flatMap { line in line.split { $0 == " " || $0 == "\t" }.drop { !$0.lowercased().hasSuffix("user") } }
+    }
+}

@@ -1,0 +1,30 @@
+// Several modules include the header of `stat`, and the compiler may assign its fields to this one.
+import CDispatch
+import ClusterFile
+import CoreFoundation
+import Foundation
+
+/// Keeps the machine's other users from a node's files with passwords or hashes. The shards' files and the copy of the map stay readable.
+///
+/// A failure is only a warning, since some volumes have no permissions.
+package enum SecretFiles {
+    /// Protects what an earlier release or a copy has left readable in a node's directory. Returns the warnings.
+    static func protectAll(in directory: String) -> [String] {
+        let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
+        let roots: [String] = [directory] + names.filter { $0.hasPrefix(NodeRecovery.formerPrefix) }.map { "\(directory)/\($0)" } + ReplicaPaths.setAside(in: directory)
+        return roots.flatMap { ["\($0)/\(ReplicaPaths.mapFolder)", NodeUsers.path($0)] }.compactMap(protect)
+            + protectClusterFile(at: "\(directory)/cluster.yaml")
+    }
+
+    /// Protects a cluster file and its former version, if they have secrets. Returns the warnings.
+    package static func protectClusterFile(at path: String) -> [String] {
+        [path, path + ".former"].filter { (try? ParsedFile(path: $0))?.hasSecrets == true }.compactMap(protect)
+    }
+
+    /// Leaves a file or a directory to its owner, if it exists. Returns a warning if that fails.
+    private static func protect(_ path: String) -> String? {
+        var status = stat()
+        guard stat(path, &status) == 0, status.st_mode & 0o077 != 0, chmod(path, status.st_mode & 0o7700) != 0 else { return nil }
+        return "\(OutputFile.failure("protect", path)); other users may read password hashes there, so run chmod go= on it"
+    }
+}

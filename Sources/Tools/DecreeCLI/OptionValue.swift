@@ -1,0 +1,34 @@
+import ArgumentParser
+import ClusterFile
+
+/// Converts the values of options with sizes and times. They are written as in the cluster file.
+enum OptionValue {
+    private static let daysMax: Int = 1_000_000
+
+    static func byteCount(_ text: String) throws -> Int {
+        guard let count = Quantity.byteCount(text) else { throw ValidationError("write a size, such as 256, 2KiB or 1.5Mi") }
+        return count
+    }
+
+    /// A number without a unit is in seconds.
+    static func seconds(_ text: String) throws -> Int { try time(text, in: .seconds, defaultUnit: .seconds) }
+
+    static func fractionalSeconds(_ text: String) throws -> Double {
+        Double(try time(text, in: .microseconds, defaultUnit: .seconds)) / 1e6
+    }
+
+    /// Returns the seconds of a time that needs its unit: `--keep 7` may be meant as days.
+    static func period(_ text: String) throws -> Int {
+        let count: Int = try time(text, in: .seconds, defaultUnit: nil)
+        guard count > 0 else { throw ValidationError("write at least 1s") }
+        return count
+    }
+
+    static func time(_ text: String, in unit: Quantity.TimeUnit, defaultUnit: Quantity.TimeUnit?) throws -> Int {
+        guard let count = Quantity.time(text, in: unit, defaultUnit: defaultUnit) else {
+            throw ValidationError("write a time with its unit, such as 30ms, 1.5s, 10m, 24h or 7d")
+        }
+        guard count <= Quantity.TimeUnit.days.rawValue / unit.rawValue * daysMax else { throw ValidationError("write at most \(daysMax)d") }
+        return count
+    }
+}

@@ -1,0 +1,80 @@
+import Foundation
+import Processes
+import RESP
+import Testing
+
+private let oneShard = "  shard1: { keys: \"*\" }"
+
+extension Cluster {
+    /// Repeats a command of the user `default` until it succeeds.
+    fileprivate func insist(password: String, _ words: String..., at node: Int = 0) -> Reply? {
+        var reply: Reply?
+        let succeeds = Deadline(60).wait {
+            reply = try? RESPClient(nodes[node].client, seconds: 20).lastReplies([[["AUTH", password], words]]).first
+            return reply != nil && reply?.errorCode == nil
+        }
+        expect(succeeds, "\(words): \(lastLines(nodes[node]))")
+        return reply
+    }
+}
+
+extension ClusterTests {
+    @Test(.timeLimit(.minutes(3))) func aSingleNodeKeepsItsPasswordWhileItGrows() async throws {
+        try await withCluster(try Cluster(nodeCount: 2)) { cluster in
+            let (node, other) = (cluster.nodes[0], cluster.nodes[1])
+            let serve = ["serve", "--data", cluster.data(of: node), "--port", "\(node.client.port)", "--password", "sesame"]
+            try cluster.start(node, with: [DecreeExecutable.path] + serve)
+            _ = cluster.insist(password: "sesame", "SET", "k", "private")
+            let line = "  node2: { datacenter: B, peer: \(other.peer), client: \(other.client) }"
+            try cluster.script("sed 's/^shards:/\(line)\\n&/' dc1/cluster.yaml > closed; grep -v user closed > open", says: "")
+            let apply = "export DECREE_PASSWORD=sesame; decree apply --plan --wait 1.5m --config"
+            try cluster.script("\(apply) open", endsWith: 78, says: "lacks the users")
+            try cluster.script("cp open dc1/cluster.yaml; \(apply) open", endsWith: 78, says: "have lost its password")
+            cluster.expect(Deadline(30).wait { cluster.logText(of: node).contains("have lost its password") }, cluster.lastLines(node))
+            cluster.expect(try RESPClient.ask(node.client, ["GET", "k"]).errorCode == "NOAUTH", "it is open")
+            try cluster.script("cp closed dc1/cluster.yaml; \(apply) closed", says: "+ nodes/node2")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3))) func aJoiningNodeGetsTheCurrentUsersAsHashesThatOnlyItCanRead() async throws {
+        let users = "users: |\n  user default on >former ~* +@all\n"
+        try await withCluster(try Cluster(nodeCount: 2, shards: oneShard, settings: users)) { cluster in
+            let (first, second) = (cluster.nodes[0], cluster.nodes[1])
+            try cluster.startAll()
+            for node in 0..<2 { _ = cluster.insist(password: "former", "SET", "k", "v", at: node) }
+            cluster.kill([second])
+            let former = cluster.insist(password: "former", "DECREE", "CONFIG")
+            try cluster.script("sed -i s/former/sesame/ cluster.yaml", says: "")
+            let isCurrent = try Deadline(30).wait {
+                let client = try RESPClient(first.client, seconds: 20)
+                return try client.ask(["AUTH", "sesame"]) == .ok && client.ask(["DECREE", "CONFIG"]) != former
+            }
+            cluster.expect(isCurrent, "DECREE CONFIG has the former users")
+            let join = ["serve", "--join", "\(first.client)", "--node", "dc2", "--data", cluster.data(of: second)]
+            // The second start finds the permissions of an earlier release.
+            for _ in 0..<2 {
+                try cluster.start(second, with: ["env", "DECREE_PASSWORD=sesame", DecreeExecutable.path] + join)
+                _ = cluster.insist(password: "sesame", "ACL", "SETUSER", "app", ">secret", at: 1)
+                try cluster.script("export DECREE_PASSWORD=sesame; decree apply --plan --config \(cluster.configuration)", says: "")
+                cluster.kill([second])
+                try cluster.script("grep -r sesame dc2", endsWith: 1, says: "")
+                try cluster.script("cd dc2; stat -c %a cluster.yaml cluster.map/replica cluster.map/users.json", says: "600\n700\n600\n")
+                try cluster.script("cd dc2; test $(stat -c %a . shard1 cluster.map | uniq | wc -l) = 1; chmod -R go+rX .", says: "")
+            }
+        }
+    }
+
+    @Test(.timeLimit(.minutes(2))) func aPasswordInTheWrongPlaceIsNotShown() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: oneShard)) { cluster in
+            let address = cluster.nodes[0].client
+            let fields =
+                ["password-env=sesame", "password-file=sesame"].map { "users: |\n  user a on \($0)" } + ["users-file: user a >sesame"]
+            let commands =
+                fields.map { "(cat \(cluster.configuration); echo '\n\($0)') > file; decree check --config file --node dc1" } + [
+                    "decree status --endpoint redis://:sesame@\(address)", "decree import --from a:sesame@\(address) --endpoint \(address)",
+                    "export DECREE_PASSWORD_FILE=sesame; decree status --endpoint \(address)",
+                ]
+            for command in commands { try cluster.script("if (\(command)) > said 2>&1; then exit 1; fi; ! grep sesame said", says: "") }
+        }
+    }
+}
