@@ -47,7 +47,9 @@ extension ClusterTests {
                 }
                 cluster.expect(isRight, "\(question) \(found)")
             }
-            cluster.expect(try cluster.decree(["sql", data, "DELETE FROM logged_keys"], endsWith: 8).contains("readonly"), "it may write")
+            // Older shells exit with SQLite's code, and newer ones with 1.
+            let write = try Program.run([DecreeExecutable.path, "sql", data, "DELETE FROM logged_keys"])
+            cluster.expect([.exited(8), .exited(1)].contains(write.ending) && write.output.contains("readonly"), "it may write: \(write)")
             let command = try cluster.succeed("sql", data, "SELECT command FROM writes WHERE key = 'order:1'")
             cluster.expect(command == "hash set 'order:1' 'status' 'open' 'total' '5'\n", "a released column has changed: \(command)")
             for (view, count) in [("hashes", 3), ("sorted_sets", 2), ("state", shards.count)] {

@@ -102,13 +102,18 @@ extension ClusterTests {
         guard ending == .exited(0) else { throw HarnessFailure(description: "prlimit: \(output)") }
     }
 
-    /// libfaketime does the same as this library.
+    /// libfaketime sets a variable too. Only a static runtime loses the arguments by that, so this library takes them from a dynamic one itself.
     @Test(.timeLimit(.minutes(2)), .enabled(if: Program.path(of: "clang") != nil, "no C compiler"))
     func argumentsSurviveAPreloadedLibraryThatSetsAVariable() async throws {
         try await withCluster(try Cluster(nodeCount: 1)) { cluster in
             try cluster.script(
                 """
-                mkdir scratch; echo '__attribute__((constructor)) static void early(void) { setenv("EARLY", "1", 1); }' > early.c
+                mkdir scratch; echo '__attribute__((weak)) void _swift_stdlib_overrideUnsafeArgvArgc(char **, int);
+                __attribute__((constructor)) static void early(void) {
+                    static char *none[1];
+                    setenv("EARLY", "1", 1);
+                    if (_swift_stdlib_overrideUnsafeArgvArgc) _swift_stdlib_overrideUnsafeArgvArgc(none, 0);
+                }' > early.c
                 clang -shared -fPIC -include stdlib.h early.c -o early.so
                 LD_PRELOAD=$PWD/early.so "$program" verify 'not there'
                 """, endsWith: 74, says: "not there")
