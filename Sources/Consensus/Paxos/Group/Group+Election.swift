@@ -19,6 +19,7 @@ extension Group {
         if self.candidacy?.excuseHolders(at: now) == true {
             leadIfPromised(now, &output)
         } else if now >= candidacy.endsAt {
+            election.noteTimeout(of: candidacy)
             endCandidacy(now)
             // Parts do not reach this replica. Another candidate may have better links, so this one backs off.
             if now >= candidacy.progressAt + settings.transferTimeout { election.backOff(until: now + settings.electionTimeout * 2) }
@@ -36,7 +37,7 @@ extension Group {
     private mutating func startPreVote(_ now: Instant, _ output: inout Output) {
         election.forgetLeader()
         let ballot = election.nextBallot(above: promised, of: identity.node)
-        candidacy = Candidacy(ballot: ballot, phase: .preVoting(granted: []), settings, at: now)
+        candidacy = Candidacy(ballot: ballot, phase: .preVoting(granted: []), allowance: election.allowance, settings, at: now)
         if isQuorum(with: []) { startPhaseOne(releasing: nil, now, &output) } else { requestVotes(now, &output) }
     }
 
@@ -91,6 +92,8 @@ extension Group {
 
     mutating func handle(_ message: PreVoteReply, from voter: Life, _ now: Instant, _ output: inout Output) {
         election.observe(message.promised)
+        // Pre-votes repeat their ballot, so only a grant between two of them is certainly late.
+        if candidacy == nil, message.isGranted { election.noteLateAnswer(to: message.ballot, isPreVote: true, at: now, settings) }
         if candidacy?.isPreVoting == false, message.promised == candidacy?.ballot, waitsForParts {
             extendCandidacy(withProgress: false, now)
             // The fetch may have moved on to a peer that is down, and would wait for it for seconds.
@@ -107,7 +110,8 @@ extension Group {
     mutating func startPhaseOne(releasing release: Handover?, _ now: Instant, _ output: inout Output) {
         let ballot = election.nextBallot(above: promised, of: identity.node)
         election.reset(at: now)
-        candidacy = Candidacy(ballot: ballot, phase: .preparing(durable: nil), release: release, settings, at: now)
+        candidacy = Candidacy(
+            ballot: ballot, phase: .preparing(durable: nil), release: release, allowance: election.allowance, settings, at: now)
         promise(ballot, now, &output)
         durability.hold(.prepare(ballot))
         output.notices.append(.isCandidate(ballot))
@@ -121,6 +125,7 @@ extension Group {
     }
 
     mutating func handle(_ message: Promise, from sender: Life, _ now: Instant, _ output: inout Output) {
+        election.noteLateAnswer(to: message.ballot, isPreVote: false, at: now, settings)
         guard candidacy?.ballot == message.ballot, message.part < message.parts else { return }
         if candidacy?.add(message, from: sender, at: now) == true { extendCandidacy(withProgress: true, now) }
         leadIfPromised(now, &output)

@@ -11,8 +11,9 @@ extension Group {
             return resign(.tableStalled(now - since), now, &output)
         }
         let heardAt = max(confirmedAt ?? current.since, current.since)
+        if heardAt > current.since, heardAt > now - settings.electionTimeout { election.noteNearQuorum() }
         // On a crowded node late replies wait in its own queue, and an election would only add to that.
-        if now - heardAt > settings.peerTimeout * max(isCrowded ? 5 : 1, timeoutFactor()), heardAt != .distantFuture {
+        if now - heardAt > settings.peerTimeout * max(isCrowded ? 5 : 1, timeoutFactor()) + election.allowance, heardAt != .distantFuture {
             return stepDown(.noQuorum(now - heardAt), now, &output)
         }
         if mayHandOver || current.handover != nil { tickHandover(now, &output) }

@@ -27,6 +27,8 @@ package struct Settings: Hashable, Sendable {
     package var electionJitter = TimeSpan.milliseconds(80)
     /// How long a candidate waits for a quorum before it retries under a higher ballot. It continues while a promise or a fetch is still arriving.
     package var candidacyTimeout = TimeSpan.milliseconds(400)
+    /// A candidate whose answers have come too late waits at most this much longer.
+    package var roundTripMax = TimeSpan.milliseconds(2000)
     /// A transfer of several messages has failed if none arrives for this long. So a single one has to cross the link in this time.
     package var transferTimeout = TimeSpan.milliseconds(5000)
     /// How long the next part of a promise may take before the candidate asks for it again. This doubles each time.

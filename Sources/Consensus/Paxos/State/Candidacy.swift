@@ -19,6 +19,8 @@ struct Candidacy: Hashable, Sendable {
     /// When the candidacy began, or when the last part of a promise or of a fetch arrived.
     private(set) var progressAt: Instant
     private var askedAt: Instant
+    /// See `ElectionTimer.allowance`.
+    private let allowance: TimeSpan
     private let settings: Settings
     private(set) var promises: [Promised] = []
 
@@ -36,12 +38,13 @@ struct Candidacy: Hashable, Sendable {
         var isComplete: Bool { received.count == Int(parts) }
     }
 
-    init(ballot: Ballot, phase: Phase, release: Handover? = nil, _ settings: Settings, at now: Instant) {
+    init(ballot: Ballot, phase: Phase, release: Handover? = nil, allowance: TimeSpan, _ settings: Settings, at now: Instant) {
         self.ballot = ballot
         self.phase = phase
         released = release?.ballot
         holders = release?.holders.filter { $0 != ballot.node } ?? []
         readLeasesEndAt = holders.isEmpty ? .distantFuture : now + settings.grantSpan(for: settings.lease)
+        self.allowance = allowance
         self.settings = settings
         heardAt = now
         progressAt = now
@@ -54,7 +57,7 @@ struct Candidacy: Hashable, Sendable {
     /// only queue behind that write.
     var endsAt: Instant {
         if case .preparing(nil) = phase { return progressAt + settings.transferTimeout }
-        return min(heardAt + settings.candidacyTimeout, progressAt + settings.transferTimeout)
+        return min(heardAt + settings.candidacyTimeout + allowance, progressAt + settings.transferTimeout)
     }
 
     var deadline: Instant { min(endsAt, readLeasesEndAt, askedAt + settings.heartbeatInterval * 2) }

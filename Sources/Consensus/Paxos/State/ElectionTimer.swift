@@ -12,6 +12,16 @@ struct ElectionTimer: Hashable, Sendable {
     private var highestRound: UInt64 = 0
     /// The source of jitter. Each tick brings a new one.
     var random: UInt64
+    /// How much longer than usual this replica waits for a quorum, as a candidate and as a leader. It is zero until an answer comes too late
+    /// (docs/internals/paxos.md, "Far quorums").
+    private(set) var allowance: TimeSpan = .zero
+    private var timedOut: TimedOutCandidacy?
+
+    private struct TimedOutCandidacy: Hashable, Sendable {
+        let ballot: Ballot
+        let wasPreVoting: Bool
+        let waitingSince: Instant
+    }
 
     init(aloneSince: Instant, isPreferred: Bool, random: UInt64, _ settings: Settings, at now: Instant) {
         // A process that took long to start may campaign at once. A live leader and its followers refuse it anyway.
@@ -42,6 +52,24 @@ struct ElectionTimer: Hashable, Sendable {
     mutating func forgetLeader() { leader = nil }
     mutating func observe(_ ballot: Ballot) { highestRound = max(highestRound, ballot.round) }
     mutating func backOff(until end: Instant) { backsOffUntil = end }
+
+    mutating func noteTimeout(of candidacy: Candidacy) {
+        // Several pre-votes may time out while a promise is on its way.
+        if candidacy.isPreVoting, timedOut?.wasPreVoting == false { return }
+        timedOut = TimedOutCandidacy(ballot: candidacy.ballot, wasPreVoting: candidacy.isPreVoting, waitingSince: candidacy.progressAt)
+    }
+
+    /// Measures the first answer to the candidacy that has timed out last. Silence measures nothing, so a partition leaves the timeouts short.
+    mutating func noteLateAnswer(to ballot: Ballot, isPreVote: Bool, at now: Instant, _ settings: Settings) {
+        guard let asked = timedOut, asked.ballot == ballot, asked.wasPreVoting == isPreVote else { return }
+        allowance = min(now - asked.waitingSince, settings.roundTripMax)
+        timedOut = nil
+    }
+
+    mutating func noteNearQuorum() {
+        allowance = .zero
+        timedOut = nil
+    }
 
     /// The node limits how many of its replicas campaign at once. A refused replica retries less often the longer it has waited. The jitter
     /// spreads the retries, so that the node's capacity is not idle between them.
