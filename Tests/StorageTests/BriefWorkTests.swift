@@ -71,6 +71,18 @@ import Testing
         #expect(isReadAtOnce(key, "newer", from: table))
     }
 
+    @Test func theCacheKeepsNoNamesOfExpiredKeys() throws {
+        let table = try open(requests: ["SET brief 1 PX 1"])
+        table.apply([entry(102, .removeExpired(keys: [bytes("brief")], skipsUsed: true)), entry(103, .request("DEL key2"))])
+        // Memory has the last batch in any case.
+        for slot: UInt64 in 104...106 {
+            table.apply([set(slot, "key3", "new")])
+            for _ in 0..<30 { thread.runDelayed() }
+        }
+        #expect(isReadAtOnce("key2", nil, from: table))
+        #expect(!isReadAtOnce("brief", nil, from: table))
+    }
+
     private func isAnsweredAtOnce(_ line: String, by table: TableStore) -> Bool {
         let brief = table.answerAtOnce(.request(line), at: ReadPoint())
         table.read([.request(line)])

@@ -81,6 +81,23 @@ import Testing
         #expect(try sql("SELECT max(slot) FROM log") == "\(last)")
     }
 
+    @Test func longRowsAtEverOtherPlacesDoNotSpreadTheLog() throws {
+        var limits = Self.limits()
+        limits.logSegmentSlots = 256
+        let replicas = Replicas(limits: limits)
+        let replica = try replicas.open()
+        defer { replica.close() }
+        for round: UInt64 in 1...60 {
+            let entries = (max(256 * (round - 1), 1)..<256 * round).map {
+                set($0, "a", String(repeating: "v", count: $0.isMultiple(of: 53) ? 2300 : 100))
+            }
+            replica.ledger.compact(upTo: Slot(256 * (round - 1)), durableUpTo: Slot(256 * (round - 1)))
+            replica.ledger.commit(LedgerWrite(number: round, entries: entries, chosenUpTo: Slot(256 * round - 1)))
+        }
+        let filled = try shell(replicas.ledgerPath, "SELECT 100 * sum(payload) / sum(pgsize) FROM dbstat WHERE name = 'log_rows'")
+        #expect(try #require(Int(filled)) >= 60)
+    }
+
     @Test func readsGoAcrossSegmentsAndStopAtWhatIsOnlyLeftOver() throws {
         let replica = try reused()
         #expect(try sql("SELECT place, slot FROM log_rows WHERE place < 4") == "0|20\n1|21\n2|2\n3|3")

@@ -117,7 +117,8 @@ struct LedgerFile: ~Copyable {
             var segmentMap = file.segmentMap
             segmentMap.compact(through: next.compactedUpTo)
             for slotted in write.entries where slotted.slot > next.compactedUpTo {
-                try LogRow.write(slotted, at: segmentMap.take(slotted.slot), with: file.writeRow)
+                let place: Int64 = try segmentMap.take(slotted.slot) { (places) throws(SQLiteError) in try file.deleteLongRows(at: places) }
+                try LogRow.write(slotted, at: place, with: file.writeRow)
             }
             if let membership = write.membership {
                 try Members.write(genesis: membership.genesis, file.connection)

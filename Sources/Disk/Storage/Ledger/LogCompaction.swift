@@ -22,6 +22,8 @@ struct LogCompaction {
     /// How many free pages go back to the file system in one transaction.
     static let freePagesReleased = 128
     static let stepBytes = 1 << 20
+    /// The rows that `deleteLongRows` may delete. Shorter ones leave little room unused, and longer ones would delay the commit.
+    static let longRowBytes: ClosedRange<Int64> = 256...(16 << 10)
 
     init(_ connection: borrowing Connection, _ limits: StorageLimits) throws(SQLiteError) {
         stepSlots = limits.compactionStepSlots
@@ -137,6 +139,19 @@ extension LedgerFile {
         let last = try endOfSmallStep(dead, alongside: entries)
         try connection.execute("DELETE FROM log_rows WHERE place BETWEEN \(dead.lowerBound) AND \(last)")
         if last + 1 == dead.upperBound { segmentMap.deleted(dead, compactedUpTo: next.compactedUpTo) }
+    }
+
+    /// Deletes those obsolete rows of a position that are much longer than the others, such as removals of expired keys among writes.
+    ///
+    /// A long row splits its page. SQLite merges pages after a delete, but not when a short row replaces a long one. Long rows come at other
+    /// places each time, so the file would grow with each use of the position.
+    borrowing func deleteLongRows(at places: Range<Int64>) throws(SQLiteError) {
+        let rows: String = "FROM log_rows WHERE place >= \(places.lowerBound) AND place < \(places.upperBound)"
+        let sizes = try connection.rows("SELECT avg(length(payload)), max(length(payload)) \(rows)") { ($0.integer(0), $0.integer(1)) }
+        guard let (average, longest) = sizes.first else { return }
+        let least: Int64 = max(2 * average, LogCompaction.longRowBytes.lowerBound)
+        guard longest >= least else { return }
+        try connection.execute("DELETE \(rows) AND length(payload) BETWEEN \(least) AND \(LogCompaction.longRowBytes.upperBound)")
     }
 
     /// Does a small piece of maintenance in a transaction of its own. `isIdle` means that no commit has come lately, which allows more of it, and

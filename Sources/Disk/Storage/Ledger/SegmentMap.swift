@@ -87,13 +87,14 @@ struct SegmentMap: Hashable, Sendable {
     // MARK: Changes
 
     /// The slot's place. If the slot's segment has no position yet, it gets the lowest free one.
-    mutating func take(_ slot: Slot) -> Int64 {
+    /// `reuse` gets the places of that position if they still have obsolete rows.
+    mutating func take(_ slot: Slot, reuse: (Range<Int64>) throws(SQLiteError) -> Void) throws(SQLiteError) -> Int64 {
         let number = number(of: slot)
         let index = index(of: number)
         if index < segments.endIndex, segments[index].number == number { return place(of: slot, in: segments[index]) }
         let used = segments.map(\.position).sorted()
         let position = used.enumerated().first { $0.offset != Int($0.element) }.map { Int64($0.offset) } ?? Int64(used.count)
-        stale.remove(position)
+        if stale.remove(position) != nil { try reuse(places(at: position)) }
         segments.insert(Segment(number: number, position: position), at: index)
         return place(of: slot, in: segments[index])
     }

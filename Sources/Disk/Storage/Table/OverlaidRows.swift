@@ -367,7 +367,8 @@ struct OverlaidRows: Rows {
 
     mutating func removeRow(_ row: StoredRow, _ key: HashedKey, writtenID: UInt64?) {
         memory.changes.remove(key, writtenID: writtenID)
-        cache.put(nil, at: key)
+        // Most expired keys never come back. Their names would fill the cache, however few rows the table has.
+        if isDue(row.expiresAt, at: time) { cache.forget(key) } else { cache.put(nil, at: key) }
         memory.hash &-= row.checksum
         memory.unhashed.remove(id: row.id)
         memory.count &-= 1

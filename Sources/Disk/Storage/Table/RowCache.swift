@@ -43,6 +43,8 @@ final class RowCache {
         while byteCount > bytesMax { moveHand() }
     }
 
+    func forget(_ key: HashedKey) { if let (bucket, cached) = find(key) { remove(cached, at: bucket) } }
+
     func fit(bytesMax: Int) {
         self.bytesMax = bytesMax
         // Dropping all rows is quicker than evicting nearly all.
