@@ -118,6 +118,14 @@ groups:
           summary: "The disk of {{ $labels.instance }} completes no sync"
           action: "Look at the device. The node's replicas store nothing, so one more failure may stop the shards."
 
+      - alert: DecreeTableStuck
+        expr: decree_shard_table_stuck == 1
+        for: 30s
+        labels: { severity: ticket }
+        annotations:
+          summary: "The table of {{ $labels.shard }} on {{ $labels.instance }} makes no progress"
+          action: "Look for a very large command, and at the disk. If it lasts, restart the node."
+
       - alert: DecreeDisksStopShard
         expr: 2 * sum by (shard) (decree_shard_disk_hung) >= count by (shard) (decree_shard_disk_hung)
         for: 30s

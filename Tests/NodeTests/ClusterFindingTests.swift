@@ -138,6 +138,17 @@ import Testing
                 == "failure: shard1 refuses writes: the disk of its leader has no room, and no other node can take over.")
     }
 
+    @Test func aStuckTableIsAFailureAtTheLeader() throws {
+        let stuck = #""tableStallMilliseconds": 6000,"#
+        let reports = [status("dc1", role: "leader", more: stuck), status("dc2", role: "follower", more: stuck)]
+        #expect(
+            try findings(reports + [status("dc3", role: "follower")]) == [
+                "failure: D1 (dc1), shard1: the table is stuck, and commands wait.",
+                "warning: D2 (dc2), shard1: the table is stuck, and commands wait.",
+            ])
+        #expect(try missing(reports[0]) == ["shard1: its table has made no progress for 6000 ms"])
+    }
+
     @Test func slowAndHungDisksAreNamed() throws {
         let (leader, hung) = (status("dc1", role: "leader"), #""unsyncedMilliseconds": 3200,"#)
         let third = status("dc3", role: "follower", more: hung)

@@ -24,6 +24,17 @@ import Testing
         #expect(reply == .outcome(.value([2])))
     }
 
+    @Test func aTableIsReportedWhileItAnswersNothing() {
+        shard.run(for: .milliseconds(6000))
+        for _ in 0..<2 { shard.server.execute(.query(.get(key: [1])), isLocal: false) { _ in } }
+        shard.run(for: .milliseconds(4000))
+        #expect(shard.server.report.tableStall == nil)
+        shard.run(for: .milliseconds(2000))
+        #expect(shard.server.report.tableStall != nil)
+        shard.tell(.answers([.value(nil)]))
+        #expect(shard.server.report.tableStall == nil)
+    }
+
     @Test func readsThatWouldEndAfterTheirTimeoutAreDropped() {
         var replies: [ServiceReply] = []
         func read(_ count: Int, thenWait milliseconds: Int64) {

@@ -42,6 +42,8 @@ struct ReadQueue {
     /// The clients' reads among `reading`.
     private var readingIDs: Set<QueryID> = []
     private var gathered: [Query] = []
+    /// When the table last answered a read, or got one while it had none.
+    private var progressAt: Instant = .zero
     /// The time that the linearizable reads among `gathered` need. Nil if there are none.
     private(set) var leastTime: UInt64?
     private var confirming: Deque<(read: Read, outcome: Outcome)> = []
@@ -96,21 +98,27 @@ struct ReadQueue {
 
     var hasGathered: Bool { !gathered.isEmpty }
 
-    mutating func handOver(to table: any TablePort, at time: ReadTime) {
+    /// Since when the table has owed answers without giving one. Nil if it owes none.
+    var tableBusySince: Instant? { reading.count > gathered.count ? progressAt : nil }
+
+    mutating func handOver(to table: any TablePort, at time: ReadTime, now: Instant) {
+        progressAt = tableBusySince ?? now
         table.read(gathered, at: time)
         gathered.removeAll(keepingCapacity: true)
         leastTime = nil
     }
 
-    mutating func startAlone(_ query: Query, _ read: Read, _ table: any TablePort, at time: ReadTime) {
+    mutating func startAlone(_ query: Query, _ read: Read, _ table: any TablePort, at time: ReadTime, now: Instant) {
         invariant(gathered.isEmpty, "the table gets reads in the order in which it has to answer them")
+        progressAt = tableBusySince ?? now
         reading.append((query, read))
         table.read([query], at: time)
     }
 
     /// The read that the table's next outcome belongs to.
-    mutating func takeRead() -> (query: Query, read: Read) {
+    mutating func takeRead(at now: Instant) -> (query: Query, read: Read) {
         invariant(reading.count > gathered.count, "the table answers only reads that it was given")
+        progressAt = now
         let first: (query: Query, read: Read) = reading.removeFirst()
         if case .client(let id) = first.read.reader { readingIDs.remove(id) }
         return first

@@ -273,13 +273,14 @@ final class Replica {
 
     private func startAlone(_ query: Query, _ read: ReadQueue.Read, at time: ReadTime) {
         handOverReads()
-        reads.startAlone(query, read, table, at: time)
+        reads.startAlone(query, read, table, at: time, now: timing.now)
     }
 
     private func handOverReads() {
         guard reads.hasGathered else { return }
         feedTable()
-        reads.handOver(to: table, at: readTime(at: timing.now))
+        let now: Instant = timing.now
+        reads.handOver(to: table, at: readTime(at: now), now: now)
     }
 
     private func readTime(at now: Instant) -> ReadTime {
@@ -417,16 +418,17 @@ final class Replica {
             step(.snapshotInstalled(snapshot))
             retryLocked()
         case .readsDropped(let count):
-            for _ in 0..<count { refuseAsBusy(reads.takeRead().read.reader) }
+            for _ in 0..<count { refuseAsBusy(reads.takeRead(at: timing.now).read.reader) }
             retryPostponed(hasLogAdvanced: false)
         case .expiry(let report):
             expiry.received(report, isLeader: status.leads != nil)
             publishLease()
             timing.requestIteration()
         case .answers(let outcomes):
+            let now: Instant = timing.now
             finishReads {
                 for outcome in outcomes {
-                    let (query, read): (Query, ReadQueue.Read) = reads.takeRead()
+                    let (query, read): (Query, ReadQueue.Read) = reads.takeRead(at: now)
                     answered(query, read, outcome)
                 }
             }

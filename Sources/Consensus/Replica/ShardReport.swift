@@ -56,6 +56,8 @@ package struct ShardReport: Hashable, Sendable {
     package let slowSyncTime: TimeSpan?
     /// How long the ledger has owed a sync, if it stalls.
     package let ledgerStall: TimeSpan?
+    /// How long the table has owed an entry or a read without progress, if it stalls.
+    package let tableStall: TimeSpan?
     /// Nil if the replica awaits no snapshot.
     package let fetching: SnapshotFetch.Progress?
     /// The last snapshot that was made or offered here since the process started.
@@ -71,6 +73,9 @@ package struct ShardReport: Hashable, Sendable {
     package let transactions: [OverdueTransaction]
     /// How far the shard's time is ahead of this node's wall clock. Nil unless the replica has a recent table, which knows of clock resets.
     package let clockLeadMilliseconds: Int64?
+
+    /// The largest entries take a few seconds.
+    private static let tableStallLimit: TimeSpan = .milliseconds(5000)
 
     init(
         _ replica: Replica, _ snapshots: SnapshotExchange, _ hashes: TableHashExchange, _ keyMoves: [KeyMoveProgress],
@@ -117,6 +122,10 @@ package struct ShardReport: Hashable, Sendable {
         ledgerStall = group.ledgerStall(at: now)
         let isAwaiting = group.awaitsSnapshot != nil
         fetching = snapshots.progress ?? (isAwaiting ? SnapshotFetch.Progress.none : nil)
+        // A replay after a start and the installation of a snapshot take as long as their size demands.
+        let isServing: Bool = replica.status.isRolledForward && fetching == nil
+        let busyTime: TimeSpan = now - min(group.tableBusySince ?? now, replica.reads.tableBusySince ?? now)
+        tableStall = isServing && busyTime >= Self.tableStallLimit ? busyTime : nil
         newestSnapshot = snapshots.newest
         snapshotShortage = snapshots.shortage
         let isRecent: Bool = role == .leader || staleness.map { $0 < .milliseconds(10_000) } ?? false

@@ -8,6 +8,8 @@ extension Group {
     package var chosenUpTo: Slot { chosen.upTo }
     package var handedUpTo: Slot { table.handedUpTo }
     package var appliedUpTo: Slot { table.appliedUpTo }
+    /// Since when the table has owed entries without progress. Nil if it owes none.
+    package var tableBusySince: Instant? { table.busySince }
     package var level: FeatureLevel { chosen.level }
     package var configuration: Configuration? { chosen.newest }
     package var isHandingOver: Bool { leadership?.handover != nil }

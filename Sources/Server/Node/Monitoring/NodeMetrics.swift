@@ -147,6 +147,7 @@ struct NodeMetrics {
         metrics.gauge("decree_shard_keys", "The keys in this replica's table.", each { $0.keyCount.map { Double($0) } })
         metrics.gauge("decree_shard_stalled", "1 while another program keeps the replica from writing.", each { $0.stall == nil ? 0 : 1 })
         metrics.gauge("decree_shard_disk_slow", "1 while the ledger's syncs are slow, or hang.", each { $0.hasSlowDisk ? 1 : 0 })
+        metrics.gauge("decree_shard_table_stuck", "1 while the table makes no progress with its work.", each { $0.isTableStuck ? 1 : 0 })
         metrics.gauge("decree_shard_disk_hung", "1 while a sync of the ledger is overdue.", each { $0.isDiskHung ? 1 : 0 })
         metrics.gauge("decree_shard_has_room", "0 where the disk has less room than its reserve.", each { $0.hasRoom == false ? 0 : 1 })
         metrics.gauge(

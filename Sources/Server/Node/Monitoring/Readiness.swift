@@ -33,6 +33,7 @@ package enum Readiness {
     static func doubt(_ shard: StatusDocument.Shard, _ status: StatusDocument, ageMax: Int64) -> String? {
         if let problem = shard.olderCopy { return problem }
         if let time = shard.unsyncedMilliseconds { return "its disk has not completed a sync for \(time) ms" }
+        if let time = shard.tableStallMilliseconds { return "its table has made no progress for \(time) ms" }
         switch shard.role {
         case "leader": return nil
         case StatusDocument.Shard.withoutReplica: return "no leader answers this node"

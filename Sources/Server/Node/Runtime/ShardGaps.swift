@@ -51,7 +51,7 @@ final class ShardGaps {
             guard let leader = report.leader, reached.contains(leader), report.ledgerStall == nil, report.fetching == nil else {
                 return shard.name
             }
-            return nil
+            return report.tableStall == nil ? nil : shard.name
         }
     }
 }

@@ -15,6 +15,7 @@ package struct ClusterDiagnosis {
         case spare(node: Int)
         case lost(node: Int)
         case stall(node: Int, String, stopsShard: Bool)
+        case stuckTable(node: Int, stopsShard: Bool)
         case fetching(node: Int)
     }
 
@@ -105,6 +106,7 @@ package struct ClusterDiagnosis {
         if let dispute = row.dispute(in: name) { note(.dispute(nodes: dispute.tables.map(\.node))) }
         for (node, replica) in all {
             if let stall = replica.stall { note(.stall(node: node, stall, stopsShard: !isLed || replica.role == "leader")) }
+            if replica.isTableStuck { note(.stuckTable(node: node, stopsShard: !isLed || replica.role == "leader")) }
             // A replacement needs a majority.
             guard !isLost else { continue }
             if let text = replica.olderCopy {
@@ -207,6 +209,12 @@ package struct ClusterDiagnosis {
                 (
                     stopsShard ? .failure : .warning, "\(name(node)) can't write \(names): \(cause).",
                     "End that query, or leave its shell. The replica then goes on by itself."
+                )
+            case .stuckTable(let node, let stopsShard):
+                (
+                    stopsShard ? .failure : .warning,
+                    "\(name(node)), \(names): \(isOne ? "the table is" : "the tables are") stuck, and commands wait.",
+                    "A very large command or the disk holds it up: see CLIENT LIST, and afterwards SLOWLOG GET. If it lasts, restart that node."
                 )
             case .fetching(let node):
                 (

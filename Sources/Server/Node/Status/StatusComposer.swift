@@ -90,7 +90,8 @@ package struct StatusComposer {
             undecided: report.transactions.isEmpty ? nil : report.transactions.prefix(Self.transactionsMax).map(transaction),
             genesis: report.genesisChecksum == 0 ? nil : hexadecimal(report.genesisChecksum),
             isConfigurationStored: report.isConfigurationStored, slowSyncMilliseconds: report.slowSyncTime.map { Int($0.milliseconds) },
-            unsyncedMilliseconds: report.ledgerStall.map { Int($0.milliseconds) }, holdsReadLease: report.holdsReadLease,
+            unsyncedMilliseconds: report.ledgerStall.map { Int($0.milliseconds) },
+            tableStallMilliseconds: report.tableStall.map { Int($0.milliseconds) }, holdsReadLease: report.holdsReadLease,
             readLeaseHolders: report.holders.isEmpty ? nil : report.holders.map(name), forwardedReadCount: report.forwardedReadCount)
     }
 

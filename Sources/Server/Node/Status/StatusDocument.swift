@@ -145,6 +145,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var slowSyncMilliseconds: Int?
         /// Set while the ledger stalls: how long it has owed a sync.
         package var unsyncedMilliseconds: Int?
+        /// Set while the table stalls: how long it has owed an entry or a read without progress.
+        package var tableStallMilliseconds: Int?
         /// `lease`, `quorum` or `everywhere`, as this node's cluster file has it for the shard. Nil before release 0.4.0.
         package var reads: String?
         /// Whether this follower answers linearizable reads. Nil without a replica, and before release 0.4.0.
@@ -295,5 +297,6 @@ extension StatusDocument.Shard {
     }
     /// A reader or a full disk also stalls the ledger. They are reported as such.
     var isDiskHung: Bool { unsyncedMilliseconds != nil && stall == nil && hasRoom != false }
+    var isTableStuck: Bool { tableStallMilliseconds != nil && unsyncedMilliseconds == nil && stall == nil && hasRoom != false }
     package var hasSlowDisk: Bool { isDiskHung || slowSyncMilliseconds != nil }
 }
