@@ -40,7 +40,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(2))) func commandsShowTheirCertificate() async throws {
-        let settings = "tls: { certificates: certificates, clients: certified }"
+        let settings = "tls: { certificates: certificates, clients: certified }\ncluster-mode: emulated"
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.oneShard, settings: settings)) { cluster in
             let (folder, foreign) = (cluster.directory + "/certificates", cluster.directory + "/foreign")
             for words in [[folder], [folder, "--client", "ops"], [foreign, "--client", "ops"]] {
@@ -57,6 +57,11 @@ extension ClusterTests {
             let isBackedUp = Deadline(60).wait(pollMilliseconds: 200) { (try? Program.run(backup))?.ending == .exited(0) }
             cluster.expect(isBackedUp, "no backup")
             try run(["status"] + endpoint + own + ["--key", folder + "/ops.key"], "shard1")
+            if let tool = Program.path(of: "redis-cli") {
+                let tls = ["--tls", "--cacert", trusting[1], "--cert", own[1], "--key", folder + "/ops.key"]
+                let shards = try Program.run([tool, "-p", "\(cluster.nodes[0].client.port)"] + tls + ["CLUSTER", "SHARDS"])
+                cluster.expect(shards.output.contains("tls-port\n\(cluster.nodes[0].client.port)"), "\(shards)")
+            }
             try run(["apply", "--plan"] + file + own)
             try run(["balance"] + file + own)
             try run(["bench", "--clients", "2", "--warm-up", "0", "--seconds", "2"] + endpoint + own)

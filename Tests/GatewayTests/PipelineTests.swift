@@ -95,7 +95,7 @@ import Testing
         limits.outputBytesMax = 1 << 20
         let client = try TestClient(limits: limits)
         _ = try client.ask("SET", "a", String(repeating: "v", count: 600_000))
-        #expect(try client.ask("MGET", "a", "a").hasPrefix("-BUSY a reply of 1200"))
+        #expect(try client.ask("MGET", "a", "a").hasPrefix("-ERR a reply of 1200"))
         #expect(try client.ask("STRLEN", "a") == ":600000\r\n")
     }
 }

@@ -229,6 +229,7 @@ import Testing
         cluster.tick(3)
         #expect(try sentinel.received().contains("+sdown slave h:7002 h 7002 @ c h 7001"))
         #expect(try cluster.connect(to: 1, .sentinel).ask("SENTINEL SLAVES c").contains("s_down,slave"))
+        #expect(try cluster.connect(to: 1, .sentinel).ask("SENTINEL REPLICAS c").ranges(of: "s-down-time").count == 1)
         cluster.isolate(1)
         cluster.tick(2)
         #expect(!sentinel.channel.isActive)

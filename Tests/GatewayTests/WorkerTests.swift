@@ -46,6 +46,14 @@ import Testing
         #expect(try client.received().hasSuffix("news\r\n"))
     }
 
+    @Test func aReplyThatCanNeverFitIsNotEncoded() throws {
+        var limits = GatewayLimits()
+        (limits.outputBytesMax, limits.longReplyItems) = (1 << 20, 2)
+        let client = try TestClient(limits: limits, worker: GatewayWorker { _, _ in Issue.record("the reply is encoded") })
+        _ = try client.ask("SETRANGE", "a", "400000", "v")
+        #expect(try client.ask("MGET", "a", "a", "a").hasPrefix("-ERR a reply of 1200"))
+    }
+
     @Test func aClientThatHasClosedItsSideIsAnswered() throws {
         try client.send(push + push)
         client.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)

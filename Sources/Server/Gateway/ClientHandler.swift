@@ -324,7 +324,9 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     func completed(_ sequence: Int, _ answer: ReplyRing.Answer, isQuery: Bool) {
-        if answer.hasItems(atLeast: gateway.limits.longReplyItems), let work = LongWork(gateway),
+        // Items may share their memory. A reply that no client may get is not encoded, since that would copy each of them.
+        if answer.hasItems(atLeast: gateway.limits.longReplyItems), answer.byteCount <= gateway.limits.outputBytesMax,
+            let work = LongWork(gateway),
             let slot = replies.ring.waitingSlot(sequence)
         {
             return work.encode(answer, for: slot) { [self] in completed(sequence, .encoded($0), isQuery: isQuery) }
@@ -354,6 +356,11 @@ package final class ClientHandler: ChannelDuplexHandler {
         guard isQuery else {
             account.isOverLimit = true
             return fill(sequence, answer)
+        }
+        // Only a node's sole client gets more, so a retry would not help.
+        guard byteCount <= memory.replies.bytesMax else {
+            let text: String = "a reply of \(byteCount) bytes is over the limit of \(memory.replies.bytesMax): ask for less"
+            return fill(sequence, .service(.failed(.tooLarge(text))))
         }
         let text: String =
             "a reply of \(byteCount) bytes does not fit: \(gateway.limits.outputBytesMax) bytes of replies may wait for all clients"

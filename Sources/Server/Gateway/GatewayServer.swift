@@ -5,6 +5,7 @@ package import NIOCore
 import NIOPosix
 package import Sharding
 import Sockets
+import Synchronization
 
 /// Accepts clients on one gateway's event loop, where every call is made, and deals them out to the gateways of all loops.
 package final class GatewayServer {
@@ -25,6 +26,7 @@ package final class GatewayServer {
     ) {
         self.gateway = gateway
         self.encryption = encryption
+        gateway.shared.offersTLS.store(encryption != nil, ordering: .relaxed)
         self.group = group ?? gateway.eventLoop
         self.log = log
         eventLoop = gateway.eventLoop

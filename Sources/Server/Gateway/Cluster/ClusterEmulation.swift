@@ -3,6 +3,7 @@ import NIOCore
 import Paxos
 import RESP
 import Sharding
+import Synchronization
 
 /// What `cluster-mode: emulated` changes for one connection. Its primary is the node that the Sentinels name to its host.
 struct ClusterEmulation {
@@ -63,5 +64,9 @@ struct ClusterEmulation {
         gateway.eventLoop.assumeIsolated().scheduleTask(in: Self.failoverTime, body)
     }
 
-    private var map: SlotMap? { gateway.sentinelClients.knownTopology(for: client).map { SlotMap(topology: $0) } }
+    private var map: SlotMap? {
+        gateway.sentinelClients.knownTopology(for: client).map {
+            SlotMap(topology: $0, offersTLS: gateway.shared.offersTLS.load(ordering: .relaxed))
+        }
+    }
 }

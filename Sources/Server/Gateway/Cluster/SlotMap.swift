@@ -9,6 +9,7 @@ struct SlotMap {
     private typealias Member = ClientTopology.Member
 
     let topology: ClientTopology
+    let offersTLS: Bool
 
     private static let bounds: [Reply] = [.integer(0), .integer(Int64(HashSlot.count - 1))]
 
@@ -26,6 +27,8 @@ struct SlotMap {
     var shards: Reply {
         let nodes: [Reply] = members.map { member -> Reply in
             var fields: [(String, Reply)] = [("id", .text(member.id)), ("port", .integer(Int64(member.client.port)))]
+            // valkey-swift takes only this field when it encrypts.
+            if offersTLS { fields.append(("tls-port", .integer(Int64(member.client.port)))) }
             fields += [("ip", .text(member.client.host)), ("endpoint", .text(member.client.host))]
             fields.append(("role", .text(isPrimary(member) ? "master" : "replica")))
             // Lettuce reads from no replica whose offset is 0.

@@ -17,6 +17,8 @@ enum SentinelCommands {
 
     private static let noSuchPrimary: Reply = .error("ERR No such master with that name")
     private static let noPeers: Reply = .error("TRYAGAIN this node does not know its peers yet")
+    /// Some libraries know a dead node by this field, and not by its flags. The nodes keep no such time.
+    private static let downTime: Fields = [("s-down-time", "1")]
 
     private static let subcommands: [CommandSpecification] = [
         command("ckquorum", about: .nothing, "Says whether this node serves.") { topology, _ in
@@ -102,7 +104,7 @@ enum SentinelCommands {
                     ("master-link-status", member.serves ? "ok" : "err"), ("master-link-down-time", "0"), ("master-host", primary.host),
                     ("master-port", "\(primary.port)"), ("slave-priority", "100"), ("slave-repl-offset", "0"),
                 ]
-                return description(member, named: member.client.description, at: member.client, fields)
+                return description(member, named: member.client.description, at: member.client, fields + (member.serves ? [] : downTime))
             })
     }
 
@@ -112,7 +114,10 @@ enum SentinelCommands {
             entrance != .sentinel || $0.node.sentinel != nil
         }
         return .array(
-            others.map { description($0, named: $0.id, at: $0.sentinel, [("flags", $0.isAlive ? "sentinel" : "s_down,sentinel")]) })
+            others.map {
+                description(
+                    $0, named: $0.id, at: $0.sentinel, $0.isAlive ? [("flags", "sentinel")] : [("flags", "s_down,sentinel")] + downTime)
+            })
     }
 
     private static func description(_ member: ClientTopology.Member, named name: String, at address: Address, _ more: Fields) -> Reply {

@@ -41,6 +41,8 @@ package final class SharedGateway: Sendable {
     let keyCounts: Mutex<KeyCounts> = Mutex(KeyCounts())
     /// Whether any of these answers has counted a hash with expiring fields.
     let hasSeenFieldTTLs: Atomic<Bool> = Atomic(false)
+    /// Whether the client port takes TLS.
+    let offersTLS: Atomic<Bool> = Atomic(false)
     let trafficRate: Mutex<TrafficRate> = Mutex(TrafficRate())
     let lastArrival = Mutex<Int64>(0)
     let memory: ClientMemory
