@@ -11,7 +11,7 @@ import Testing
     /// A shard that starts again from its records after every entry.
     private struct Shard {
         var workMax: UInt16?
-        var isFourthLevel = false
+        var rules = EntryRules.third
         var machine = StateMachine()
         var rows = MemoryRows()
         var outcomes: [UInt64: Outcome] = [:]
@@ -25,7 +25,7 @@ import Testing
         mutating func apply(_ mutation: Mutation, slot: UInt64) throws {
             var command = SessionCommand(
                 session: SessionID(node: 1, random: 1), sequence: slot, answeredBelow: slot, mutation: mutation, time: 1000 + slot,
-                answerBytesMax: 1 << 20, workMax: slot > 1 ? workMax : nil, isFourthLevel: isFourthLevel)
+                answerBytesMax: 1 << 20, workMax: slot > 1 ? workMax : nil, rules: rules)
             if case .step = mutation { command = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation) }
             var finished: [UInt64: Outcome] = [:]
             let outcome = try machine.apply(command, slot: slot, stamp: 0, to: &rows) { turn, _ in
@@ -210,7 +210,8 @@ import Testing
         var random = SplitMix64(seed: seed)
         let (client, workMax) = (try TestClient(), [20, 60, 200][Int(seed % 3)] as UInt16)
         var (whole, stepped) = (Shard(workMax: nil), Shard(workMax: workMax))
-        (whole.isFourthLevel, stepped.isFourthLevel) = (seed > 12, seed > 12)
+        whole.rules = seed <= 12 ? .third : seed.isMultiple(of: 2) ? .fourth : .fifth
+        stepped.rules = whole.rules
         var (slot, stepCount, lines): (UInt64, Int, [UInt64: String]) = (1, 0, [:])
         try whole.apply(.openSession(timeToLive: .max), slot: slot)
         try stepped.apply(.openSession(timeToLive: .max), slot: slot)

@@ -32,7 +32,7 @@ struct KeySenderTests {
     @Test(arguments: [FeatureLevel.v3, .v4]) func onlyAReceiverThatKnowsOrdersGetsThem(level: FeatureLevel) throws {
         let move = try Move()
         move.receiverLevel = level
-        move.source.isFourthLevel = true
+        move.source.rules = .fourth
         try move.source.run(.request("HSET m z 1 a 2"))
         let order = try #require(try move.source.table.rows.collection(of: Self.key)?.order)
         let elements = try move.source.elements(of: Self.key)

@@ -101,6 +101,19 @@ import Testing
         #expect(first.asked.isEmpty, "nothing happened")
     }
 
+    @Test func aPatternReachesAShardThatBeginsBehindBytes0xFF() throws {
+        let shards = try [("shard1", #"..a\xff\xffm"#), ("shard2", #"a\xff\xffm.."#)].map { name, keys in
+            ShardDescription(id: ShardID(name: name), name: name, keys: try KeyRange(text: keys), preferredLeader: nil)
+        }
+        let router = Router(
+            cluster: ClusterDescription(name: "demo", nodes: [Self.node], shards: shards, settings: ClusterSettings()),
+            shards: [first, second], describer: Describer(), random: { 3 }, clock: RouterClock(now: { .zero }, later: { $1() }))
+        let sort = try Command(request: ["SORT", "a", "GET", "a*"].map(bytes))
+        #expect(router.placement(of: sort.keys.all) == .severalShards)
+        router.execute(.command(sort)) { _ in }
+        #expect(!first.asked.contains(sort))
+    }
+
     @Test func manyKeysOfOneShardStayOneCommand() {
         let command = Command.query(.read(GetStrings(keys: [bytes("a1"), bytes("a2")])))
         first.answer = { _ in .outcome(.values([nil, [1]])) }

@@ -10,7 +10,7 @@ struct ShardTable {
     private var sequence: UInt64 = 0
     /// The log's time.
     var time: UInt64 = 0
-    var isFourthLevel = false
+    var rules = EntryRules.third
 
     init() { _ = try? send(.openSession(timeToLive: 10_000)) }
 
@@ -28,7 +28,7 @@ struct ShardTable {
     private mutating func send(_ mutation: Mutation) throws -> Outcome {
         let command = SessionCommand(
             session: Self.session, sequence: sequence, answeredBelow: max(sequence, 1), previous: 0, mutation: mutation, time: time,
-            isFourthLevel: isFourthLevel)
+            rules: rules)
         return try table.apply(command, slot: table.appliedUpTo + 1, stamp: 1_000)
     }
 }

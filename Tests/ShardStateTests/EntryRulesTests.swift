@@ -17,15 +17,15 @@ import Testing
         return try shard.table.apply(bytes: command(mutation, sequence: slot, limit: limit).bytes, slot: slot, stamp: shard.stamp)
     }
 
-    @Test(arguments: [false, true]) func theLeaderAddsTheLimitInPlace(isFourthLevel: Bool) throws {
+    @Test(arguments: EntryRules.allCases) func theLeaderAddsTheLimitInPlace(rules: EntryRules) throws {
         let pop = try Mutation.request("LPOP list 5")
         for mutation in [pop, .transaction(Transaction(conditions: [], commands: [.mutation(pop)]))] {
             var proposal = command(mutation).bytes
             #expect(SessionCommand.needsLimits(proposal) && SessionCommand.isReadable(proposal, atLevel: 2))
-            SessionCommand.add(answerBytesMax: 77, workMax: 500, isFourthLevel: isFourthLevel, to: &proposal)
+            SessionCommand.add(answerBytesMax: 77, workMax: 500, rules: rules, to: &proposal)
             let read = try SessionCommand(bytes: proposal)
             #expect(read.mutation == mutation && read.time == command(mutation).time && read.answerBytesMax == 77 && read.workMax == 500)
-            #expect(read.isFourthLevel == isFourthLevel && read.bytes == proposal)
+            #expect(read.rules == rules && read.bytes == proposal)
             #expect(!SessionCommand.isReadable(proposal, atLevel: 3), "a second limit would make the entry unreadable")
         }
         #expect(!SessionCommand.needsLimits(command(.set("a", "b")).bytes))

@@ -9,7 +9,8 @@ extension ShardLimits {
     func add(to command: inout [UInt8], of origin: NodeID, in configuration: Configuration?, at level: FeatureLevel) {
         let hasTable = configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
         let bytesMax = hasTable ? Outcome.bytesMax + Outcome.excessBytes : remoteOutcomeBytesMax
-        SessionCommand.add(answerBytesMax: UInt32(clamping: bytesMax), workMax: entryWorkMax, isFourthLevel: level >= .v4, to: &command)
+        SessionCommand.add(
+            answerBytesMax: UInt32(clamping: bytesMax), workMax: entryWorkMax, rules: EntryRules(level: level.rawValue), to: &command)
     }
 
     /// Whether a command of this size can be sent and replicated. An entry that no message can carry would stop its shard.

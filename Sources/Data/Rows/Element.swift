@@ -26,14 +26,15 @@ package struct ElementRange: Hashable, Sendable {
         self.isReversed = isReversed
     }
 
-    /// All subkeys that begin with `prefix`, whose last byte is below 255.
+    /// All subkeys that begin with `prefix`, whose first byte is below 255.
     package init(under prefix: [UInt8], isReversed: Bool = false) {
         var end = prefix
+        while end.last == 0xFF { end.removeLast() }
         end[end.count - 1] += 1
         self.init(from: prefix, to: end, isReversed: isReversed)
     }
 
-    /// Every element of a collection.
+    /// Every element of a collection. No subkey begins with 255.
     package static let all: ElementRange = ElementRange(from: [0], to: [255])
 
     package var isEmpty: Bool { !lower.precedes(upper) }

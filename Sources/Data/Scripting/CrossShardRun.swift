@@ -22,23 +22,22 @@ struct CrossShardRun {
         guard let whole = command.asTransaction, try source.areUnchanged(whole.conditions) else {
             return CrossShardResult(outcome: .transaction(nil), writes: [])
         }
-        var outcomes: [Outcome] = []
-        var byteCount: Int = 0
-        for part in whole.commands {
-            outcomes.append(try outcome(of: part))
-            byteCount += outcomes[outcomes.count - 1].byteCount
-            guard byteCount <= Transaction.readBytesMax else { return CrossShardResult(outcome: .failed(.answersTooLarge), writes: []) }
+        var answers = TransactionAnswers(bytesMax: Transaction.readBytesMax)
+        do {
+            for part in whole.commands { try answers.append(outcome(of: part, budget: answers.budget)) }
+        } catch is AnswerTooLarge {
+            return CrossShardResult(outcome: .failed(.answersTooLarge), writes: [])
         }
         let effects: [AnyWrite] = try rows.effects(of: writes, over: found, knownEvents: popEvents)
-        return CrossShardResult(outcome: command.outcome(ofParts: outcomes), writes: effects)
+        return CrossShardResult(outcome: command.outcome(ofParts: answers.outcomes), writes: effects)
     }
 
-    private mutating func outcome(of command: Command) throws -> Outcome {
+    private mutating func outcome(of command: Command, budget: AnswerBudget) throws -> Outcome {
         rows.time = try source.time(for: command) ?? rows.time
         try found.findPatternKeys(of: command, on: rows, machine)
         guard let write = command.write else {
             guard case .query(let query) = command else { return .done }
-            return try machine.answer(query, from: rows, at: rows.time)
+            return try machine.answer(query, from: rows, at: rows.time, budget: budget)
         }
         writes.append(write.operation)
         if let flush = write.operation as? Flush {
@@ -46,7 +45,7 @@ struct CrossShardRun {
             popEvents = [:]
             return .done
         }
-        let outcome: Outcome = try machine.perform(write, slot: 0, on: &rows)
+        let outcome: Outcome = try machine.perform(write, slot: 0, on: &rows, budget: budget)
         if let pop = write.operation as? any PopOperation {
             guard let key = pop.source(of: outcome) else { return outcome }
             popEvents[key, default: []] += try rows.state(of: key) == nil ? pop.events(forRemoved: key) : pop.events(for: key)

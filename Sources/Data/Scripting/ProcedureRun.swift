@@ -13,6 +13,7 @@ import Synchronization
 final class ProcedureRun {
     private let procedure: Procedure
     private var time: UInt64 { rows.time }
+    private var budget: AnswerBudget { AnswerBudget(byteCount: engine.memoryMax) }
     /// First those of the shard, then those that other shards may get from it. Nil for a run across shards.
     private let keys: [KeyRange]?
     private let source: any RowSource
@@ -236,8 +237,8 @@ final class ProcedureRun {
             staged = Flush(database: nil)
         }
         // Across shards the log gets rows instead of commands, and each shard takes what its level allows.
-        let isFourthLevel: Bool = keys == nil || source.featureLevel >= FeatureLevel.v4.rawValue
-        let outcome = try reading { try stateMachine.perform(staged.erased, slot: 0, on: &rows, isFourthLevel: isFourthLevel) }
+        let rules: EntryRules = keys == nil ? .newest : EntryRules(level: source.featureLevel)
+        let outcome = try reading { try stateMachine.perform(staged.erased, slot: 0, on: &rows, rules: rules, budget: budget) }
         if write.isFlush {
             deletesAll = true
             emptied = [:]
@@ -282,7 +283,7 @@ final class ProcedureRun {
         try begin(.query(query))
         if procedure.tracker != nil { readKeys.formUnion(Command.query(query).keys.all) }
         if case .read(let read) = query, !read.isLinear { try reading { try source.charge(Self.costlyReadSteps) } }
-        let outcome = try reading { try stateMachine.answer(query, from: rows, at: time) }
+        let outcome = try reading { try stateMachine.answer(query, from: rows, at: time, budget: budget) }
         try checkMemory(outcome.byteCount)
         return outcome
     }
@@ -300,7 +301,7 @@ final class ProcedureRun {
             rows.time = try reading { try source.time(for: command) } ?? time
             return try reading { try found.findPatternKeys(of: command, on: rows, stateMachine) }
         }
-        let named = command.keys.all
+        let named: [Key] = command.keys.all + command.patternKeys(among: keys.compactMap(\.upper))
         func isHere(_ key: [UInt8]) -> Bool { keys.contains { $0.contains(key) } }
         guard named.isEmpty ? engine.shardCount.load(ordering: .relaxed) == 1 : named.allSatisfy(isHere) else {
             needsOtherShard = source.featureLevel >= FeatureLevel.v3.rawValue
@@ -312,6 +313,7 @@ final class ProcedureRun {
 
     private func reading<Value>(_ body: () throws -> Value) throws(RequestError) -> Value {
         do { return try body() } catch {
+            if error is AnswerTooLarge { try checkMemory(.max) }
             isUnavailable = true
             throw .unavailable
         }

@@ -48,6 +48,21 @@ package enum Command: Hashable, Sendable {
         }
     }
 
+    /// Returns the bounds of shards that its patterns may name, and that `keys` do not cover.
+    package func patternKeys(among bounds: @autoclosure () -> [Key]) -> [Key] {
+        hasKeyPatterns ? KeyPattern.bounds(bounds(), beyond: keys.all) : []
+    }
+
+    private var hasKeyPatterns: Bool {
+        switch self {
+        case .query(.transaction(let transaction)), .mutation(.transaction(let transaction)):
+            transaction.commands.contains { $0.hasKeyPatterns }
+        case .query(.read(let read)): read.hasKeyPatterns
+        case .mutation(.write(let write)): write.hasKeyPatterns
+        case .query, .mutation: false
+        }
+    }
+
     /// A single command is a transaction of one. Nil for a procedure.
     package var asTransaction: Transaction? {
         switch self {

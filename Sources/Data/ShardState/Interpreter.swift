@@ -13,7 +13,7 @@ struct Interpreter: Hashable, Sendable {
     // Replicas of earlier releases must get the same result from an entry that they can read. So the entry itself says which rules hold
     // (docs/internals/sizes.md). These three change only while an entry is applied.
     private var isSecondLevel: Bool = false
-    private var isFourthLevel: Bool = true
+    private var rules: EntryRules = .newest
     private var answerBytesMax: Int = .max
 
     init(libraries: FunctionLibraries, transfers: KeyTransfers, absentKeys: AbsentKeys, valueBytesMax: Int) {
@@ -28,14 +28,14 @@ struct Interpreter: Hashable, Sendable {
     /// Nil stands for no entry.
     mutating func followRules(of command: SessionCommand?) {
         isSecondLevel = command.map { $0.answerBytesMax == nil && SessionCommand.hasAnswerLimit(kind: $0.mutation.kind) } ?? false
-        isFourthLevel = command?.isFourthLevel ?? true
+        rules = command?.rules ?? .newest
         answerBytesMax = command?.answerBytesMax.map(Int.init) ?? .max
     }
 
-    func serves(_ mutation: Mutation) -> Bool {
+    func serves(_ mutation: Mutation, rules: EntryRules) -> Bool {
         // A leader of release 0.2.0 also removes expired keys that are still on their way here.
         if case .removeExpired = mutation { return true }
-        return transfers.servesAll || transfers.serves(.mutation(mutation))
+        return transfers.servesAll || transfers.serves(.mutation(mutation), rules: rules)
     }
 
     /// Call it at the slot of each command, even if the command has to wait.
@@ -49,7 +49,7 @@ struct Interpreter: Hashable, Sendable {
     mutating func perform(_ command: SessionCommand, slot: UInt64, on rows: inout some Rows, limit: WorkLimit? = nil) throws -> Outcome {
         followRules(of: command)
         defer { followRules(of: nil) }
-        guard serves(command.mutation) else { return .failed(.keysElsewhere) }
+        guard serves(command.mutation, rules: command.rules) else { return .failed(.keysElsewhere) }
         let largestID = rows.largestID
         let outcome = try perform(command.mutation, slot: slot, on: &rows, limit: limit)
         if rows.largestID != largestID { try absentKeys.forgetWritten(by: command.mutation, in: rows) }
@@ -59,11 +59,8 @@ struct Interpreter: Hashable, Sendable {
     private mutating func perform(_ mutation: Mutation, slot: UInt64, on rows: inout some Rows, limit: WorkLimit?) throws -> Outcome {
         switch mutation {
         case .write(let write) where !isSecondLevel && write.mayAnswerManyElements:
-            // A command whose answer could not reach its client changes nothing. Otherwise a pop would lose the elements that it took.
-            let (outcome, changes) = try stage(over: rows) { try perform(write, slot: slot, on: &$0) }
-            guard outcome.byteCount <= answerBytesMax else { return .failed(.answersTooLarge) }
-            try changes.commit(to: &rows, slot: slot)
-            return outcome
+            let budget = AnswerBudget(byteCount: answerBytesMax)
+            return try commitIfAnswerFits(to: &rows, slot: slot) { try perform(write, slot: slot, on: &$0, budget: budget) } ?? .done
         case .write(let write): return try perform(write, slot: slot, on: &rows)
         case .transaction(let transaction): return try perform(transaction, slot: slot, on: &rows, limit: limit)
         case .procedure: return .transaction(nil)
@@ -82,31 +79,44 @@ struct Interpreter: Hashable, Sendable {
     }
 
     /// A log, a transaction and a script all carry out writes through this.
-    func perform(_ write: AnyWrite, slot: UInt64, on rows: inout some Rows, isFourthLevel: Bool? = nil) throws -> Outcome {
-        var context = context(slot: slot, now: rows.time)
-        if let isFourthLevel { context.isFourthLevel = isFourthLevel }
+    func perform(_ write: AnyWrite, slot: UInt64, on rows: inout some Rows, rules: EntryRules? = nil, budget: AnswerBudget = .unlimited)
+        throws -> Outcome
+    {
+        var context = context(slot: slot, now: rows.time, budget: budget)
+        if let rules { context.rules = rules }
         do { return try write.apply(to: &rows, in: context) } catch is WrongKind { return .failed(.wrongKind) }
     }
 
     /// One step of a write. Nil if more have to follow.
     func proceed(_ write: AnyWrite, _ progress: inout WriteProgress, slot: UInt64, on rows: inout some Rows) throws -> Outcome? {
-        let context = context(slot: slot, now: rows.time)
+        let isStaged: Bool = write.mayAnswerManyElements
+        let context = context(slot: slot, now: rows.time, budget: isStaged ? AnswerBudget(byteCount: answerBytesMax) : .unlimited)
         do {
-            guard write.mayAnswerManyElements else { return try write.proceed(&progress, on: &rows, in: context) }
+            guard isStaged else { return try write.proceed(&progress, on: &rows, in: context) }
             // A pop in several steps knows the size of its answer before it removes anything.
-            let (outcome, changes) = try stage(over: rows) { try write.proceed(&progress, on: &$0, in: context) }
-            if let outcome, outcome.byteCount > answerBytesMax { return .failed(.answersTooLarge) }
-            try changes.commit(to: &rows, slot: slot)
-            return outcome
+            return try commitIfAnswerFits(to: &rows, slot: slot) { try write.proceed(&progress, on: &$0, in: context) }
         } catch is WrongKind {
             return .failed(.wrongKind)
         }
     }
 
-    func context(slot: UInt64 = 0, now: UInt64) -> OperationContext {
-        OperationContext(
-            slot: slot, now: now, valueBytesMax: valueBytesMax, isSecondLevel: isSecondLevel, isFourthLevel: isFourthLevel,
-            answerBytesMax: answerBytesMax)
+    func context(slot: UInt64 = 0, now: UInt64, budget: AnswerBudget = .unlimited) -> OperationContext {
+        var context = OperationContext(
+            slot: slot, now: now, valueBytesMax: valueBytesMax, isSecondLevel: isSecondLevel, rules: rules, answerBytesMax: answerBytesMax)
+        // Earlier releases finish the answer, and the work that they count for it decides what the entry does.
+        if rules >= .fifth { context.budget = budget }
+        return context
+    }
+
+    /// A command whose answer could not reach its client changes nothing. Otherwise a pop would lose the elements that it took.
+    private func commitIfAnswerFits(to rows: inout some Rows, slot: UInt64, _ body: (inout StagedRows) throws -> Outcome?) throws
+        -> Outcome?
+    {
+        let (outcome, changes): (Outcome?, StagedChanges)
+        do { (outcome, changes) = try stage(over: rows, body) } catch is AnswerTooLarge { return .failed(.answersTooLarge) }
+        if let outcome, outcome.byteCount > answerBytesMax { return .failed(.answersTooLarge) }
+        try changes.commit(to: &rows, slot: slot)
+        return outcome
     }
 
     private func stage<Result>(over rows: some Rows, _ body: (inout StagedRows) throws -> Result) rethrows -> (Result, StagedChanges) {
@@ -135,15 +145,24 @@ struct Interpreter: Hashable, Sendable {
     // MARK: Queries
 
     /// Answers from the current rows. Throws only the errors of `rows`. `time` is the group's, and only counts for how long a key will live.
-    func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64 = 0) throws -> Outcome {
-        guard transfers.servesAll || transfers.serves(.query(query)) else { return .failed(.keysElsewhere) }
-        do { return try answerServed(query, from: rows, at: time) } catch is WrongKind { return .failed(.wrongKind) }
+    func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64 = 0, bytesMax: Int = Transaction.readBytesMax) throws
+        -> Outcome
+    {
+        do { return try answer(query, from: rows, at: time, budget: AnswerBudget(byteCount: bytesMax)) } catch is AnswerTooLarge {
+            return .failed(.answersTooLarge)
+        }
     }
 
-    private func answerServed(_ query: Query, from rows: some ReadableRows, at time: UInt64) throws -> Outcome {
+    /// Answers a part of a transaction or a script, which `AnswerTooLarge` ends as a whole.
+    func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64, budget: AnswerBudget) throws -> Outcome {
+        guard transfers.servesAll || transfers.serves(.query(query), rules: rules) else { return .failed(.keysElsewhere) }
+        do { return try answerServed(query, from: rows, at: time, budget) } catch is WrongKind { return .failed(.wrongKind) }
+    }
+
+    private func answerServed(_ query: Query, from rows: some ReadableRows, at time: UInt64, _ budget: AnswerBudget) throws -> Outcome {
         switch query {
         case .get(let key): return .value(try rows.value(of: key))
-        case .read(let read): return try read.answer(from: rows, in: context(now: max(time, rows.time)))
+        case .read(let read): return try read.answer(from: rows, in: context(now: max(time, rows.time), budget: budget))
         case .scan(let after, let count, let pattern, let kind, let database):
             return try keyspace(rows).page(after: after, count: count, pattern: pattern, kind, in: database)
         case .count: return .integer(keyspace(rows).size(of: .first))
@@ -155,7 +174,7 @@ struct Interpreter: Hashable, Sendable {
         case .libraries: return .values(libraries.all.map(\.bytes))
         case .rows(let keys): return .items(try keys.map { try Self.row(of: $0, in: rows) })
         case .movingRows(let keys):
-            return .items(try [.rows(keys: keys), .modifiedSlots(keys: keys)].map { try answerServed($0, from: rows, at: time) })
+            return .items(try [.rows(keys: keys), .modifiedSlots(keys: keys)].map { try answerServed($0, from: rows, at: time, budget) })
         case .transfers: return .values(transfers.all.map(\.bytes))
         case .elements(let collection, let range, let limit):
             return .values(try rows.elements(in: range, of: collection, limit: limit).flatMap { [$0.subkey, $0.value] })
@@ -168,7 +187,7 @@ struct Interpreter: Hashable, Sendable {
     }
 
     private func keyspace<Base>(_ rows: Base) -> Keyspace<Base> {
-        Keyspace(rows: rows, transfers: transfers, isSecondLevel: isSecondLevel, isFourthLevel: isFourthLevel)
+        Keyspace(rows: rows, transfers: transfers, isSecondLevel: isSecondLevel, isFourthLevel: rules >= .fourth)
     }
 
     static func row(of key: Key, in rows: some ReadableRows, withOrder: Bool = true) throws -> Outcome {
@@ -245,7 +264,7 @@ struct Interpreter: Hashable, Sendable {
         var outcomes: [Outcome] = []
         var room = answerBytesMax
         for case .query(let query) in transaction.commands {
-            let outcome = try answer(query, from: rows, at: rows.time)
+            let outcome = try answer(query, from: rows, at: rows.time, bytesMax: room)
             let byteCount = outcome.byteCount
             outcomes.append(byteCount <= room ? outcome : .failed(.answersTooLarge))
             if byteCount <= room { room -= byteCount }
@@ -257,39 +276,38 @@ struct Interpreter: Hashable, Sendable {
         Outcome, StagedChanges?
     ) {
         var staged = StagedRows(over: rows, at: transaction.preconditions?.time, limit: limit)
-        var outcomes: [Outcome] = []
-        var byteCount = 0
-        for command in transaction.commands {
-            let outcome =
-                switch command {
-                case .query(let query): try answer(query, from: staged, at: rows.time)
-                case .mutation(.write(let write)): try perform(write, slot: slot, on: &staged)
-                case .mutation: preconditionFailure("a transaction has no other mutations than writes")
-                }
-            // A later command may delete the key again.
-            if case .mutation(let mutation) = command { try absentKeys.forgetWritten(by: mutation, in: staged) }
-            if transaction.reply == nil { byteCount += outcome.byteCount }
-            guard byteCount <= min(Outcome.transactionBytesMax, answerBytesMax) else { return (.failed(.answersTooLarge), nil) }
-            outcomes.append(outcome)
+        // A script has its reply already, so its commands must do what they did when it ran.
+        let isAnswered: Bool = transaction.reply == nil
+        var answers = TransactionAnswers(bytesMax: isAnswered ? min(Outcome.transactionBytesMax, answerBytesMax) : .max, rules: rules)
+        do {
+            for command in transaction.commands {
+                let outcome =
+                    switch command {
+                    case .query(let query): try answer(query, from: staged, at: rows.time, budget: answers.budget)
+                    case .mutation(.write(let write)): try perform(write, slot: slot, on: &staged, budget: answers.budget)
+                    case .mutation: preconditionFailure("a transaction has no other mutations than writes")
+                    }
+                // A later command may delete the key again.
+                if case .mutation(let mutation) = command { try absentKeys.forgetWritten(by: mutation, in: staged) }
+                try answers.append(outcome, isCounted: isAnswered)
+            }
+        } catch is AnswerTooLarge {
+            return (.failed(.answersTooLarge), nil)
         }
-        return (transaction.reply.map { .value($0) } ?? .transaction(outcomes), staged.changes)
+        return (transaction.reply.map { .value($0) } ?? .transaction(answers.outcomes), staged.changes)
     }
 
     private func answer(_ transaction: Transaction, from rows: some ReadableRows, at time: UInt64) throws -> Outcome {
         guard try holds(transaction.conditions, in: rows), try transaction.expected.allSatisfy({ try $0.holds(in: rows) }) else {
             return .transaction(nil)
         }
-        var outcomes: [Outcome] = []
-        var byteCount = 0
+        var answers = TransactionAnswers(bytesMax: Transaction.readBytesMax, rules: rules)
         for case .query(let query) in transaction.commands {
-            let outcome = try answer(query, from: rows, at: time)
-            outcomes.append(outcome)
             // No client sends `elements`. A transfer of keys does, and has to get them however large they are.
-            if case .elements = query { continue }
-            byteCount += outcome.byteCount
-            guard byteCount <= Transaction.readBytesMax else { return .failed(.answersTooLarge) }
+            let isCounted: Bool = if case .elements = query { false } else { true }
+            try answers.append(answer(query, from: rows, at: time, budget: answers.budget), isCounted: isCounted)
         }
-        return .transaction(outcomes)
+        return .transaction(answers.outcomes)
     }
 
     private func holds(_ conditions: [WatchedKey], in rows: some ReadableRows) throws -> Bool {

@@ -1,4 +1,4 @@
-import Commands
+package import Commands
 package import Rows
 
 /// A mutation as the log holds it.
@@ -21,12 +21,12 @@ package struct SessionCommand: Hashable, Sendable {
     /// The `Work` that the entry itself may do; further steps do the rest. From feature level 3 on, the leader adds it to all commands that
     /// can be long.
     package let workMax: UInt16?
-    /// From feature level 4 on, the leader marks the commands that have both limits. Small collections then get an order, and scans give fuller pages.
-    package let isFourthLevel: Bool
+    /// From feature level 4 on, the leader marks the commands that have both limits.
+    package let rules: EntryRules
 
     package init(
         session: SessionID, sequence: UInt64, answeredBelow: UInt64, previous: UInt64 = 0, mutation: Mutation, time: UInt64 = 0,
-        answerBytesMax: UInt32? = nil, workMax: UInt16? = nil, isFourthLevel: Bool = false
+        answerBytesMax: UInt32? = nil, workMax: UInt16? = nil, rules: EntryRules = .third
     ) {
         self.session = session
         self.sequence = sequence
@@ -36,7 +36,7 @@ package struct SessionCommand: Hashable, Sendable {
         self.time = time
         self.answerBytesMax = answerBytesMax
         self.workMax = workMax
-        self.isFourthLevel = isFourthLevel
+        self.rules = rules
     }
 
     /// Below feature level 3 such a transaction is like any other.
@@ -67,7 +67,7 @@ package struct SessionCommand: Hashable, Sendable {
 ///
 /// A command whose effect depends on time ends with the group's time, u64, in milliseconds since 1970. Clients send 0, and the leader writes the time over it.
 /// From feature level 3 on, the leader inserts `answerBytesMax`, u32, before the time of a transaction or a command on collections.
-/// `workMax`, u16, follows it, or else the operands. From feature level 4 on, the byte 4 follows the two.
+/// `workMax`, u16, follows it, or else the operands. From feature level 4 on, the level, u8, follows the two.
 ///
 /// Version 2 needs feature level 3, and is only for a first key of more than 65,535 bytes. It has k = 0, and the key precedes the rest, as a
 /// count of bytes and the bytes.
@@ -77,7 +77,6 @@ extension SessionCommand: ByteForm {
     /// The longest first key of version 1. A database's mark can make a stored key longer.
     package static let keyBytesMax = Int(UInt16.max)
 
-    private static let levelMark: UInt8 = 4
     private static let limitByteCount = MemoryLayout<UInt32>.size
     private static let workByteCount: Int = MemoryLayout<UInt16>.size
     private static let timeByteCount = MemoryLayout<UInt64>.size
@@ -100,7 +99,7 @@ extension SessionCommand: ByteForm {
         mutation.writeRest(to: &writer)
         if let answerBytesMax, Self.hasAnswerLimit(kind: kind) { writer.write(answerBytesMax) }
         if let workMax, Self.takesSteps(kind: kind) { writer.write(workMax) }
-        if isFourthLevel, Self.hasAnswerLimit(kind: kind) { writer.write(Self.levelMark) }
+        if let mark = rules.mark, Self.hasAnswerLimit(kind: kind) { writer.write(mark) }
         if Self.hasTime(kind: kind) { writer.write(time) }
     }
 
@@ -126,10 +125,12 @@ extension SessionCommand: ByteForm {
         let hasWork = Self.takesSteps(kind: kind) && hasLimit == Self.hasAnswerLimit(kind: kind)
         let isMarked: Bool = hasLimit && reader.remaining == Self.workByteCount + 1 + timeByteCount
         let workMax = isMarked || hasWork && reader.remaining == Self.workByteCount + timeByteCount ? try reader.read(UInt16.self) : nil
-        if isMarked, try reader.read(UInt8.self) != Self.levelMark { throw .malformed("the feature level of a command") }
+        guard let rules = isMarked ? EntryRules(mark: try reader.read()) : .third else {
+            throw .malformed("the feature level of a command")
+        }
         self.init(
             session: session, sequence: sequence, answeredBelow: answeredBelow, previous: previous, mutation: mutation,
-            time: hasTime ? try reader.read() : 0, answerBytesMax: answerBytesMax, workMax: workMax, isFourthLevel: isMarked)
+            time: hasTime ? try reader.read() : 0, answerBytesMax: answerBytesMax, workMax: workMax, rules: rules)
     }
 
     /// Whether the command has the form of version 2.
@@ -151,13 +152,13 @@ extension SessionCommand: ByteForm {
     package static func needsLimits(_ bytes: [UInt8]) -> Bool { bytes.count > timeByteCount && takesSteps(kind: bytes[1]) }
 
     /// Requires that `needsLimits`, and that the command has none yet.
-    package static func add(answerBytesMax: UInt32, workMax: UInt16, isFourthLevel: Bool = false, to bytes: inout [UInt8]) {
+    package static func add(answerBytesMax: UInt32, workMax: UInt16, rules: EntryRules = .third, to bytes: inout [UInt8]) {
         func insert(_ limit: UnsafeRawBufferPointer) {
             bytes.insert(contentsOf: limit, at: bytes.count - (needsTime(bytes) ? timeByteCount : 0))
         }
         guard hasAnswerLimit(kind: bytes[1]) else { return withUnsafeBytes(of: workMax.littleEndian, insert) }
-        let all: UInt64 = UInt64(answerBytesMax) | UInt64(workMax) << 32 | UInt64(levelMark) << 48
-        let count: Int = limitByteCount + workByteCount + (isFourthLevel ? 1 : 0)
+        let all: UInt64 = UInt64(answerBytesMax) | UInt64(workMax) << 32 | UInt64(rules.rawValue) << 48
+        let count: Int = limitByteCount + workByteCount + (rules.mark == nil ? 0 : 1)
         withUnsafeBytes(of: all.littleEndian) { insert(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
     }
 

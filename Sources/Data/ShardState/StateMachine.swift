@@ -85,7 +85,7 @@ package struct StateMachine: Hashable, Sendable {
         if case .resetClock = command.mutation { return deferClockReset(command, slot: slot, at: time) }
         guard !deferred.isIdle else { return nil }
         let footprint = Footprint(.mutation(command.mutation))
-        guard deferred.overlap(footprint), interpreter.serves(command.mutation) else { return nil }
+        guard deferred.overlap(footprint), interpreter.serves(command.mutation, rules: command.rules) else { return nil }
         // If a script's conditions fail, the commands behind it have to fail too. That can't be decided later.
         if case .transaction(let transaction) = command.mutation, transaction.preconditions != nil { return .failed(.outOfOrder) }
         guard !deferred.parts.stall(footprint) else { return .failed(.undecided) }
@@ -255,9 +255,11 @@ package struct StateMachine: Hashable, Sendable {
         try interpreter.perform(command, slot: slot, on: &rows)
     }
 
-    /// A script carries out its writes through this.
-    package func perform(_ write: AnyWrite, slot: UInt64, on rows: inout some Rows, isFourthLevel: Bool = true) throws -> Outcome {
-        try interpreter.perform(write, slot: slot, on: &rows, isFourthLevel: isFourthLevel)
+    /// A script carries out its writes through this. After `AnswerTooLarge` it has to drop its staged rows.
+    package func perform(
+        _ write: AnyWrite, slot: UInt64, on rows: inout some Rows, rules: EntryRules = .newest, budget: AnswerBudget = .unlimited
+    ) throws -> Outcome {
+        try interpreter.perform(write, slot: slot, on: &rows, rules: rules, budget: budget)
     }
 
     /// The shard's time at `groupTime`. Nil unless a `GET` of the key may go straight to the rows. It is mutating so that the caller does not
@@ -265,6 +267,11 @@ package struct StateMachine: Hashable, Sendable {
     package mutating func time(ofReading key: Key, at groupTime: UInt64) -> UInt64? {
         guard deferred.isIdle || !deferred.lock(.get(key: key)), interpreter.transfers.serves(key) else { return nil }
         return clockOffset.shardTime(of: groupTime)
+    }
+
+    /// A script reads through this. It throws `AnswerTooLarge` once the budget is spent.
+    package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64, budget: AnswerBudget) throws -> Outcome {
+        try interpreter.answer(query, from: rows, at: time, budget: budget)
     }
 
     package func context(slot: UInt64 = 0, now: UInt64) -> OperationContext { interpreter.context(slot: slot, now: now) }

@@ -167,8 +167,12 @@ package final class Router: CommandService {
             if lane != first ?? lane { placement = .severalShards }
             first = lane
         }
-        return placement
+        // The keys do not show whether they are a pattern's ends. A needless `severalShards` only costs time.
+        let isDivided: Bool = keys.count > 2 && KeyPattern.bounds(shardBounds, beyond: keys).contains { lane(of: $0) != first }
+        return isDivided ? .severalShards : placement
     }
+
+    private var shardBounds: [Key] { cluster.shards.map(\.keys.lower) + cluster.shards.compactMap(\.keys.upper) }
 
     package func featureLevel(of key: [UInt8]?) -> UInt16 {
         guard let key else { return lanes[0].featureLevel }
@@ -229,7 +233,9 @@ package final class Router: CommandService {
             lanes[routes.lane(of: key, ordinal: ordinal, isLocal: isLocal)].execute(
                 command, isLocal: isLocal, connection: connection, completion: completion)
             return ordinal
-        case .several(let keys): return route(command, keys: keys, isLocal: isLocal, connection, completion: completion)
+        case .several(var keys):
+            for key in command.patternKeys(among: shardBounds) { keys.append(key) }
+            return route(command, keys: keys, isLocal: isLocal, connection, completion: completion)
         case .none:
             if case .mutation(let mutation) = command, mutation.isClusterWide {
                 change(mutation, connection, completion: completion)

@@ -102,7 +102,9 @@ final class EncodingService: CommandService {
         let slot = table.appliedUpTo + 1
         var bytes = SessionCommand(session: Self.session, sequence: slot, answeredBelow: slot, mutation: mutation, time: 1000 + slot).bytes
         if slot.isMultiple(of: 2), SessionCommand.needsLimits(bytes) {
-            SessionCommand.add(answerBytesMax: 600, workMax: 100, isFourthLevel: slot.isMultiple(of: 4), to: &bytes)
+            SessionCommand.add(
+                answerBytesMax: 600, workMax: 100, rules: slot.isMultiple(of: 8) ? .fifth : slot.isMultiple(of: 4) ? .fourth : .third,
+                to: &bytes)
         }
         return bytes
     }

@@ -30,7 +30,7 @@ final class ProcedureCall: Sendable {
             mutation: .transaction(level >= .v3 ? effects.with(preconditions: preconditions) : effects),
             time: offset.groupTime(of: preconditions.time),
             answerBytesMax: level >= .v3 ? UInt32(Outcome.bytesMax) : nil, workMax: level >= .v3 ? workMax : nil,
-            isFourthLevel: level >= .v4)
+            rules: EntryRules(level: level.rawValue))
     }
 
     /// An entry that only answers with an error. Unlike a refusal, it is final whichever other attempts are under way, and the commands

@@ -18,6 +18,7 @@ package enum AnyWrite: Sendable {
     // Every write is asked for these, so `SET` answers without an existential.
     package var code: OperationCode { if case .set(let set) = self { set.code } else { operation.code } }
     package var firstKey: Key { if case .set(let set) = self { set.key } else { operation.firstKey } }
+    package var hasKeyPatterns: Bool { if case .set = self { false } else { operation.hasKeyPatterns } }
     package var routedKeys: CommandKeys { if case .set(let set) = self { .one(set.key) } else { operation.routedKeys } }
     package var isFlush: Bool { if case .other(let other) = self { other.isFlush } else { false } }
     package var mayAnswerManyElements: Bool { if case .other(let other) = self { other.mayAnswerManyElements } else { false } }

@@ -54,7 +54,8 @@ package protocol ReadOperation: DataOperation {
 
 /// An operation that goes through the log. Every replica must come to the same result, so it uses only its operands, the rows and the context.
 package protocol WriteOperation: DataOperation {
-    /// If it throws `WrongKind`, it does so before its first change. Any other error comes from `rows`, and stops the replica.
+    /// If it throws `WrongKind`, it does so before its first change. Any other error but `AnswerTooLarge` comes from `rows`,
+    /// and stops the replica.
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome
 
     /// Does about as much of `apply` as `progress` has room for. Nil if more steps have to follow. No other command uses its keys in between.
@@ -154,17 +155,21 @@ package struct OperationContext {
     let valueBytesMax: Int
     /// The entry was proposed below feature level 3, and has to give the result that release 0.2.0 gets (docs/internals/sizes.md).
     let isSecondLevel: Bool
-    /// False where the result has to be that of release 0.3.0: in an entry without the mark of feature level 4 (`SessionCommand`).
-    package var isFourthLevel: Bool
+    package var rules: EntryRules
     /// The entry's own limit on the size of its answer; `Int.max` if it has none.
     let answerBytesMax: Int
+    /// A command whose answer can be much larger than its request spends a copy of this.
+    package var budget: AnswerBudget = .unlimited
 
-    package init(slot: UInt64, now: UInt64, valueBytesMax: Int, isSecondLevel: Bool, isFourthLevel: Bool = true, answerBytesMax: Int) {
+    /// False where the result has to be that of release 0.3.0.
+    var isFourthLevel: Bool { rules >= .fourth }
+
+    package init(slot: UInt64, now: UInt64, valueBytesMax: Int, isSecondLevel: Bool, rules: EntryRules = .newest, answerBytesMax: Int) {
         self.slot = slot
         self.now = now
         self.valueBytesMax = valueBytesMax
         self.isSecondLevel = isSecondLevel
-        self.isFourthLevel = isFourthLevel
+        self.rules = rules
         self.answerBytesMax = answerBytesMax
     }
 }

@@ -270,15 +270,12 @@ extension DataOperation {
 
     package var keyUses: [KeyUse] { visited(.findKeyUses, OperandCoder.Lists()).lists?.uses ?? [] }
 
-    /// The keys of a pattern lie between two keys, and a shard that has those two has all.
+    /// Includes the ends of each `KeyPattern`.
     package var routedKeys: CommandKeys {
         let coder = visited(.findKeys)
         guard let first = coder.firstKey else { return .none }
         var others = coder.lists?.keys ?? []
-        for pattern in keyPatterns {
-            guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else { continue }
-            others += [Key(pattern[..<star]), pattern[..<star] + [255, 255]]
-        }
+        for pattern in keyPatterns { others += KeyPattern.ends(of: pattern) }
         return others.isEmpty ? .one(first) : .several([first] + others)
     }
 

@@ -38,7 +38,7 @@ struct Dump: ReadOperation {
     >? {
         let read: any ReadOperation
         switch collection.kind {
-        case .stream: return try rows.wholeStream(collection).map(FlatCollection.init)
+        case .stream: return try rows.wholeStream(collection, context.rules).map(FlatCollection.init)
         case .sortedSet:
             let members = try rows.scoredMembers(of: collection)?.map { RDBValue.Member(name: $0.member, score: $0.score) }
             return members.map(FlatCollection.init)

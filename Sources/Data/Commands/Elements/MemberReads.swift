@@ -94,14 +94,16 @@ struct MemberScan: ReadOperation {
         let glob = pattern.map { Glob($0) }
         let due = try rows.dueFields(of: collection)
         var answer: [Bytes] = []
-        func append(_ element: Element) {
+        var budget: AnswerBudget = context.budget
+        func append(_ element: Element) throws {
             let member: Bytes = MemberSubkey.member(element.subkey)
             guard glob?.matches(member) ?? true, !due.contains(element.subkey) else { return }
+            try budget.spend(member.count + (hasValues ? element.value.count : 0))
             answer.append(member)
             if hasValues { answer.append(element.shownValue(in: kind)) }
         }
         if cursor == 0, let all = try rows.smallMembers(of: collection, in: context) {
-            for element in all { append(element) }
+            for element in all { try append(element) }
             return .page(next: 0, keys: answer)
         }
         var seen = 0
@@ -115,7 +117,7 @@ struct MemberScan: ReadOperation {
             }
             seen = seen + 1
             last = hash
-            append(element)
+            try append(element)
             return true
         }
         return .page(next: isAtEnd ? 0 : last &+ 1, keys: answer)
@@ -173,12 +175,15 @@ struct RandomMembers: ReadOperation {
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         guard let collection = try rows.collection(of: key, kind) else { return isSingle ? .value(nil) : .values([]) }
         let due: Set<Bytes> = try rows.dueFields(of: collection)
-        var draw = MemberDraw(collection, without: due, seed: seed)
+        var draw = MemberDraw(collection, without: due, seed: seed, withValues: withValues)
         if isSingle { return .value(try draw.next(from: rows).map { MemberSubkey.member($0.subkey) }) }
         let wanted = Int(clamping: count.magnitude)
         let all: [Element]? =
             try count < collection.count ? nil : rows.smallMembers(of: collection, in: context)?.filter { !due.contains($0.subkey) }
-        guard let drawn = try all ?? (count < 0 ? draw.repeatedly(wanted, from: rows) : draw.distinct(wanted, from: rows)) else {
+        guard
+            let drawn = try all
+                ?? (count < 0 ? draw.repeatedly(wanted, from: rows, in: context) : draw.distinct(wanted, from: rows, in: context))
+        else {
             return .failed(.answersTooLarge)
         }
         var answer = BoundedAnswer()

@@ -23,13 +23,17 @@ enum MemberSubkey {
 
 extension ReadableRows {
     /// Nil for each name that is not a member.
-    func memberValues(_ members: [Bytes], of key: Key, _ kind: Collection.Kind) throws -> [Bytes?] {
+    func memberValues(_ members: [Bytes], of key: Key, _ kind: Collection.Kind, budget: AnswerBudget = .unlimited) throws -> [Bytes?] {
         guard let collection = try collection(of: key, kind) else { return members.map { _ in nil } }
         let due = try dueFields(of: collection)
+        var budget: AnswerBudget = budget
         var reads = SharedReads<Bytes, Bytes>()
         return try members.map { member in
             let subkey = MemberSubkey.of(member)
-            return due.contains(subkey) ? nil : try reads.value(of: subkey, byteCount: \.count) { try element(subkey, of: collection) }
+            guard !due.contains(subkey) else { return nil }
+            let value: Bytes? = try reads.value(of: subkey, byteCount: \.count) { try element(subkey, of: collection) }
+            try budget.spend(value?.count ?? 0)
+            return value
         }
     }
 

@@ -45,7 +45,7 @@ struct GetMembers: ReadOperation {
     }
 
     func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
-        let values = try rows.memberValues(members, of: key, kind)
+        let values = try rows.memberValues(members, of: key, kind, budget: context.budget)
         if kind == .set { return .integers(values.map { $0 == nil ? 0 : 1 }) }
         return .values(kind == .hash ? values : values.map { $0.map { Score(bytes: $0).text } })
     }

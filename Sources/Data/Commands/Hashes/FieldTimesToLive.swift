@@ -138,10 +138,12 @@ struct HashGetAndExpire: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard var hash = try rows.openExistingHash(key) else { return .values(fields.map { _ in nil }) }
+        var budget: AnswerBudget = context.budget
         var reads = SharedReads<Bytes, Bytes>()
         let values: [Bytes?] = try fields.map { name in
             guard let field = try rows.member(name, of: hash.header) else { return nil }
             try hash.setTimeToLive(timeToLive, of: field, in: &rows)
+            try budget.spend(field.value.count)
             return reads.value(of: field.subkey, byteCount: \.count) { field.value }
         }
         try hash.finish(in: &rows, slot: context.slot)

@@ -80,7 +80,8 @@ struct HashTake: WriteOperation {
     }
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        var values: [Bytes?] = try rows.memberValues(fields, of: key, .hash)
+        let hasRepeats: Bool = fields.count > 1 && Set(fields).count < fields.count
+        var values: [Bytes?] = try rows.memberValues(fields, of: key, .hash, budget: hasRepeats ? .unlimited : context.budget)
         // A field that is named again is gone by then. Release 0.2.0 returns its value each time.
         var taken: Set<Bytes> = []
         for index in values.indices where !context.isSecondLevel && !taken.insert(fields[index]).inserted { values[index] = nil }
@@ -223,6 +224,7 @@ extension WriteProgress {
     mutating func refusal(ofAnswering fields: [Bytes], of key: Key, _ rows: some ReadableRows, in context: OperationContext) throws
         -> Outcome?
     {
-        answerFits(with: .values(try rows.memberValues(fields, of: key, .hash)), in: context) ? nil : .failed(.answersTooLarge)
+        answerFits(with: .values(try rows.memberValues(fields, of: key, .hash, budget: context.budget)), in: context)
+            ? nil : .failed(.answersTooLarge)
     }
 }

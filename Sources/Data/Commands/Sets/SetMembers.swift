@@ -88,8 +88,9 @@ struct SetPop: WriteOperation {
 
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard var set = try OpenCollection(existing: key, .set, in: rows) else { return isSingle ? .value(nil) : .values([]) }
-        var draw = MemberDraw(set.header, seed: seed)
-        let drawn = isSingle ? try draw.next(from: rows).map { [$0] } ?? [] : try draw.distinct(Int(clamping: count), from: rows)
+        var draw = MemberDraw(set.header, seed: seed, withValues: true)
+        let drawn =
+            isSingle ? try draw.next(from: rows).map { [$0] } ?? [] : try draw.distinct(Int(clamping: count), from: rows, in: context)
         guard let drawn else { return .failed(.answersTooLarge) }
         for member in drawn { try set.removeMember(member, from: &rows) }
         try set.finish(in: &rows, slot: context.slot)

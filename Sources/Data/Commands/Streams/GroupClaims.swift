@@ -81,9 +81,11 @@ struct GroupClaim: WriteOperation {
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard var open = try OpenGroup(group, at: key, in: rows) else { return .failed(.noGroup) }
         var claimed: [Outcome] = []
+        var budget: AnswerBudget = context.budget
         var reads = SharedReads<StreamID, Outcome>()
         for id in ids {
             guard case .claimed(let entry) = try claim(id, &open, &rows, in: context) else { continue }
+            if !returnsOnlyIDs { try budget.spend(entry.value.count) }
             if let item = reads.value(of: id, byteCount: \.byteCount, read: { answer(for: entry) }) { claimed.append(item) }
         }
         if context.isFourthLevel { try open.changeConsumer(consumer, in: &rows) { [now = rows.time] in $0.seenAt = now } }
@@ -224,10 +226,13 @@ struct GroupClaimNext: WriteOperation {
         let range = StreamSubkey.pending(of: group, from: first)
         var pending = try rows.elements(in: range, of: open.stream.header, limit: examinedMax + 1)[...]
         var claimed: [Outcome] = []
+        var budget: AnswerBudget = context.budget
         var removed: [Bytes?] = []
         while claimed.count + removed.count < countMax, pending.startIndex < examinedMax, let id = pending.popFirst()?.streamID {
             switch try claim.claim(id, &open, &rows, in: context) {
-            case .claimed(let entry): claimed.append(claim.answer(for: entry))
+            case .claimed(let entry):
+                if !returnsOnlyIDs { try budget.spend(entry.value.count) }
+                claimed.append(claim.answer(for: entry))
             case .skipped: break
             case .removed: removed.append(id.text)
             }

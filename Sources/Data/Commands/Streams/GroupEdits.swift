@@ -104,7 +104,7 @@ struct GroupRemove: WriteOperation {
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         guard let stream = try OpenCollection(existing: key, .stream, in: rows) else { return .failed(.streamMissing) }
         guard var open = try OpenGroup(group, of: stream, in: rows) else { return .integer(0) }
-        try open.remove(from: &rows)
+        try open.remove(from: &rows, context.rules)
         try open.stream.finish(in: &rows, slot: context.slot)
         return .integer(1)
     }

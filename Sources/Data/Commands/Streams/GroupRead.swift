@@ -49,9 +49,11 @@ package struct GroupRead: WriteOperation {
     package func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
         for key in keys where try OpenGroup(group, at: key, in: rows) == nil { return .failed(.noGroup) }
         var answer: [Outcome] = []
+        var budget: AnswerBudget = context.budget
         for (index, (key, id)) in zip(keys, ids).enumerated() {
             guard var open = try OpenGroup(group, at: key, in: rows) else { continue }
-            let entries = id == .last ? try deliverNew(&open, &rows, in: context) : try deliverPending(after: id, &open, &rows)
+            let entries = id == .last ? try deliverNew(&open, &rows, in: context) : try deliverPending(after: id, &open, &rows, budget)
+            for entry in entries { try budget.spend(entry.byteCount) }
             try open.stream.finish(in: &rows, slot: context.slot)
             if id != .last || !entries.isEmpty { answer.append(.entries(entries, ofStreamAt: index)) }
         }
@@ -90,7 +92,8 @@ package struct GroupRead: WriteOperation {
             var slice: GroupRead = self
             slice.count = max(page.count, 1)
             progress.outcomes +=
-                try readsPending ? slice.deliverPending(after: after, &open, &rows) : slice.deliverNew(&open, &rows, in: context)
+                try readsPending
+                ? slice.deliverPending(after: after, &open, &rows, .unlimited) : slice.deliverNew(&open, &rows, in: context)
             try open.stream.finish(in: &rows, slot: context.slot)
         }
         progress.numbers[1...] = [page.last.milliseconds, page.last.sequence]
@@ -181,13 +184,20 @@ package struct GroupRead: WriteOperation {
         entry?.streamEntry ?? .items([.value(id.text), .nullArray])
     }
 
-    private func deliverPending(after id: StreamID, _ open: inout OpenGroup, _ rows: inout some Rows) throws -> [Outcome] {
+    private func deliverPending(after id: StreamID, _ open: inout OpenGroup, _ rows: inout some Rows, _ budget: AnswerBudget) throws
+        -> [Outcome]
+    {
+        var budget: AnswerBudget = budget
         var pending: [(id: StreamID, entry: Element?)] = []
         if let first = id.next, count != 0 {
             let stream = open.stream.header
             let range = StreamSubkey.pending(of: group, consumer, from: first)
             let ids = try rows.allElements(in: range, of: stream, limit: Int(clamping: count ?? .max)).map(\.streamID)
-            pending = try ids.map { ($0, try rows.entry($0, of: stream)) }
+            pending = try ids.map { id in
+                let entry: Element? = try rows.entry(id, of: stream)
+                try budget.spend(entry?.value.count ?? 0)
+                return (id, entry)
+            }
         }
         if countsRedelivery {
             let now = rows.time
@@ -299,25 +309,29 @@ struct GroupPending: ReadOperation {
         guard let stream = try rows.collection(of: key, .stream), let state = try rows.group(group, of: stream) else {
             return .failed(.noGroup)
         }
-        guard let count else { return try summary(of: state, in: stream, rows) }
+        guard let count else { return try summary(of: state, in: stream, rows, context.rules) }
         guard count > 0 else { return .items([]) }
         var found: [Outcome] = []
+        var budget: AnswerBudget = context.budget
         try rows.forEachPending(of: group, consumer, from: first, to: last, in: stream) { id, delivery in
             let idle = context.now.reduced(by: delivery.time)
-            if idle >= idleMin { found.append(.items([.value(id.text), .value(delivery.consumer), .count(idle), .count(delivery.count)])) }
+            guard idle >= idleMin else { return true }
+            let item: Outcome = .items([.value(id.text), .value(delivery.consumer), .count(idle), .count(delivery.count)])
+            try budget.spend(item.byteCount)
+            found.append(item)
             return found.count < count
         }
         return .items(found)
     }
 
     /// The number of pending entries, their first and last ID, and each consumer with its number.
-    private func summary(of state: StreamGroup, in stream: Collection, _ rows: some ReadableRows) throws -> Outcome {
+    private func summary(of state: StreamGroup, in stream: Collection, _ rows: some ReadableRows, _ rules: EntryRules) throws -> Outcome {
         let ends = try [false, true].map { isReversed in
             var range = StreamSubkey.pending(of: group)
             range.isReversed = isReversed
             return Outcome.value(try rows.elements(in: range, of: stream, limit: 1).first?.streamID.text)
         }
-        let consumers = try rows.consumers(of: group, in: stream).filter { $0.state.pendingCount > 0 }
+        let consumers = try rows.consumers(of: group, in: stream, rules).filter { $0.state.pendingCount > 0 }
             .map { Outcome.values([$0.name, Bytes(numbers: [$0.state.pendingCount])]) }
         return .items([.count(state.pendingCount)] + ends + [consumers.isEmpty ? .nullArray : .items(consumers)])
     }

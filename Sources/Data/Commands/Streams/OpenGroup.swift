@@ -39,9 +39,9 @@ struct OpenGroup {
         stored = bytes
     }
 
-    mutating func remove(from rows: inout some Rows) throws {
+    mutating func remove(from rows: inout some Rows, _ rules: EntryRules) throws {
         if let stored { try stream.remove(Element(subkey: StreamSubkey.group(name), value: stored), from: &rows) }
-        for consumer in try rows.consumers(of: name, in: stream.header) { _ = try removeConsumer(consumer.name, from: &rows) }
+        for consumer in try rows.consumers(of: name, in: stream.header, rules) { _ = try removeConsumer(consumer.name, from: &rows) }
         stream.header.streamState.groupCount = stream.header.streamState.groupCount.reduced(by: 1)
     }
 

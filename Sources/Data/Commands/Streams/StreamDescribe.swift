@@ -61,14 +61,16 @@ struct StreamDescribe: ReadOperation {
         switch subject {
         case .stream: return .items(try summary(of: stream, rows))
         case .wholeStream:
-            guard let whole = try rows.wholeStream(stream, countMax: countMax).map(FlatCollection.init) else {
+            guard
+                let whole = try rows.wholeStream(stream, countMax: countMax, context.rules, budget: context.budget).map(FlatCollection.init)
+            else {
                 return .failed(.answersTooLarge)
             }
             return .items(try summary(of: stream, rows) + whole.parts)
         case .groups:
             return .items(
-                try rows.groups(of: stream).map { name, state in
-                    let consumerCount = try rows.consumers(of: name, in: stream).count
+                try rows.groups(of: stream, budget: context.budget).map { name, state in
+                    let consumerCount = try rows.consumers(of: name, in: stream, context.rules).count
                     let counts = [state.readCount, try rows.lag(of: state, in: stream)].map { $0.map(Int64.init(clamping:)) }
                     return .items([
                         .value(name), .integer(Int64(consumerCount)), .count(state.pendingCount), .value(state.last.text),
@@ -78,7 +80,7 @@ struct StreamDescribe: ReadOperation {
         case .consumers:
             guard let group, try rows.group(group, of: stream) != nil else { return .failed(.noGroup) }
             return .items(
-                try rows.consumers(of: group, in: stream).map { name, state in
+                try rows.consumers(of: group, in: stream, context.rules, budget: context.budget).map { name, state in
                     let inactive: Outcome = state.activeAt == 0 ? .integer(-1) : .count(context.now.reduced(by: state.activeAt))
                     return .items([.value(name), .count(state.pendingCount), .count(context.now.reduced(by: state.seenAt)), inactive])
                 })

@@ -71,6 +71,7 @@ package struct StreamRead: ReadOperation {
 
     package func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
         var answer: [Outcome] = []
+        var budget: AnswerBudget = context.budget
         for (index, (key, id)) in zip(keys, ids).enumerated() {
             guard let stream = try rows.collection(of: key, .stream) else { continue }
             let isLastEntry = id == .lastEntry
@@ -79,6 +80,7 @@ package struct StreamRead: ReadOperation {
             guard let entries = try rows.entries(in: range, of: stream, count: isLastEntry ? 1 : count) else {
                 return .failed(.answersTooLarge)
             }
+            for entry in entries { try budget.spend(entry.byteCount) }
             if !entries.isEmpty { answer.append(.entries(entries, ofStreamAt: index)) }
         }
         return .items(answer)

@@ -46,8 +46,10 @@ enum StreamSubkey {
         ElementRange(from: entry(first), to: entry(last) + [0], isReversed: isReversed)
     }
 
-    static func consumers(of group: Bytes) -> ElementRange {
-        ElementRange(from: consumer([], of: group), to: consumer(Bytes(repeating: 255, count: 9), of: group))
+    /// Earlier releases miss the names that begin with nine bytes 0xFF, and their entries have to do the same here.
+    static func consumers(of group: Bytes, _ rules: EntryRules) -> ElementRange {
+        let prefix: Bytes = consumer([], of: group)
+        return rules >= .fifth ? ElementRange(under: prefix) : ElementRange(from: prefix, to: prefix + Bytes(repeating: 0xFF, count: 9))
     }
 
     static func pending(of group: Bytes, _ consumer: Bytes? = nil, from first: StreamID = .zero, to last: StreamID = .last) -> ElementRange
@@ -179,17 +181,26 @@ extension ReadableRows {
         }
     }
 
-    func groups(of stream: Collection) throws -> [(name: Bytes, state: StreamGroup)] {
-        try named(in: StreamSubkey.groups, of: stream).map { ($0, StreamGroup(bytes: $1)) }
+    func groups(of stream: Collection, budget: AnswerBudget = .unlimited) throws -> [(name: Bytes, state: StreamGroup)] {
+        try named(in: StreamSubkey.groups, of: stream, budget).map { ($0, StreamGroup(bytes: $1)) }
     }
 
-    func consumers(of group: Bytes, in stream: Collection) throws -> [(name: Bytes, state: StreamConsumer)] {
-        try named(in: StreamSubkey.consumers(of: group), of: stream).map { ($0, StreamConsumer(bytes: $1)) }
+    func consumers(of group: Bytes, in stream: Collection, _ rules: EntryRules, budget: AnswerBudget = .unlimited) throws -> [(
+        name: Bytes, state: StreamConsumer
+    )] {
+        try named(in: StreamSubkey.consumers(of: group, rules), of: stream, budget).map { ($0, StreamConsumer(bytes: $1)) }
     }
 
     /// Each subkey consists of the range's lower bound and a name.
-    private func named(in range: ElementRange, of stream: Collection) throws -> [(name: Bytes, value: Bytes)] {
-        try allElements(in: range, of: stream).map { (Bytes($0.subkey.dropFirst(range.lower.count)), $0.value) }
+    private func named(in range: ElementRange, of stream: Collection, _ budget: AnswerBudget) throws -> [(name: Bytes, value: Bytes)] {
+        var budget: AnswerBudget = budget
+        var found: [(name: Bytes, value: Bytes)] = []
+        try forEachElement(in: range, of: stream) {
+            try budget.spend($0.subkey.count - range.lower.count)
+            found.append((Bytes($0.subkey.dropFirst(range.lower.count)), $0.value))
+            return true
+        }
+        return found
     }
 
     /// How many entries the group has not read yet. Nil if that is unknown.

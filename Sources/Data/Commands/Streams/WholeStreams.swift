@@ -3,7 +3,9 @@ import Rows
 
 extension ReadableRows {
     /// `countMax` limits the entries, and the pending entries of each consumer. Nil if they are too large for an answer.
-    func wholeStream(_ stream: Collection, countMax: Int = .max) throws -> WholeStream? {
+    func wholeStream(_ stream: Collection, countMax: Int = .max, _ rules: EntryRules, budget: AnswerBudget = .unlimited) throws
+        -> WholeStream?
+    {
         var entries: [WholeStream.Entry] = []
         var byteCount: Int = 0
         try forEachElement(in: StreamSubkey.entries, of: stream) {
@@ -11,21 +13,27 @@ extension ReadableRows {
             byteCount += $0.streamEntryByteCount
             return entries.count < countMax && byteCount <= Outcome.bytesMax
         }
-        var whole: WholeStream? = try streamWithoutEntries(stream, countMax: countMax, bytesMax: Outcome.bytesMax - byteCount)
+        var whole: WholeStream? = try streamWithoutEntries(
+            stream, countMax: countMax, bytesMax: Outcome.bytesMax - byteCount, rules, budget: budget)
         whole?.entries = entries
         return whole
     }
 
-    func streamWithoutEntries(_ stream: Collection, countMax: Int = .max, bytesMax: Int = .max) throws -> WholeStream? {
+    /// `budget` is for a reply that names the consumer of each pending entry.
+    func streamWithoutEntries(
+        _ stream: Collection, countMax: Int = .max, bytesMax: Int = .max, _ rules: EntryRules = .newest, budget: AnswerBudget = .unlimited
+    ) throws -> WholeStream? {
         let state = stream.streamState
         var whole = WholeStream(last: state.last, removed: state.removed, addedCount: state.addedCount)
         var byteCount = 0
-        whole.groups = try groups(of: stream).map { name, group in
-            let consumers = try consumers(of: name, in: stream).map { consumer, state in
+        var budget: AnswerBudget = budget
+        whole.groups = try groups(of: stream, budget: budget).map { name, group in
+            let consumers = try consumers(of: name, in: stream, rules, budget: budget).map { consumer, state in
                 var pending: [WholeStream.Delivery] = []
                 try forEachPending(of: name, consumer, in: stream) { id, delivery in
                     pending.append(WholeStream.Delivery(id: id, time: delivery.time, count: delivery.count))
                     byteCount += 64
+                    try budget.spend(consumer.count)
                     return pending.count < countMax && byteCount <= bytesMax
                 }
                 return WholeStream.Consumer(

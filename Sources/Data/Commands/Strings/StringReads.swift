@@ -18,10 +18,14 @@ package struct GetStrings: ReadOperation, SplitsByShard {
     package mutating func operands(_ coder: inout OperandCoder) { coder.keys(&keys, .read) }
 
     package func answer(from rows: some ReadableRows, in context: OperationContext) throws -> Outcome {
+        var budget: AnswerBudget = context.budget
         var reads = SharedReads<Key, Bytes>()
         return .values(
             try keys.map { key in
-                do { return try reads.value(of: key, byteCount: \.count) { try rows.value(of: key) } } catch is WrongKind { return nil }
+                let value: Bytes?
+                do { value = try reads.value(of: key, byteCount: \.count) { try rows.value(of: key) } } catch is WrongKind { return nil }
+                try budget.spend(value?.count ?? 0)
+                return value
             })
     }
 }

@@ -46,8 +46,8 @@ struct CommandRun {
         _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome? {
         // A write without a limit in its entry has the rules of an earlier release, or is always short.
-        if case .write = command.mutation, command.workMax != nil, interpreter.serves(command.mutation) { return nil }
-        let limit = WorkLimit(room, countsWholeStrings: !command.isFourthLevel)
+        if case .write = command.mutation, command.workMax != nil, interpreter.serves(command.mutation, rules: command.rules) { return nil }
+        let limit = WorkLimit(room, countsWholeStrings: command.rules < .fourth)
         defer { room = limit.room - 2 * Work.lookUp - Work.write }
         guard case .transaction(let transaction) = command.mutation, command.workMax != nil else {
             return try interpreter.perform(command, slot: slot, on: &rows, limit: command.workMax == nil ? nil : limit)

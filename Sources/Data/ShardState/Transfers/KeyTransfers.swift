@@ -80,14 +80,16 @@ package struct KeyTransfers: Hashable, Sendable {
         }
     }
 
-    func serves(_ command: Command) -> Bool {
+    func serves(_ command: Command, rules: EntryRules) -> Bool {
         if case .mutation(let mutation) = command, mutation.isFlush, !allowsFlush { return false }
         return switch command.keys {
         case .none: true
         case .one(let key): serves(key)
-        case .several(let keys): keys.allSatisfy(serves)
+        case .several(let keys): keys.allSatisfy(serves) && (rules < .fifth || command.patternKeys(among: bounds).allSatisfy(serves))
         }
     }
+
+    private var bounds: [Key] { all.map(\.keys.lower) + all.compactMap(\.keys.upper) }
 
     /// Whatever is handed over must not change until the other shard has it.
     private var allowsFlush: Bool { !isArriving && !all.contains { $0.stage == .handingOver } }

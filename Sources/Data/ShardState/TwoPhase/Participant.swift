@@ -46,8 +46,8 @@ struct Participant {
     private func serves(_ interpreter: Interpreter) -> Bool {
         // A part without keys would keep a shard in use that may be removed.
         guard interpreter.transfers.merge?.hasLeft != true else { return false }
-        guard case .prepare(let prepare) = step else { return interpreter.serves(command.mutation) }
-        return interpreter.serves(.transaction(prepare.transaction)) && interpreter.transfers.serves(prepare.ranges)
+        guard case .prepare(let prepare) = step else { return interpreter.serves(command.mutation, rules: command.rules) }
+        return interpreter.serves(.transaction(prepare.transaction), rules: command.rules) && interpreter.transfers.serves(prepare.ranges)
     }
 
     /// Requires that no other command is in the way of `footprint`.
@@ -78,7 +78,7 @@ struct Participant {
         parts[request.id] = TransactionPart(
             open: OpenTransaction(id: request.id, state: .prepared, slot: slot, participants: participants, locks: locks),
             effects: Transaction(conditions: [], commands: commands, reply: outcomes == nil ? nil : []), time: rows.time,
-            answerBytesMax: command.answerBytesMax ?? .max, isFourthLevel: command.isFourthLevel)
+            answerBytesMax: command.answerBytesMax ?? .max, rules: command.rules)
         return vote
     }
 
@@ -98,7 +98,7 @@ struct Participant {
         let workMax: UInt16 = command.workMax ?? .max
         let effects: SessionCommand = SessionCommand(
             session: command.session, sequence: command.sequence, answeredBelow: 0, mutation: .transaction(part.effects), time: part.time,
-            answerBytesMax: part.answerBytesMax, workMax: workMax, isFourthLevel: part.isFourthLevel)
+            answerBytesMax: part.answerBytesMax, workMax: workMax, rules: part.rules)
         // It counts as begun, so each write reports its own events. The writes may be those of several clients.
         var run: CommandRun = CommandRun(effects, slot: slot, CommandProgress(time: part.time, lastStep: slot), room: Int(workMax))
         if let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report) { return outcome }

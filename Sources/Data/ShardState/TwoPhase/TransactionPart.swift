@@ -37,11 +37,11 @@ package struct TransactionPart: Hashable, Sendable {
     package internal(set) var time: UInt64 = 0
     var answerBytesMax: UInt32 = 0
     /// As in the `SessionCommand` of the prepare.
-    var isFourthLevel: Bool = false
+    var rules: EntryRules = .third
 }
 
 /// The byte form: the identity, the state u8, the slot u64, the participants as in a commit, the footprint, milliseconds u32, the effects,
-/// the time u64, and the limit on answers u32. With `isFourthLevel`, the byte 4 follows.
+/// the time u64, and the limit on answers u32. From feature level 4 on, the level follows, u8.
 extension TransactionPart: ByteForm {
     package var byteCount: Int { open.locks.byteCount + effects.byteCount + 32 * open.participants.count + 48 }
 
@@ -55,7 +55,7 @@ extension TransactionPart: ByteForm {
         effects.write(to: &writer)
         writer.write(time)
         writer.write(answerBytesMax)
-        if isFourthLevel { writer.write(4 as UInt8) }
+        if let mark = rules.mark { writer.write(mark) }
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
@@ -67,7 +67,8 @@ extension TransactionPart: ByteForm {
         effects = try Transaction(from: &reader)
         time = try reader.read()
         answerBytesMax = try reader.read()
-        isFourthLevel = reader.remaining > 0
-        if isFourthLevel, try reader.read(UInt8.self) != 4 { throw .malformed("the feature level of a transaction") }
+        guard reader.remaining > 0 else { return }
+        guard let marked = EntryRules(mark: try reader.read()) else { throw .malformed("the feature level of a transaction") }
+        rules = marked
     }
 }

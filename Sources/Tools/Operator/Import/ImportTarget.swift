@@ -47,7 +47,11 @@ final class ImportTarget {
     }
 
     func keyInEachShard(named name: Bytes) -> [Bytes] {
-        cluster.owners.map(\.keys).map { $0.lower + ($0.contains($0.lower + name + [0xFF]) ? [] : [0]) + name }
+        cluster.owners.map(\.keys).map { range in
+            // The shard also has to own every key that begins with this one.
+            let key: Bytes = range.lower + name
+            return range.contains(key) && range.upper?.starts(with: key) != true ? key : range.lower + [0] + name
+        }
     }
 
     func includes(_ server: SourceServer) -> Bool { (try? identity.check(server.connect(), seconds: 10)) != nil }

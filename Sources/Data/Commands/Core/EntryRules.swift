@@ -1,0 +1,24 @@
+/// The feature level whose rules a command follows. Its entry names it, so that replicas of all releases get the same result
+/// (docs/internals/sizes.md). The numbers are part of the log's format.
+package enum EntryRules: UInt8, Comparable, Sendable, CaseIterable {
+    /// The entry has no mark.
+    case third = 3
+    /// Small collections get an order, and scans give fuller pages.
+    case fourth = 4
+    /// Commands have an `AnswerBudget`, and ranges include names that go on after bytes 0xFF.
+    case fifth = 5
+
+    /// What holds outside of the log.
+    package static let newest: EntryRules = .fifth
+
+    package init(level: UInt16) { self = level >= 5 ? .fifth : level == 4 ? .fourth : .third }
+
+    package init?(mark: UInt8) {
+        guard mark > Self.third.rawValue else { return nil }
+        self.init(rawValue: mark)
+    }
+
+    package var mark: UInt8? { self == .third ? nil : rawValue }
+
+    package static func < (left: EntryRules, right: EntryRules) -> Bool { left.rawValue < right.rawValue }
+}
