@@ -89,7 +89,7 @@ import Testing
         defer { replica.close() }
         for round: UInt64 in 1...60 {
             let entries = (max(256 * (round - 1), 1)..<256 * round).map {
-                set($0, "a", String(repeating: "v", count: $0.isMultiple(of: 53) ? 2300 : 100))
+                set($0, "a", String(repeating: "v", count: ($0 * $0 * $0 % 100_003).isMultiple(of: 53) ? 2300 : 100))
             }
             replica.ledger.compact(upTo: Slot(256 * (round - 1)), durableUpTo: Slot(256 * (round - 1)))
             replica.ledger.commit(LedgerWrite(number: round, entries: entries, chosenUpTo: Slot(256 * round - 1)))
