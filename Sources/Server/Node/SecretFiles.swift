@@ -11,7 +11,9 @@ package enum SecretFiles {
     /// Protects what an earlier release or a copy has left readable in a node's directory. Returns the warnings.
     static func protectAll(in directory: String) -> [String] {
         let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
-        let roots: [String] = [directory] + names.filter { $0.hasPrefix(NodeRecovery.formerPrefix) }.map { "\(directory)/\($0)" } + ReplicaPaths.setAside(in: directory)
+        let roots: [String] =
+            [directory] + names.filter { $0.hasPrefix(NodeRecovery.formerPrefix) }.map { "\(directory)/\($0)" }
+            + ReplicaPaths.setAside(in: directory)
         return roots.flatMap { ["\($0)/\(ReplicaPaths.mapFolder)", NodeUsers.path($0)] }.compactMap(protect)
             + protectClusterFile(at: "\(directory)/cluster.yaml")
     }

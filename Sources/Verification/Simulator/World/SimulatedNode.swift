@@ -134,7 +134,7 @@ final class SimulatedNode {
             isUpgraded = true
             simulation.count("node upgraded")
         }
-        let version = isUpgraded ? WireVersion.newest : supportedLevel == .v1 ? WireVersion.first : Self.secondWireVersion
+        let version = supportedLevel >= .v4 ? WireVersion.newest : supportedLevel == .v1 ? WireVersion.first : Self.secondWireVersion
         codec = FrameCodec(cluster: simulation.cluster, node: id, newestVersion: version, supportedLevel: supportedLevel)
     }
 
