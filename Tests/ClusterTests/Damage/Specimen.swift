@@ -27,8 +27,8 @@ struct Specimen: Sendable {
     init(_ cluster: Cluster, withBackups: Bool) throws {
         directory = cluster.directory
         nodeCount = cluster.nodes.count
-        func save(as folder: String, _ names: [String] = cluster.nodes.map(\.name)) throws {
-            try cluster.script("mkdir -p \(folder); cp -a \(names.joined(separator: " ")) \(folder)", says: "")
+        func save(as folder: String, _ names: String = "dc?") throws {
+            try cluster.script("mkdir -p \(folder); cp -a \(names) \(folder)", says: "")
         }
         func backUp(to folder: String) throws {
             try cluster.succeed("backup", "--endpoint", "\(cluster.nodes[0].client)", "--out", "\(cluster.directory)/\(folder)")
@@ -47,7 +47,7 @@ struct Specimen: Sendable {
         defer { follower?.killAndWait() }
         if withBackups {
             try backUp(to: "older/plain")
-            try save(as: "older", ["followed"])
+            try save(as: "older", "followed")
         }
         cluster.insist("ACL", "SETUSER", "second", "on", ">two")
         try Self.write("2", cluster)
