@@ -87,6 +87,44 @@ extension ClusterTests {
             try cluster.script("\(restore) --salvage && decree sql saved 'SELECT key, value FROM strings'", says: "a|kept")
         }
     }
+
+    @Test(.timeLimit(.minutes(5))) func aSalvagePrefersAReplicaThatWasSetAsideToOneThatLags() async throws {
+        try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
+            try cluster.startAll()
+            cluster.insist("SET", "k", "old")
+            try cluster.awaitVotes(of: cluster.nodes[2], shardCount: 1)
+            cluster.kill([cluster.nodes[2]])
+            cluster.insist("SET", "k", "new")
+            for node in cluster.nodes.prefix(2) { _ = cluster.terminate(node) }
+            try cluster.script("rm dc[12]/shard1/ledger.sqlite", says: "")
+            try cluster.startAll()
+            for node in 0..<3 { cluster.insist("PING", at: node) }
+            cluster.kill(cluster.nodes)
+            let restore = "decree restore --salvage --from dc1 --from dc2 --from dc3 --config cluster.yaml --out saved"
+            try cluster.script("\(restore) && decree sql saved 'SELECT key, value FROM strings'", says: "k|new")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(5))) func aSalvageSavesEitherHalfOfASplit() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: '*' }")) { cluster in
+            try cluster.startAll()
+            cluster.insist("MSET", "a", "1", "z", "1")
+            try cluster.apply(shards: "  low: { keys: ..m }\n  high: { keys: m.., from: low }")
+            cluster.insist("MSET", "a", "2", "z", "2")
+            let isDecided = try Deadline(30).wait {
+                try cluster.succeed("sql", cluster.data(of: cluster.nodes[0]), "SELECT count(*) FROM locks") == "0\n"
+            }
+            cluster.expect(isDecided && cluster.terminate(cluster.nodes[0]) == .exited(0), "it does not stop with both writes")
+            for (lost, rows) in [("low", "[z|2]"), ("high", "[a|2]")] {
+                try cluster.script(
+                    """
+                    cp -a dc1 \(lost); rm -r \(lost)/\(lost)
+                    decree restore --salvage --from \(lost) --config applied.yaml --out \(lost).saved
+                    echo "[$(decree sql \(lost).saved 'SELECT key, value FROM strings')]"
+                    """, says: rows)
+            }
+        }
+    }
 }
 
 extension Cluster {

@@ -163,6 +163,11 @@ extension ClusterTests {
             guard cluster.waitUntilServing() else { return }
             try mergeAndRemove(cluster, merged)
             let (later, withoutReplica) = (try copy(cluster, 1, as: "later"), try copy(cluster, 2, as: "third"))
+            try cluster.script(
+                """
+                cp -a later aside; mkdir aside/set-aside.1; cp -a stale/low aside/set-aside.1
+                decree restore --from aside --config applied.yaml --out aside.saved
+                """, says: "is a plain backup")
             try restart(cluster, from: [stale, high], shards: "  all: { keys: '*' }", until: now())
             try expect(cluster, toHave: ["new", "new", "new", "new"])
             try restart(cluster, from: [stale, later, withoutReplica], shards: "  all: { keys: '*' }", until: before)

@@ -26,9 +26,13 @@ struct DamageTrial {
         }
     }
 
+    /// Whether a running node's searches may pass the damaged row by. Only the tools, which read all rows, have to notice that.
+    private var hidesRow: Bool { "\(damage)".contains(/table-.*(key_values\.(id|key)|element_rows\.(collection|place))$/) }
+
     func run() throws {
         try layOut()
         let verdict = try decree("verify", target)
+        cluster.expect(!hidesRow || verdict.output.contains(/DAMAGED|repairable/), "verify misses a hidden row")
         if folder != "followed" { expectRows(try decree("sql", target, Specimen.query), mayBeOlder: mayGoUnnoticed) }
         let isRestored = try restore()
         cluster.expect(isRestored || !verdict.isDone, "verify passes what restore refuses: \(verdict.output)")
@@ -77,14 +81,12 @@ struct DamageTrial {
             guard first.output.contains("--salvage") else { return false }
             cluster.expect(isAlone, "two sound replicas are not enough: \(first.output)")
             let second = try decree("restore", "--salvage", and: options)
-            let isTableGone = damage.path.hasPrefix("a/table") && [.missing, .empty].contains(damage.kind)
-            guard second.isDone else {
-                cluster.expect(isTableGone || "\(damage)".contains("key_transfers"), "nothing is salvaged: \(second.output)")
-                return false
-            }
-            cluster.expect(second.output.contains("WRITES MAY BE MISSING"), "a salvage does not warn: \(second.output)")
+            let isShardLost = second.output.contains("KEYS ARE LOST")
+            cluster.expect(second.isDone && (isShardLost || second.output.contains("WRITES MAY BE MISSING")), "salvage: \(second.output)")
+            let isTableGone = !damage.path.contains("ledger") && [.missing, .empty].contains(damage.kind)
+            cluster.expect(!isShardLost || isTableGone || "\(damage)".contains("key_transfers"), "a shard is given up: \(second.output)")
             let rows = try decree("sql", out, Specimen.query).output
-            cluster.expect(isTableGone || rows.contains("a:ttl|kept"), "a salvage drops a sound key: \(second.output)")
+            cluster.expect(rows.contains(isShardLost ? ":last|3" : "a:ttl|kept"), "a salvage drops a sound key: \(second.output)")
             mayBeOlder = !isAllLeft
         }
         expectRows(try decree("sql", out, Specimen.query), mayBeOlder: mayBeOlder, from: "the restore")
@@ -169,7 +171,7 @@ struct DamageTrial {
         guard let rows = awaitRows() else {
             return try mayRetry && cluster.lastLines(victim, 3).contains(" critical ") && start(mayRetry: false)
         }
-        expectRows((true, rows), mayBeOlder: mayGoUnnoticed && isAlone, from: "a start")
+        expectRows((true, rows), mayBeOlder: mayGoUnnoticed && isAlone || hidesRow, from: "a start")
         return true
     }
 

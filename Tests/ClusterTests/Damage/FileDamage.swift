@@ -89,6 +89,6 @@ struct FileDamage: Sendable, CustomStringConvertible {
             let digits = found.count > 1 ? found[1] : "00"
             value = "CAST(x'\(digits.dropLast())\(String((digits.last?.hexDigitValue ?? 0) ^ 1, radix: 16))' AS \(found[0]))"
         }
-        _ = try run("UPDATE OR REPLACE \(table) SET \(column) = \(value) WHERE (\(columns)) IS (SELECT * \(last))")
+        _ = try run("UPDATE OR REPLACE \(table) SET \(column) = \(value) WHERE (\(columns)) IS (SELECT \(columns) \(last))")
     }
 }

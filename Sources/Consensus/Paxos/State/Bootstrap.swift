@@ -77,7 +77,7 @@ struct Bootstrap: Hashable, Sendable {
     /// been the one that asks the other nodes, so this replica has to have asked them.
     private var isConfirmed: Bool {
         if confirmed.count == firstMembers.count - 1 { return true }
-        let open = membership.genesis.map(\.node).filter { $0 != identity.node && !confirmed.contains($0) }
+        let open = membership.genesis.map(\.node).filter { $0 != identity.node && (lost.contains($0) || !confirmed.contains($0)) }
         return !open.isEmpty && open.allSatisfy(lost.contains) && 2 * open.count < membership.genesis.count && isFirstGroup
     }
 

@@ -4,6 +4,8 @@ import SQLite
 /// What `decree restore --salvage` takes from a damaged replica: the sound rows of its newest table, and the sound entries that follow.
 /// It needs no ledger. The replica's files stay as they are.
 package struct ReplicaSalvage {
+    /// How far the newest table and the sound entries behind it reach.
+    package let lastSlot: Slot
     private let directory: String
     /// The tables and snapshots whose slots can be read, newest first.
     private let tables: [(slot: Slot, path: String)]
@@ -17,10 +19,10 @@ package struct ReplicaSalvage {
             guard let state = try? Self.state(at: path), !state.incarnation.isWitness else { return nil }
             return (state.appliedUpTo, path)
         }.sorted { $0.slot > $1.slot }
+        var last = tables.first?.slot ?? .none
+        try StoredLog(path: ReplicaDirectory.ledgerPath(directory)).salvage(after: last) { last = $0.last?.slot ?? last }
+        lastSlot = last
     }
-
-    /// The slot of the newest table.
-    package var appliedUpTo: Slot { tables.first?.slot ?? .none }
 
     /// `report` gets a line for each loss that is known.
     package func write(to table: BackupTable, logPath: String, as owner: ReplicaOwner, report: (String) -> Void) throws(StorageError)
@@ -30,7 +32,6 @@ package struct ReplicaSalvage {
         try StoredLog(path: ReplicaDirectory.ledgerPath(directory)).salvage(after: log.start) { (rows) throws(StorageError) in
             try log.append(rows)
         }
-        guard log.last > .none else { throw .damaged(directory, "neither a table nor the beginning of its log is left: restore a backup") }
         return log
     }
 

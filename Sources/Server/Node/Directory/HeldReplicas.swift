@@ -1,7 +1,7 @@
 import ClusterFile
 import Foundation
 import Paxos
-import Sharding
+package import Sharding
 package import Storage
 
 /// The folder `DIR/cluster.map/held`. It has an empty file for each shard whose replica here has been a member of its group. So a replica
@@ -41,12 +41,14 @@ package struct HeldReplicas: Sendable {
     }
 
     /// Says that a shard's directory is gone, and what to do.
-    package func problem(_ shard: String, hasPeers: Bool) -> String {
-        let advice =
-            hasPeers
-            ? "start the node, and run decree replace --endpoint HOST:PORT --node NAME"
-            : "restore a backup, since the shard has no other replica. To begin it again without its keys, delete \(folder)/\(shard)"
-        return "\(directory)/\(shard) is missing or empty, and has held a replica: mount it, or put it back. If it is lost, \(advice)"
+    package func problem(_ name: String, in cluster: ClusterDescription?) -> String {
+        let cause = "\(directory)/\(name) is missing or empty, and has held a replica: mount it, or put it back. If it is lost, "
+        guard let cluster, let shard = cluster.shards.first(where: { $0.name == name }), cluster.nodes(of: shard).count == 1 else {
+            return cause + "start the node, and run decree replace --endpoint HOST:PORT --node NAME"
+        }
+        // An empty replica would not know which keys the shard has given away, or got.
+        let hasMovedKeys = cluster.history.stretches.contains { $0.holders.count > 1 && $0.holders.contains(shard.id) }
+        return cause + StorageError.rescueAdvice + (hasMovedKeys ? "" : ". To begin the shard again without its keys, delete \(folder)/\(name)")
     }
 
     private func placedShards(at nodeName: String?) -> [String] {

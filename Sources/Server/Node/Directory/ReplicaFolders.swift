@@ -24,7 +24,7 @@ struct ReplicaFolders: Sendable {
         let names = Set(held.lost(by: node.name))
         let lost = cluster.shards.filter { names.contains($0.name) && cluster.nodes(of: $0).contains(node.id) }
         guard let only = lost.first(where: { cluster.nodes(of: $0).count == 1 }) else { return lost.map(\.name) }
-        throw StorageError(.damaged, held.problem(only.name, hasPeers: false))
+        throw StorageError(.damaged, held.problem(only.name, in: cluster))
     }
 
     // MARK: Deleting

@@ -140,7 +140,8 @@ package struct ClusterDiagnosis {
         return ClusterFinding(
             weight: .failure, text: "\(causes.compactMap(\.self).joined(separator: ", and ")), so \(effect).",
             advice: "More than half of a shard's nodes have to run with their directories, and to reach each other. "
-                + "If they are lost for good, run decree recover --endpoint \(survivor).")
+                + "If they are lost for good, run decree recover --endpoint \(survivor)."
+                + (empty.isEmpty ? "" : " But replicas that were set aside may have later writes: see docs/damage.md first."))
     }
 
     private func finding(of symptom: Symptom) -> ClusterFinding {

@@ -82,8 +82,7 @@ package struct DirectoryVerification {
         check("\(folder)/\(SavedUsers.name)") { _ = try SavedUsers(in: folder) }
         let held = HeldReplicas(in: directory)
         for name in held.lost(by: replicas.lazy.compactMap { try? StoredReplica(directory: $0).owner.nodeName }.first) {
-            let count = cluster?.shards.first { $0.name == name }.flatMap { cluster?.nodes(of: $0).count }
-            findings.append(Finding(.damaged, "\(directory)/\(name)", held.problem(name, hasPeers: count != 1)))
+            findings.append(Finding(.damaged, "\(directory)/\(name)", held.problem(name, in: cluster)))
         }
         return findings
     }

@@ -49,6 +49,11 @@ struct SQLSource {
     private mutating func readBackup(_ path: String) throws {
         let manifest: BackupManifest = try BackupManifest.read(path)
         manifest.warning.map(printWarning)
+        for shard in manifest.shards {
+            // A file that can't be read fails only the queries that need it.
+            guard let table = try? StoredTable(path: "\(path)/\(shard.file)"), table.appliedUpTo != Slot(shard.slot) else { continue }
+            throw ExitFailure.inputOutput("\(table.path) is not the file that was backed up: take another copy or backup")
+        }
         backupShards = manifest.shards.map { Shard(name: $0.name, path: "\(path)/\($0.file)", replica: nil) }
     }
 

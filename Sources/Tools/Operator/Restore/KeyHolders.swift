@@ -54,7 +54,7 @@ package struct KeyHolders {
     }
 
     /// A table that does not know its range yet counts only for the keys with which the cluster file lets it begin.
-    func check(against cluster: ClusterDescription) throws(ExitFailure) {
+    func check(against cluster: ClusterDescription, allowsGaps: Bool) throws(ExitFailure) {
         let known: [KeyBounds] = ranges.filter { transfers[$0.key]?.incoming != nil }.values.joined().sorted {
             $0.lower.lexicographicallyPrecedes($1.lower)
         }
@@ -62,7 +62,7 @@ package struct KeyHolders {
             throw .configuration(
                 "two tables have the keys from \(KeyText.quoted(latter.lower)) on, which were moving then: name another instant")
         }
-        for origin in cluster.shards + cluster.removedShards where origin.source == nil {
+        for origin in cluster.shards + cluster.removedShards where origin.source == nil && !allowsGaps {
             let first: KeyBounds = KeyBounds(cluster.history.firstRange(of: origin))
             let missing: [KeyBounds] = (known + (ranges[origin.name] ?? [])).reduce([first]) { rest, range in
                 rest.flatMap { $0.subtracting(range) }
@@ -74,7 +74,8 @@ package struct KeyHolders {
                 continue
             }
             throw .configuration(
-                "no table has the keys '\(KeyRange.text(from: keys.lower, to: keys.upper))' as of then: they were moving, or in a shard that is missing or has been removed"
+                "no table has the keys '\(KeyRange.text(from: keys.lower, to: keys.upper))' as of then: they were moving, or in a shard that is missing or has been removed. "
+ + "Add the directory that has them. If it is lost, --salvage goes on without them"
             )
         }
     }

@@ -85,7 +85,13 @@ package struct NodeRestore {
             let replica: ReplicaDirectory = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, item.shard),
                 makesWitness: item.shard.witnesses.contains(node.id))
+            // The copy of a backup in one file has the hashes of its users until it becomes a table.
+            let isPrivate = try StoredUsers.text(inBackup: item.path) != nil && mkdir(replica.path, 0o700) == 0
             let origin: Origin = try ReplicaRestore.restore(item.path, to: replica) { UInt64.random(in: .min ... .max) }
+            if isPrivate {
+                let mode = try FileManager.default.attributesOfItem(atPath: directory).filter { $0.key == .posixPermissions }
+                try? FileManager.default.setAttributes(mode, ofItemAtPath: replica.path)
+            }
             report("\(item.shard.name): as of slot \(origin.slot)")
         }
         try HeldReplicas(in: directory).add(plan.items.map(\.shard.name))

@@ -132,7 +132,7 @@ package struct RestoreSource {
     private func prepareTables(in directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws -> Tables {
         func rewind(_ shards: [LoggedShard], of former: ClusterDescription, named name: String, nodes: StoppedNodes? = nil) throws -> Tables
         {
-            let rewind: Rewind = try Rewind(shards, of: former, to: point, logsMayLag: nodes != nil)
+            let rewind: Rewind = try Rewind(shards, of: former, to: point, logsMayLag: nodes != nil, allowsGaps: nodes?.salvages == true)
             if case .until(let time) = point { report("the restore goes back to \(TimeText.of(time))") }
             let used: [LoggedShard] = shards.filter { rewind.cut[$0.name] != nil }
             for shard in used { try describe(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
@@ -172,8 +172,10 @@ package struct RestoreSource {
         throws -> Set<String>
     {
         let minorities: [String] = try nodes.withoutMajority(upTo: rewind.ends)
-        var incomplete: Set<String> = Set(minorities + rewind.absent + nodes.salvaged)
-        for name in nodes.salvaged { report("\(name): WRITES MAY BE MISSING: it comes from a damaged replica, so keep that directory") }
+        let lost = nodes.salvages ? nodes.cluster.owners.map(\.name).filter { rewind.cut[$0] == nil } : []
+        var incomplete: Set<String> = Set(minorities + rewind.absent + nodes.salvaged + lost)
+        for name in lost { report("\(name): ITS KEYS ARE LOST, unless a former shard still has them: no directory has a table of it") }
+        for name in nodes.salvaged where !lost.contains(name) { report("\(name): WRITES MAY BE MISSING: it comes from a damaged replica, so keep that directory") }
         if !minorities.isEmpty {
             report(
                 "\(NameList.text(minorities)): WRITES MAY BE MISSING: the replicas that were read are no majority of the last members, "
@@ -192,7 +194,7 @@ package struct RestoreSource {
                         + "its part of a transaction, a split or a merge")
             }
         }
-        for name in rewind.absent {
+        for name in rewind.absent where !lost.contains(name) {
             report(
                 "\(name): WRITES MAY BE MISSING, also its parts of transactions: no directory has it, so its keys come from a former shard")
         }

@@ -20,7 +20,8 @@ package struct Rewind {
     package let isWhole: Bool
 
     /// `cluster` has all these shards, and says how they were split and merged. With `logsMayLag`, their ends may be days apart.
-    package init(_ shards: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool = false) throws {
+    /// With `allowsGaps`, some keys may be in no table.
+    package init(_ shards: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool = false, allowsGaps: Bool = false) throws {
         let found: RestoreCut = try RestoreCut(shards, of: cluster, to: point, logsMayLag: logsMayLag)
         let rollForward: RollForward = found.rollForward
         ends = found.ends
@@ -42,6 +43,6 @@ package struct Rewind {
         var transfers: [String: KeyTransfers] = [:]
         for shard in found.shards { transfers[shard.name] = try shard.table.transfers() }
         keys = logsMayLag || point == .end ? KeyHolders(transfers, laggingIn: cluster) : KeyHolders(transfers)
-        try keys.check(against: cluster)
+        try keys.check(against: cluster, allowsGaps: allowsGaps)
     }
 }

@@ -12,6 +12,8 @@ struct StoppedNodes {
     let cluster: ClusterDescription
     /// The given cluster file may have another one.
     let name: String
+    /// Whether damaged replicas are read as far as they go, and lost shards count as empty.
+    let salvages: Bool
     private let replicas: [StoppedShard]
     private let locks: [NodeLock]
     /// Directories that lack a copy of the map, although others have one.
@@ -23,6 +25,7 @@ struct StoppedNodes {
 
     /// `given` is the restore's cluster file. It counts where the nodes had no map that `decree apply` has written.
     init(_ paths: [String], given: ClusterDescription, salvages: Bool) throws {
+        self.salvages = salvages
         locks = try paths.map { try NodeLock(reading: $0) }
         try paths.forEach(Self.requireReadable)
         if let path = paths.first(where: NodeRecovery.isUnfinished) {
@@ -52,14 +55,15 @@ struct StoppedNodes {
         }
         replicas = try (cluster.shards + cluster.removedShards.filter { !$0.isCalledOff }).compactMap { shard in
             let own: [StoredReplica] = all.filter { $0.owner.shardName == shard.name && !$0.genesis.isEmpty }
-            let unusable = damaged[shard.name, default: []] + (own.contains(where: \.hasKeys) ? [] : Self.setAside(shard.name, in: paths))
+            let unusable = try damaged[shard.name, default: []] + Self.setAside(shard, in: paths, aheadOf: own)
             let owner = ReplicaOwner(cluster, cluster.nodes[0], shard)
             if let found = try StoppedShard(owner, members: own, damaged: unusable, salvages: salvages) { return found }
             // A new shard may never have begun, and a merged one may be empty. `KeyHolders` finds out whether it had keys.
-            guard shard.source == nil, shard.target == nil else { return nil }
+            guard shard.source == nil, shard.target == nil, !salvages else { return nil }
             if shard.isAdded, all.contains(where: { $0.owner.shardName == shard.name && $0.isUnborn }) { return nil }
             throw ExitFailure.configuration(
-                "\(directories.joined(separator: " and ")) has no table of \(shard.name): decree restore takes the directories of several nodes. If none has it, restore a backup"
+                "\(directories.joined(separator: " and ")) has no table of \(shard.name): decree restore takes the directories of several nodes. "
+ + "If none has it, restore a backup, or save the other shards with --salvage"
             )
         }
         let begun: Set<String> = Set(replicas.map(\.name))
@@ -80,9 +84,13 @@ struct StoppedNodes {
         return (sound, damaged)
     }
 
-    private static func setAside(_ shard: String, in paths: [String]) -> [StoppedShard.Damaged] {
-        let directories = paths.flatMap(ReplicaPaths.setAside).map { "\($0)/\(shard)" }.filter(ReplicaPaths.isReplica)
-        return directories.map { ($0, StorageError(.damaged, "\($0) has been set aside")) }
+    /// The replicas that were set aside, and may have writes that the shard's present members lack.
+    private static func setAside(_ shard: ShardDescription, in paths: [String], aheadOf members: [StoredReplica]) throws -> [StoppedShard.Damaged] {
+        guard !shard.isRemoved else { return [] }
+        let last = members.filter(\.hasKeys).map(\.lastSlot).max()
+        return try paths.flatMap(ReplicaPaths.setAside).map { "\($0)/\(shard.name)" }.filter(ReplicaPaths.isReplica)
+            .filter { directory in try last.map { try ReplicaSalvage(directory: directory).lastSlot > $0 } ?? true }
+            .map { ($0, StorageError(.damaged, "\($0) has been set aside")) }
     }
 
     /// A replica that can't be read may have writes that the others lack.
@@ -101,7 +109,7 @@ struct StoppedNodes {
     }
 
     /// Each table is a copy at its `path`, and its log lies beside it.
-    func shards(report: (String) -> Void, path: (_ shard: String) -> String) throws(StorageError) -> [LoggedShard] {
+    func shards(report: (String) -> Void, path: (_ shard: String) -> String) throws -> [LoggedShard] {
         for directory in withoutMap {
             report("\(directory) has no copy of the map: if all the others have missed a merge, leave them out, or its writes are lost")
         }
@@ -114,7 +122,9 @@ struct StoppedNodes {
         for shard in cluster.shards where shard.isAdded && !replicas.contains(where: { $0.name == shard.name }) {
             report("\(shard.name): has not begun, as far as these directories show, and counts as empty")
         }
-        return try replicas.map { (shard) throws(StorageError) in try shard.copy(to: path(shard.name), report: report) }
+        let copies = try replicas.compactMap { try $0.copy(to: path($0.name), report: report) }
+        guard !copies.isEmpty || !salvages else { throw ExitFailure.inputOutput("no shard has anything left to salvage: restore a backup") }
+        return copies
     }
 
     /// The shards that come from damaged replicas.

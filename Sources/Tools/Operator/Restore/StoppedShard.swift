@@ -40,8 +40,8 @@ struct StoppedShard {
                     "\(first.error.cause); that replica may have acknowledged writes: add the directories of other nodes, "
                         + StorageError.rescueAdvice)
             }
-            let newest = try damaged.map { try ReplicaSalvage(directory: $0.directory) }.max { $0.appliedUpTo < $1.appliedUpTo }
-            if let newest, best.map({ $0.replica.lastSlot < newest.appliedUpTo }) ?? true {
+            let newest = try damaged.map { try ReplicaSalvage(directory: $0.directory) }.max { $0.lastSlot < $1.lastSlot }
+            if let newest, best.map({ $0.replica.lastSlot < newest.lastSlot }) ?? true {
                 source = .salvage(newest)
                 return
             }
@@ -66,8 +66,8 @@ struct StoppedShard {
         return try !best.replica.meetsEveryQuorum(with: others)
     }
 
-    /// Copies the table to `path`, and the log beside it.
-    func copy(to path: String, report: (String) -> Void) throws(StorageError) -> LoggedShard {
+    /// Copies the table to `path`, and the log beside it. Nil if a salvage finds nothing.
+    func copy(to path: String, report: (String) -> Void) throws(StorageError) -> LoggedShard? {
         for replica in damaged { report("\(name) has a damaged replica: \(replica.error.cause)") }
         let table = BackupTable(path: path, medium: .operatingSystem())
         let log =
@@ -75,6 +75,10 @@ struct StoppedShard {
             case .sound(let best, let others): try best.write(to: table, logPath: path + "-log", with: others)
             case .salvage(let salvage): try salvage.write(to: table, logPath: path + "-log", as: owner, report: report)
             }
+        guard !isSalvaged || log.last > .none else {
+            try StorageMedium.operatingSystem().fileSystem.delete(path)
+            return nil
+        }
         return try LoggedShard(name: name, table: table, log: log)
     }
 
