@@ -69,6 +69,21 @@ struct SnapshotRoomTests {
         machine.disk.names(in: "/node/\(shard)/snapshots").filter { $0.hasSuffix(".sqlite") || $0.hasSuffix(".part") }
     }
 
+    @Test(arguments: [true, false]) func aDamagedTableStaysUntilAPeersSnapshotNeedsItsRoom(hasRoom: Bool) throws {
+        let first = try filled()
+        first.ledger.compact(upTo: Slot(3), durableUpTo: Slot(4))
+        runTimers(3)
+        first.ledger.close()
+        first.table.close()
+        first.snapshots.close()
+        try #require(machine.disk.flip(bit: 1, ofByte: 0, in: "/node/a/table-000001.sqlite"))
+        let second = try open()
+        setFree(hasRoom ? 5_000_000 : 1_000_000)
+        second.snapshots.store(SnapshotChunk(slot: 9, byteCount: 450_000, hash: 1, offset: 0, bytes: [UInt8](repeating: 1, count: 4096)))
+        #expect(machine.disk.names(in: "/node/a").contains("table-000001.sqlite") == hasRoom)
+        #expect(files() == ["incoming-9.part"])
+    }
+
     @discardableResult private func make(_ replica: OpenReplica) -> SnapshotOffer? {
         replica.snapshots.offer(atLeast: .none, isFresh: true)
         guard let offer = reports.seen.offers.last ?? nil else { return nil }

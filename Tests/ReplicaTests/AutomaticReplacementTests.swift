@@ -36,18 +36,20 @@ import Testing
         #expect(!isMember(1, in: world) && !isMember(3, in: world) && world.leader == nil)
     }
 
-    @Test func aFormerMembersDirectoryIsLeftAlone() {
+    /// A newcomer with an old snapshot has the same configurations as a former member, under another incarnation.
+    @Test(arguments: [false, true]) func aFormerMembersDirectoryIsLeftAlone(isNewcomer: Bool) {
         let world = started(.automatic)
         world[3].crash()
         let former = world[3].disk
         wipe(3, in: world)
         world[3].crash()
         world[3].disk = former
+        if isNewcomer { world[3].disk.incarnation = Incarnation(rawValue: 77) }
         world[3].start()
         var asksToBeSetAside = false
         world[3].life?.server.onReplaced = { asksToBeSetAside = true }
         world.run(for: .milliseconds(8000))
-        #expect(asksToBeSetAside)
+        #expect(asksToBeSetAside != isNewcomer)
         #expect(world[3].life?.server.report.role == .notMember && !isMember(3, in: world))
         wipe(3, in: world)
         #expect(isMember(3, in: world))

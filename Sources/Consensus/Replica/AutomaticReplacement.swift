@@ -20,7 +20,10 @@ struct AutomaticReplacement {
             return lost.incarnation.isWitness == group.identity.incarnation.isWitness
                 ? nil : .changeRole(isWitness: lost.incarnation.isWitness)
         }
-        if group.stage == .notMember, message.stage == .bootstrapped, let own = group.configuration, envelope.configuration >= own.number {
+        // A newcomer may have a snapshot from before its admission, whose configuration does not name it.
+        if group.stage == .notMember, message.stage == .bootstrapped, let own = group.configuration, envelope.configuration > own.number,
+            own.member(group.identity.node)?.life == group.identity.life
+        {
             let isReplaced = message.members.contains { $0.node == group.identity.node && $0.life != group.identity.life }
             return isReplaced ? .setAside : nil
         }

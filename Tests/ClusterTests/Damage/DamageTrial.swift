@@ -86,7 +86,8 @@ struct DamageTrial {
             let isTableGone = !damage.path.contains("ledger") && [.missing, .empty].contains(damage.kind)
             cluster.expect(!isShardLost || isTableGone || "\(damage)".contains("key_transfers"), "a shard is given up: \(second.output)")
             let rows = try decree("sql", out, Specimen.query).output
-            cluster.expect(rows.contains(isShardLost ? ":last|3" : "a:ttl|kept"), "a salvage drops a sound key: \(second.output)")
+            cluster.expect(isShardLost || rows.contains("a:ttl|kept"), "a salvage drops a sound key: \(second.output)")
+            cluster.expect(rows.contains(damage.path.hasPrefix("a") ? "b:last|3" : "a:last|3"), "the sound shard goes back: \(second.output)")
             mayBeOlder = !isAllLeft
         }
         expectRows(try decree("sql", out, Specimen.query), mayBeOlder: mayBeOlder, from: "the restore")

@@ -83,6 +83,8 @@ struct Specimen: Sendable {
 
     /// Returns once every node has applied the writes.
     private static func write(_ value: String, _ cluster: Cluster) throws {
+        // A transaction ties the two logs together, so that the loss of one could take the other back.
+        cluster.insist("MSET", "a:last", "0", "b:last", "0")
         for key in ["b:last", "a:last"] { cluster.insist("SET", key, value) }
         let isEverywhere = Deadline(60).wait {
             let slots = cluster.nodes.map { cluster.status($0).map { ($0.shards + [$0.map?.replica]).map { $0?.appliedUpTo } } }

@@ -7,7 +7,7 @@ import Simulator
 
 /// Everything that survives a process: the ledger as of its last sync, and the table as of its last checkpoint.
 struct Disk {
-    let incarnation: Incarnation
+    var incarnation: Incarnation
     private(set) var promise = Ballot.zero
     private(set) var rows: [UInt64: Entry] = [:]
     private(set) var lastRow = Slot.none

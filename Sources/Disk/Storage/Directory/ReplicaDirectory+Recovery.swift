@@ -38,7 +38,7 @@ extension ReplicaDirectory {
         let recovered = try recovery.recover(&ledger)
         // An old table may be all that is left of a group, unless this replica is a member and has a complete one.
         if ledger.acceptor.stage == .bootstrapped, recovered.leastSlot == nil {
-            try files.deleteOthers(than: ledger.acceptor.tableGeneration)
+            try files.delete { [current = ledger.acceptor.tableGeneration] in $0 != current }
         }
         let memory = recovered.memory
         let rest = recovered.rest

@@ -115,7 +115,7 @@ extension SnapshotStore {
 
     private func deleteTables(before state: TableState) {
         _ = desk.perform { (desk) throws(StorageError) in
-            try TableFiles(directory, medium.fileSystem).deleteOthers(than: state.generation)
+            try TableFiles(directory, medium.fileSystem).delete { $0 < state.generation }
             desk.tableHealth = .trusted
             desk.isInstalling = false
         }

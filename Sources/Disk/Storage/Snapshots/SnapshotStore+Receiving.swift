@@ -53,7 +53,13 @@ extension SnapshotStore {
         guard let chunk = desk.chunks.first else { return nil }
         let offer = SnapshotOffer(slot: Slot(chunk.slot), byteCount: chunk.byteCount, hash: chunk.hash)
         if let incoming = desk.receiver.incoming, incoming.offer != offer { try dropIncoming(&desk) }
-        if let shortage = claim(offer.byteCount, desk) {
+        var shortage = claim(offer.byteCount, desk)
+        if shortage != nil {
+            // A table that was given up is not the only copy once a peer sends its own.
+            try TableFiles(directory, medium.fileSystem).delete { $0 < expected.generation }
+            shortage = claim(offer.byteCount, desk)
+        }
+        if let shortage {
             guard desk.receiver.incoming != nil else { return .snapshotLacksRoom(shortage) }
             return try abandon(offer.slot, "the disk needs \(shortage)", &desk)
         }

@@ -41,10 +41,9 @@ struct TableFiles: Sendable {
         return state
     }
 
-    /// Call it once the ledger names this generation, and this process has closed the others. The companion files go first, so that none
-    /// is left behind.
-    func deleteOthers(than generation: UInt64) throws(StorageError) {
-        for other in try generations().sorted() where other != generation {
+    /// Deletes tables that the ledger does not name, and that this process has closed. The companion files go first, so that none is left behind.
+    func delete(where isObsolete: (_ generation: UInt64) -> Bool) throws(StorageError) {
+        for other in try generations().sorted() where isObsolete(other) {
             let path = ReplicaDirectory.tablePath(directory, generation: other)
             for companion in Self.companions { try fileSystem.delete(path + companion) }
             try fileSystem.delete(path)

@@ -44,7 +44,8 @@ package struct NodeRestore {
 
     package func run() throws(ExitFailure) {
         try fill(reportingSource: printNow, reportingNode: printNow)
-        printNow("\(directory) is node \(node.name)'s: restore the same backup for every other node, then start them all")
+        let next = source.salvages ? "docs/damage.md says how it goes on" : "restore the same backup for every other node, then start them all"
+        printNow("\(directory) is node \(node.name)'s: \(next)")
     }
 
     /// No node starts in the directory until this has succeeded. Otherwise it would start empty after a refused, failed or interrupted restore.

@@ -21,7 +21,7 @@ package struct RestoreSource {
     private let kind: Kind
     private let point: RestorePoint
     /// Whether damaged replicas of stopped nodes are read as far as they go.
-    private let salvages: Bool
+    let salvages: Bool
 
     /// A flush that came less than this before the instant is probably the one that should be left out.
     private static let flushWarningMilliseconds: UInt64 = 60_000
@@ -161,9 +161,13 @@ package struct RestoreSource {
         case .nodes(let paths):
             let nodes: StoppedNodes = try StoppedNodes(paths, given: cluster, salvages: salvages)
             defer { withExtendedLifetime(nodes) {} }
-            return try rewind(
-                try nodes.shards(report: report) { Self.scratchPath($0, in: directory) }, of: nodes.cluster, named: nodes.name, nodes: nodes
-            )
+            var shards = try nodes.shards(report: report) { Self.scratchPath($0, in: directory) }
+            if point == .end, !nodes.salvaged.isEmpty {
+                // A cut can't lie before a table. Otherwise one transaction would take the sound shards back to where a damaged log ends.
+                for shard in shards { try shard.table.rollForward(shard.log, through: shard.log.last) }
+                shards = try shards.map { try LoggedShard(name: $0.name, table: $0.table, log: $0.log) }
+            }
+            return try rewind(shards, of: nodes.cluster, named: nodes.name, nodes: nodes)
         }
     }
 
@@ -175,7 +179,7 @@ package struct RestoreSource {
         let lost = nodes.salvages ? nodes.cluster.owners.map(\.name).filter { rewind.cut[$0] == nil } : []
         var incomplete: Set<String> = Set(minorities + rewind.absent + nodes.salvaged + lost)
         for name in lost { report("\(name): ITS KEYS ARE LOST, unless a former shard still has them: no directory has a table of it") }
-        for name in nodes.salvaged where !lost.contains(name) { report("\(name): WRITES MAY BE MISSING: it comes from a damaged replica, so keep that directory") }
+        for name in nodes.salvaged where !lost.contains(name) { report("\(name): WRITES MAY BE MISSING, also its parts of transactions: it comes from a damaged replica, so keep that directory") }
         if !minorities.isEmpty {
             report(
                 "\(NameList.text(minorities)): WRITES MAY BE MISSING: the replicas that were read are no majority of the last members, "
