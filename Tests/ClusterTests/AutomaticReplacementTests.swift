@@ -69,6 +69,17 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(5))) func aLedgerThatIsLostBeforeTheBootstrapStopsNothing() async throws {
+        try await withCluster { cluster in
+            try cluster.start(cluster.nodes[1])
+            cluster.expect(Deadline(60).wait { cluster.status(cluster.nodes[1]) != nil }, "it does not start")
+            _ = cluster.terminate(cluster.nodes[1])
+            try cluster.script("rm dc2/shard1/ledger.sqlite", says: "")
+            try cluster.startAll()
+            cluster.waitUntilServing(seconds: 60)
+        }
+    }
+
     /// Empty replicas in the places of all lost ones must not begin the shard again.
     @Test(.timeLimit(.minutes(5))) func aShardThatHasLostAllLedgersWaitsAndCanBeSalvaged() async throws {
         try await withCluster(try Cluster(settings: "replace: automatic")) { cluster in

@@ -83,11 +83,12 @@ struct DamageTrial {
             let second = try decree("restore", "--salvage", and: options)
             let isShardLost = second.output.contains("KEYS ARE LOST")
             cluster.expect(second.isDone && (isShardLost || second.output.contains("WRITES MAY BE MISSING")), "salvage: \(second.output)")
-            let isTableGone = !damage.path.contains("ledger") && [.missing, .empty].contains(damage.kind)
+            let isTableGone = !damage.path.contains("ledger") && [.missing, .empty, .older].contains(damage.kind)
             cluster.expect(!isShardLost || isTableGone || "\(damage)".contains("key_transfers"), "a shard is given up: \(second.output)")
             let rows = try decree("sql", out, Specimen.query).output
             cluster.expect(isShardLost || rows.contains("a:ttl|kept"), "a salvage drops a sound key: \(second.output)")
-            cluster.expect(rows.contains(damage.path.hasPrefix("a") ? "b:last|3" : "a:last|3"), "the sound shard goes back: \(second.output)")
+            cluster.expect(
+                rows.contains(damage.path.hasPrefix("a") ? "b:last|3" : "a:last|3"), "the sound shard goes back: \(second.output)")
             mayBeOlder = !isAllLeft
         }
         expectRows(try decree("sql", out, Specimen.query), mayBeOlder: mayBeOlder, from: "the restore")
@@ -114,6 +115,10 @@ struct DamageTrial {
         }
         cluster.expect(Deadline(60).wait { cluster.status(victim) != nil || hasEnded }, "it neither starts nor ends")
         guard !hasEnded else { return }
+        if damage.path.hasSuffix("users.json"), damage.kind == .missing {
+            let login = try RESPClient.ask(victim.client, ["AUTH", "second", "two"])
+            cluster.expect(login == .ok, "it has only the users of its file until the map answers: \(login)")
+        }
         let command = try ChildProcess(
             [DecreeExecutable.path, "recover", "--endpoint", "\(victim.client)", "--lost", "dc1,dc2"],
             standardError: cluster.directory + "/recover.log")

@@ -1,4 +1,8 @@
+import Commands
+package import Paxos
+import Rows
 import SQLite
+import ShardState
 
 /// The text that `ACL SETUSER` has made, where a table's file holds it.
 package enum StoredUsers {
@@ -8,6 +12,19 @@ package enum StoredUsers {
     /// `path` is the table of a replica of the map, or its snapshot.
     package static func text(inMap path: String) throws(StorageError) -> String? {
         try StoredTable.ifPresent(path)?.value(of: Array(key.utf8)).map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    /// The texts that these entries of the map's log propose. Each is a compare-and-swap that raises the version, so the first text with a
+    /// version is the one that won.
+    package static func texts(in entries: [SlottedEntry]) -> [String] {
+        var texts: [String] = []
+        for case .command(let bytes) in entries.map(\.entry.content) {
+            guard case .transaction(let transaction)? = try? SessionCommand(bytes: bytes).mutation else { continue }
+            for case let write as SetString in transaction.writes where write.key == Array(key.utf8) {
+                texts.append(String(decoding: write.value, as: UTF8.self))
+            }
+        }
+        return texts
     }
 
     package static func text(inBackup path: String) throws(StorageError) -> String? {

@@ -29,6 +29,8 @@ package enum TableVerification {
             }
         }
         if lines.isEmpty { return [Finding(.sound, path, "sound: applied up to \(appliedUpTo), chosen up to \(replica.chosenUpTo)")] }
-        return lines.map { Finding(.repairable, path, "\($0); the node makes the table again once it meets that, or if you move its files away") }
+        return lines.map {
+            Finding(.repairable, path, "\($0); the node makes the table again once it meets that, or if you move its files away")
+        }
     }
 }

@@ -59,7 +59,8 @@ struct ReplicaFolders: Sendable {
 
     /// Returns where the closed replica is now.
     func setAside(_ shard: ShardDescription) throws(StorageError) -> String {
-        if !shard.isMap { try held.add([shard.name]) }
+        // The successor of a replica that has never had an entry may still take part in the bootstrap.
+        if !shard.isMap, try ReplicaSalvage(directory: path(of: shard)).lastSlot > .none { try held.add([shard.name]) }
         let root = "\(directory)/\(ReplicaPaths.setAsidePrefix)\(WallClock.microseconds() / 1000)"
         let moved = "\(root)/\(shard.folder)"
         let parents = [moved, path(of: shard)].map { ($0 as NSString).deletingLastPathComponent }
@@ -73,6 +74,8 @@ struct ReplicaFolders: Sendable {
     func markDamaged(_ shard: ShardDescription) { try? files.write([], to: damageMark(shard), at: 0) }
 
     func isMarkedDamaged(_ shard: ShardDescription) -> Bool { FileManager.default.fileExists(atPath: damageMark(shard)) }
+
+    func unmarkDamaged(_ shard: ShardDescription) { try? files.delete(damageMark(shard)) }
 
     private func damageMark(_ shard: ShardDescription) -> String { path(of: shard) + "/DAMAGED" }
 }

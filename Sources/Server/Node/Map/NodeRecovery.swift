@@ -69,6 +69,8 @@ package struct NodeRecovery {
             }
             try move("\(ready)/new/\(name)", to: "\(directory)/\(name)")
         }
+        // The slots of the new groups can't be compared with those of a replica that was set aside.
+        for path in ReplicaPaths.setAside(in: directory) { try move(path, to: "\(ready)/former/\((path as NSString).lastPathComponent)") }
         let former: String = "\(directory)/\(formerPrefix)\(WallClock.microseconds() / 1000)"
         if FileManager.default.fileExists(atPath: "\(ready)/former") { try move("\(ready)/former", to: former) }
         try? FileManager.default.removeItem(atPath: ready)

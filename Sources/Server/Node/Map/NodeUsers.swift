@@ -48,15 +48,21 @@ actor NodeUsers {
     static func isNew(_ directory: String, hasMap: Bool) -> Bool { !hasMap && !FileManager.default.fileExists(atPath: path(directory)) }
 
     static func copy(in directory: String) throws(ExitFailure) -> UserChanges {
-        guard FileManager.default.fileExists(atPath: path(directory)) else {
-            // The copy may be lost, and the users of the files alone may let everybody in. The replica deals with its own damage.
-            let stored = try? StoredUsers.text(inMap: StoredReplica(directory: "\(directory)/\(ReplicaPaths.mapFolder)").tablePath)
-            return stored.flatMap(decoded) ?? UserChanges()
-        }
+        guard FileManager.default.fileExists(atPath: path(directory)) else { return replicated(in: directory) }
         guard let text = try? FileText.read(path(directory)), CheckedJSON.isSound(text.utf8), let copy = decoded(text) else {
             throw .inputOutput("\(path(directory)) can't be read as the users of ACL SETUSER: take another node's, or rename it")
         }
         return copy
+    }
+
+    /// The users of the node's replica of the map. The copy may be lost, and the users of the files alone may let everybody in. The replica
+    /// deals with its own damage.
+    private static func replicated(in directory: String) -> UserChanges {
+        guard let replica = try? StoredReplica(directory: "\(directory)/\(ReplicaPaths.mapFolder)") else { return UserChanges() }
+        let appliedUpTo: Slot = (try? replica.table())?.appliedUpTo ?? .none
+        var texts: [String] = (try? StoredUsers.text(inMap: replica.tablePath)).map { [$0] } ?? []
+        _ = try? replica.log.scan(after: appliedUpTo) { texts += StoredUsers.texts(in: $0) }
+        return texts.compactMap(decoded).reduce(UserChanges()) { $1.version > $0.version ? $1 : $0 }
     }
 
     /// The event loop gets the users before another call can change them, so it ends with the newest.
@@ -105,7 +111,7 @@ actor NodeUsers {
 
     /// Does nothing with changes that are no newer than the copy.
     private func follow(_ stored: String) async {
-        guard let next = Self.decoded(stored), next.version > changes.version || next == changes && lacksCopy else { return }
+        guard let next = Self.decoded(stored), next.version > changes.version || lacksCopy else { return }
         lacksCopy = false
         changes = next
         log.notice("the users have been changed by an ACL command")

@@ -47,6 +47,7 @@ final class NodeStorage: Sendable {
                 if folders.isMarkedDamaged(shard), folders.setsAside(damaged: shard, of: groups.cluster) {
                     throw StorageError(.damaged, "an earlier process has found damage in \(folders.path(of: shard))")
                 }
+                folders.unmarkDamaged(shard)
                 return try open(ordinal, of: groups, queues)
             } catch {
                 guard error.kind == .damaged, folders.setsAside(damaged: shard, of: groups.cluster), let path = try? folders.setAside(shard)

@@ -5,6 +5,7 @@ package struct ClusterDiagnosis {
     /// What one replica or shard shows. Equal ones have the same cause.
     private enum Symptom: Hashable {
         case bootstrapping(awaited: [String])
+        case lostFirstMember
         case twoOrigins
         case noLeader
         case twoHistories(nodes: [[String]])
@@ -91,6 +92,7 @@ package struct ClusterDiagnosis {
         if leader == nil, let waiting = all.first(where: { $0.replica.role == "unborn" }), !isLost || absent.count == voters.count {
             let differs: Bool = all.contains { $0.replica.role == "unborn" && $0.replica.chosenUpTo != waiting.replica.chosenUpTo }
             note(differs ? .twoOrigins : .bootstrapping(awaited: waiting.replica.waitingFor))
+            if all.contains(where: { $0.replica.role == "stranger" }), row.nodes.allSatisfy({ $0.status != nil }) { note(.lostFirstMember) }
         } else if isLost {
             withoutMajority.append(name)
             missing.formUnion(absent)
@@ -157,6 +159,11 @@ package struct ClusterDiagnosis {
                     .failure,
                     "\(names) \(verb("do")) not serve yet: \(isOne ? "it waits" : "they wait") for \(awaited.joined(separator: ", ")).",
                     "Start all nodes: a new cluster begins once they have reached each other."
+                )
+            case .lostFirstMember:
+                (
+                    .warning, "\(names) \(has) lost a replica before \(its) beginning.",
+                    "If this lasts: after a restore, restore that node again; during a split, call it off. Otherwise see docs/damage.md."
                 )
             case .twoOrigins:
                 (

@@ -1,11 +1,8 @@
 import ClusterFile
-import Commands
 import Foundation
 import Gateway
 import Node
 import Paxos
-import Rows
-import ShardState
 import Sharding
 import Storage
 
@@ -85,15 +82,10 @@ struct SavedUsers {
         if let text = try StoredUsers.text(inMap: path) { try take(text, from: path) }
     }
 
-    /// Follows the map's log. Each change is a compare-and-swap that raises the version, so the first entry with a version is the one that won.
+    /// Follows the map's log.
     mutating func take(_ entries: [SlottedEntry]) {
-        for row in entries {
-            guard case .command(let bytes) = row.entry.content,
-                case .transaction(let transaction)? = try? SessionCommand(bytes: bytes).mutation
-            else { continue }
-            for case let write as SetString in transaction.writes where write.key == Array(StoredUsers.key.utf8) {
-                if let next = try? JSONDecoder().decode(UserChanges.self, from: Data(write.value)) { take(next) }
-            }
+        for text in StoredUsers.texts(in: entries) {
+            if let next = try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) { take(next) }
         }
     }
 

@@ -75,7 +75,7 @@ package struct KeyHolders {
             }
             throw .configuration(
                 "no table has the keys '\(KeyRange.text(from: keys.lower, to: keys.upper))' as of then: they were moving, or in a shard that is missing or has been removed. "
- + "Add the directory that has them. If it is lost, --salvage goes on without them"
+                    + "Add the directory that has them. If it is lost, --salvage goes on without them"
             )
         }
     }

@@ -44,7 +44,8 @@ package struct NodeRestore {
 
     package func run() throws(ExitFailure) {
         try fill(reportingSource: printNow, reportingNode: printNow)
-        let next = source.salvages ? "docs/damage.md says how it goes on" : "restore the same backup for every other node, then start them all"
+        let next =
+            source.salvages ? "docs/damage.md says how it goes on" : "restore the same backup for every other node, then start them all"
         printNow("\(directory) is node \(node.name)'s: \(next)")
     }
 

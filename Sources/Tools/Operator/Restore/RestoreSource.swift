@@ -179,7 +179,10 @@ package struct RestoreSource {
         let lost = nodes.salvages ? nodes.cluster.owners.map(\.name).filter { rewind.cut[$0] == nil } : []
         var incomplete: Set<String> = Set(minorities + rewind.absent + nodes.salvaged + lost)
         for name in lost { report("\(name): ITS KEYS ARE LOST, unless a former shard still has them: no directory has a table of it") }
-        for name in nodes.salvaged where !lost.contains(name) { report("\(name): WRITES MAY BE MISSING, also its parts of transactions: it comes from a damaged replica, so keep that directory") }
+        for name in nodes.salvaged where !lost.contains(name) {
+            report(
+                "\(name): WRITES MAY BE MISSING, also its parts of transactions: it comes from a damaged replica, so keep that directory")
+        }
         if !minorities.isEmpty {
             report(
                 "\(NameList.text(minorities)): WRITES MAY BE MISSING: the replicas that were read are no majority of the last members, "

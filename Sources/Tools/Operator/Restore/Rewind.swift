@@ -21,7 +21,9 @@ package struct Rewind {
 
     /// `cluster` has all these shards, and says how they were split and merged. With `logsMayLag`, their ends may be days apart.
     /// With `allowsGaps`, some keys may be in no table.
-    package init(_ shards: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool = false, allowsGaps: Bool = false) throws {
+    package init(
+        _ shards: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool = false, allowsGaps: Bool = false
+    ) throws {
         let found: RestoreCut = try RestoreCut(shards, of: cluster, to: point, logsMayLag: logsMayLag)
         let rollForward: RollForward = found.rollForward
         ends = found.ends

@@ -63,7 +63,7 @@ struct StoppedNodes {
             if shard.isAdded, all.contains(where: { $0.owner.shardName == shard.name && $0.isUnborn }) { return nil }
             throw ExitFailure.configuration(
                 "\(directories.joined(separator: " and ")) has no table of \(shard.name): decree restore takes the directories of several nodes. "
- + "If none has it, restore a backup, or save the other shards with --salvage"
+                    + "If none has it, restore a backup, or save the other shards with --salvage"
             )
         }
         let begun: Set<String> = Set(replicas.map(\.name))
@@ -85,7 +85,9 @@ struct StoppedNodes {
     }
 
     /// The replicas that were set aside, and may have writes that the shard's present members lack.
-    private static func setAside(_ shard: ShardDescription, in paths: [String], aheadOf members: [StoredReplica]) throws -> [StoppedShard.Damaged] {
+    private static func setAside(_ shard: ShardDescription, in paths: [String], aheadOf members: [StoredReplica]) throws -> [StoppedShard
+        .Damaged]
+    {
         guard !shard.isRemoved else { return [] }
         let last = members.filter(\.hasKeys).map(\.lastSlot).max()
         return try paths.flatMap(ReplicaPaths.setAside).map { "\($0)/\(shard.name)" }.filter(ReplicaPaths.isReplica)
