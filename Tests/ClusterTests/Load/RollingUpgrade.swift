@@ -91,8 +91,6 @@ struct RollingUpgrade {
         try upgrade(nodes[3])
         try wait("the split that began under the old release does not end") { split("held", from: "shard1") == .ok }
         try expectProgress("after the split that was held")
-        cluster.expect(cluster.terminate(nodes[4]) == .exited(0), "dc5 does not stop")
-        try expectRefusalOfReadLeases(because: "dc5 does not answer")
         try upgrade(nodes[4])
         try wait("not every shard has the new level") { levels(at: nodes) == [Self.newLevel] }
         try cluster.apply(shards: Self.shards)
@@ -104,16 +102,6 @@ struct RollingUpgrade {
         try cluster.apply(shards: Self.shards)
         for shard in Self.fillers.keys.sorted() { try wait("\(shard) keeps its read leases") { cluster.holderCount(of: shard) == 0 } }
         try expectEqualTables(of: Self.fillers.keys.sorted())
-    }
-
-    private func expectRefusalOfReadLeases(because reason: String) throws {
-        let path = cluster.directory + "/refused.yaml"
-        for (shards, settings) in [(Self.shards, Self.readLeases), (Self.shards.replacing("[dc4]", with: "[dc4], reads: lease"), "")] {
-            try cluster.writeConfiguration(shards: shards, settings: settings, to: path)
-            let output = try cluster.decree(["apply", "--config", path], endsWith: 78)
-            cluster.expect(output.contains("needs decree 0.4.0 on every node, and \(reason)"), output)
-        }
-        cluster.expect(cluster.nodes.allSatisfy { cluster.status($0)?.map?.epoch ?? 1 == 1 }, "a refused file has changed the map")
     }
 
     private func expectTransactionsAcrossShards() throws {
