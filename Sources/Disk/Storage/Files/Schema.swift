@@ -101,17 +101,15 @@ enum Schema {
         _ connection: borrowing Connection, _ path: String, _ kind: DatabaseKind, version: Int
     ) throws(StorageError) {
         let recorded = try stored(path) { () throws(SQLiteError) in
-            try connection.rows("SELECT number, checksum FROM migrations ORDER BY number") {
-                (number: Int($0.integer(0)), checksum: $0.text(1))
-            }
+            try connection.rows("SELECT checksum FROM migrations ORDER BY number") { $0.text(0) }
         }
-        guard recorded.map(\.number) == Array(1...max(version, 1)) else {
+        guard recorded.count == max(version, 1) else {
             throw StorageError(.damaged, "\(path) has schema version \(version), but not the migrations that lead to it")
         }
-        for (migration, found) in zip(kind.migrations, recorded) where !migration.isRecorded(as: found.checksum) {
+        for (migration, found) in zip(kind.migrations, recorded) where !migration.isRecorded(in: recorded) {
             throw StorageError(
                 .newerVersion,
-                "\(path) was made with another \(migration.name) (\(found.checksum)) than this decree has (\(migration.checksum)): "
+                "\(path) was made with another \(migration.name) (\(found)) than this decree has (\(migration.checksum)): "
                     + "start the decree that made it")
         }
     }
@@ -122,7 +120,10 @@ extension Migration {
     var checksum: String { hexadecimal(Checksum.of(sql)) }
 
     /// Another script would change nearly all digits. A single wrong one is damage to the record, on which no data depends.
-    fileprivate func isRecorded(as text: String) -> Bool { text.count == 16 && zip(checksum, text).count(where: !=) <= 1 }
+    fileprivate func isRecorded(in checksums: [String]) -> Bool {
+        let own = checksum
+        return checksums.contains(own) || checksums.contains { $0.count == own.count && zip(own, $0).count(where: !=) == 1 }
+    }
 }
 
 /// Sixteen digits, the format of incarnations.

@@ -96,7 +96,9 @@ struct TableRecovery: Sendable {
         }
         try refuseOlderLedger(ledger, appliedUpTo: table.applied.appliedUpTo, of: path)
         // Without a log, the file is all that there is.
-        if !log.isEmpty, let problem = try inconsistency(in: table.file, isCut: log.losesCommits) {
+        if !log.isEmpty,
+            let problem = try inconsistency(in: table.file, isCut: log.losesCommits, compactedUpTo: ledger.acceptor.compactedUpTo)
+        {
             return try rebuild(&ledger, instead: problem)
         }
         if table.applied.appliedUpTo < ledger.acceptor.compactedUpTo, try !awaitsPeer(table.applied.appliedUpTo, ledger) {
@@ -114,9 +116,14 @@ struct TableRecovery: Sendable {
     /// A loss of power may take any part of a write-ahead log since its last sync. SQLite then cuts the log at the first missing frame. What remains
     /// is an older state. It is consistent, since nothing unsynced was copied into the file. Damage to what was synced looks the same, but may leave pages
     /// of two states.
-    private func inconsistency(in table: borrowing TableFile, isCut: Bool) throws(StorageError) -> String? {
-        if let copied = try copiedUpTo(table.path), copied > table.committedUpTo {
+    private func inconsistency(in table: borrowing TableFile, isCut: Bool, compactedUpTo: Slot) throws(StorageError) -> String? {
+        let copied = try copiedUpTo(table.path)
+        if let copied, copied > table.committedUpTo {
             return "\(table.path)-wal is damaged: it stands at slot \(table.committedUpTo), and the file beneath it at slot \(copied)"
+        }
+        // The ledger compacts only what a checkpoint has copied into the file.
+        if let copied, copied < compactedUpTo, let problem = try problem(in: table) {
+            return "\(table.path) is an older copy beneath a newer -wal: \(problem)"
         }
         guard isCut, let problem = try problem(in: table) else { return nil }
         return "\(table.path)-wal is damaged, and SQLite has dropped commits: \(problem)"
@@ -132,11 +139,11 @@ struct TableRecovery: Sendable {
         }
     }
 
-    /// The slot that the table has reached without its write-ahead log. Nil if that can't be read, as before the first checkpoint.
+    /// The slot that the table has reached without its write-ahead log. Nil if that can't be read, as in the middle of a checkpoint.
     private func copiedUpTo(_ path: String) throws(StorageError) -> Slot? {
         do throws(SQLiteError) {
             let connection = try Connection(path: path, access: .immutable, busyTimeout: 0, vfs: medium.vfs)
-            return try connection.integer("SELECT applied_up_to FROM state").map { Slot(UInt64(bitPattern: $0)) }
+            return Slot(UInt64(bitPattern: try connection.integer("SELECT applied_up_to FROM state") ?? 0))
         } catch {
             guard error.kind == .inputOutput else { return nil }
             throw StorageError(error, path: path)
