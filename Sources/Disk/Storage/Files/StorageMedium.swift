@@ -15,7 +15,7 @@ package struct StorageMedium: Sendable {
     /// The tables of a node share one.
     package var batchPace: BatchPace = BatchPace()
     package var expiredTotals: ExpiredTotals = ExpiredTotals()
-    package var snapshotRegistry: SnapshotRegistry = SnapshotRegistry()
+    package var snapshotRegistry = SnapshotRegistry()
 
     package init(
         vfs: String?, pacedVFS: String? = nil, fileSystem: any StorageFileSystem, limits: StorageLimits = StorageLimits(),

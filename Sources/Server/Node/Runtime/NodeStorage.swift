@@ -35,7 +35,7 @@ final class NodeStorage: Sendable {
         let prefetchPool: ThreadPool
         let batchPace: BatchPace = BatchPace()
         let expiredTotals: ExpiredTotals = ExpiredTotals()
-        let snapshotRegistry: SnapshotRegistry = SnapshotRegistry()
+        let snapshotRegistry = SnapshotRegistry()
         let log: Logger
 
         var folders: ReplicaFolders { ReplicaFolders(in: directory) }
