@@ -50,8 +50,12 @@ final class NodeStorage: Sendable {
                 folders.unmarkDamaged(shard)
                 return try open(ordinal, of: groups, queues)
             } catch {
-                guard error.kind == .damaged, folders.setsAside(damaged: shard, of: groups.cluster), let path = try? folders.setAside(shard)
-                else { throw error }
+                guard error.kind == .damaged, folders.setsAside(damaged: shard, of: groups.cluster) else { throw error }
+                let path: String
+                do throws(StorageError) { path = try folders.setAside(shard) } catch let failure {
+                    NodeLog.of(shard.name, log).error("the damaged replica can't be set aside: \(failure)")
+                    throw error
+                }
                 NodeLog.of(shard.name, log).error("\(error.cause); the replica is set aside in \(path), and an empty one takes its place")
                 return nil
             }

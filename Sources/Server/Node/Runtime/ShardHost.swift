@@ -17,6 +17,8 @@ package final class ShardHost {
     private let otherLoops: (any OtherLoopsPort)?
     /// The completion of each pending addition or removal of a replica, by the group's ordinal.
     private var changes: [Int: (AdministrationReply) -> Void] = [:]
+    /// The replicas that could not be set aside. Each further introduction would close and open them again.
+    private var unmovable: Set<Int> = []
 
     private static let retiringStep: TimeSpan = .milliseconds(100)
 
@@ -128,8 +130,14 @@ package final class ShardHost {
 
     /// Puts an empty replica in the place of a former member's. If the files can't be moved, they are opened again.
     private func setAside(_ ordinal: Int) {
-        guard changes[ordinal] == nil, port.canSetAside(groups.all[ordinal]) else { return }
-        remove(ordinal, keepsFiles: true) { [unowned self] _ in addReplica(ordinal) { _ in } }
+        guard changes[ordinal] == nil, !unmovable.contains(ordinal), port.canSetAside(groups.all[ordinal]) else { return }
+        remove(ordinal, keepsFiles: true) { [unowned self] reply in
+            if case .refused(let text) = reply {
+                unmovable.insert(ordinal)
+                port.log("the former member's replica can't be set aside, so run decree replace: \(text)", about: groups.all[ordinal])
+            }
+            addReplica(ordinal) { _ in }
+        }
     }
 
     /// Makes the group's remote shard at its first use.
