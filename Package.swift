@@ -1,4 +1,5 @@
 // swift-tools-version: 6.2
+import Foundation
 import PackageDescription
 
 /// One strictness for every target: Swift 6 mode, explicit existentials, imports that say whether they are re-exported.
@@ -12,44 +13,88 @@ let strict: [SwiftSetting] =
         .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
     ] + (Context.environment["WARNINGS_AS_ERRORS"] == "1" ? [.treatAllWarnings(as: .error)] : [])
 
-let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
-let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
-let nioHTTP = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
-let collections = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
-let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collections")
-let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
-let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
-let yams = Target.Dependency.product(name: "Yams", package: "Yams")
-let crypto = Target.Dependency.product(name: "Crypto", package: "swift-crypto")
-let x509 = Target.Dependency.product(name: "X509", package: "swift-certificates")
-let nioSSL = Target.Dependency.product(name: "NIOSSL", package: "swift-nio-ssl")
-let asn1 = Target.Dependency.product(name: "SwiftASN1", package: "swift-asn1")
-let lifecycle = Target.Dependency.product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
-let signals = Target.Dependency.product(name: "UnixSignals", package: "swift-service-lifecycle")
+/// For targets through which no data flows. To optimize them would take several times as long as to compile them.
+let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone"])]
+/// For small targets in which the tests would spend much of their time.
+let alwaysOptimized: [SwiftSetting] = [.unsafeFlags(["-O"])]
 
-/// A target has the name of its folder. The folder above is its layer: docs/internals/architecture.md.
-func name(of path: String) -> String {
-    String(path.drop { $0 != "/" }.dropFirst())
+/// The package of each product that comes from elsewhere.
+let packages: [String: String] = [
+    "NIOCore": "swift-nio", "NIOPosix": "swift-nio", "NIOHTTP1": "swift-nio", "NIOEmbedded": "swift-nio", "NIOSSL": "swift-nio-ssl",
+    "DequeModule": "swift-collections", "HeapModule": "swift-collections", "ArgumentParser": "swift-argument-parser",
+    "Logging": "swift-log", "Yams": "Yams", "Crypto": "swift-crypto", "X509": "swift-certificates", "SwiftASN1": "swift-asn1",
+    "ServiceLifecycle": "swift-service-lifecycle", "UnixSignals": "swift-service-lifecycle",
+]
+
+/// The folder `Disk/Storage` is the module `DecreeStorage`. An application that embeds a node may have a `Storage` of its own.
+func module(_ path: String) -> String {
+    let folder = URL(fileURLWithPath: path).lastPathComponent
+    return folder.lowercased().hasPrefix("decree") ? folder : "Decree" + folder
 }
 
-func library(_ path: String, _ dependencies: [Target.Dependency] = [], resources: [Resource]? = nil) -> Target {
-    .target(name: name(of: path), dependencies: dependencies, path: "Sources/" + path, resources: resources, swiftSettings: strict)
+func dependency(_ name: String) -> Target.Dependency {
+    packages[name].map { .product(name: name, package: $0) } ?? .target(name: module(name))
 }
 
-func program(_ path: String, _ dependencies: [Target.Dependency]) -> Target {
-    .executableTarget(name: name(of: path), dependencies: dependencies, path: "Sources/" + path, swiftSettings: strict)
+func library(
+    _ path: String, in root: String = "Sources", _ needs: [String] = [], _ settings: [SwiftSetting] = [], resources: [Resource]? = nil,
+    linking: [LinkerSetting]? = nil
+) -> Target {
+    .target(
+        name: module(path), dependencies: needs.map(dependency), path: "\(root)/\(path)", resources: resources,
+        swiftSettings: strict + settings, linkerSettings: linking)
 }
 
-func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
-    .testTarget(name: name + "Tests", dependencies: dependencies, exclude: exclude, swiftSettings: strict)
+func program(_ path: String, in root: String = "Sources", _ needs: [String], _ settings: [SwiftSetting] = []) -> Target {
+    .executableTarget(name: module(path), dependencies: needs.map(dependency), path: "\(root)/\(path)", swiftSettings: strict + settings)
 }
+
+func tests(_ name: String, _ needs: [String], exclude: [String] = []) -> Target {
+    .testTarget(name: name + "Tests", dependencies: needs.map(dependency), exclude: exclude, swiftSettings: strict)
+}
+
+/// The words that pkg-config prints. Nil if it fails. SwiftPM's own support knows only one name for a library, and no archives.
+func pkgConfig(_ arguments: String...) -> [String]? {
+    let (process, output) = (Process(), Pipe())
+    (process.executableURL, process.arguments) = (URL(fileURLWithPath: "/usr/bin/env"), ["pkg-config"] + arguments)
+    (process.standardOutput, process.standardError) = (output, FileHandle.nullDevice)
+    guard (try? process.run()) != nil else { return nil }
+    let text = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
+    process.waitUntilExit()
+    guard process.terminationStatus == 0 else { return nil }
+    return text.matches(of: /(?:\\.|\S)+/).map { String($0.output.replacing(/\\(.)/) { $0.1 }) }
+}
+
+/// Lets the program find a shared library outside the system's folders.
+func runPath(of library: String) -> [String] {
+    (pkgConfig("--libs-only-L", library) ?? []).flatMap { ["-Xlinker", "-rpath=" + $0.dropFirst(2)] }
+}
+
+/// Lua 5.1 has several names. It is linked into the program where the system has it as an archive.
+func luaFlags() -> (compiler: [String], linker: [String]) {
+    guard let name = ["lua5.1", "lua-5.1", "lua51", "lua"].first(where: { pkgConfig("\($0) >= 5.1", "\($0) < 5.2") != nil }) else {
+        // Debian needs no pkg-config.
+        if FileManager.default.fileExists(atPath: "/usr/include/lua5.1") { return (["-I/usr/include/lua5.1"], ["-l:liblua5.1.a"]) }
+        FileHandle.standardError.write(Data("error: pkg-config finds no Lua 5.1: install it, or set PKG_CONFIG_PATH\n".utf8))
+        exit(1)
+    }
+    let folder = pkgConfig("--variable=libdir", name)?.joined(separator: " ") ?? ""
+    let shared = pkgConfig("--libs-only-L", "--libs-only-l", name) ?? []
+    let flags = shared.map { flag in
+        let archive = "lib\(flag.dropFirst(2)).a"
+        return flag.hasPrefix("-llua") && FileManager.default.fileExists(atPath: "\(folder)/\(archive)") ? "-l:" + archive : flag
+    }
+    return (pkgConfig("--cflags", name) ?? [], flags + (flags == shared ? runPath(of: name) : []))
+}
+
+let lua = luaFlags()
 
 let package = Package(
     name: "decree",
     products: [.executable(name: "decree", targets: ["DecreeCLI"]), .library(name: "Decree", targets: ["Decree"])]
-        // For Benchmarks, which is a package of its own.
-        + [.library(name: "KeyValue", targets: ["RESP", "Rows", "Commands", "ShardState"])]
-        + ["Paxos", "Sharding", "Wire", "Replica", "Storage", "Gateway"].map { .library(name: $0, targets: [$0]) },
+        // Released names. These libraries have no public interface.
+        + [.library(name: "KeyValue", targets: ["RESP", "Rows", "Commands", "ShardState"].map(module))]
+        + ["Paxos", "Sharding", "Wire", "Replica", "Storage", "Gateway"].map { .library(name: $0, targets: [module($0)]) },
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
@@ -63,145 +108,97 @@ let package = Package(
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
     ],
     targets: [
-        // Imports point one way, downwards: this list is the order.
+        // Each target names what it rests on directly. It may also import what those rest on, and nothing else.
         library("Support/Invariants"),
         library("Support/Randomness"),
-        library("Support/Hashing"),
+        library("Support/Hashing", [], alwaysOptimized),
         library("Support/Processes"),
-        library("Network/RESP", [nioCore]),
         library("Support/Measurements"),
-        library("Consensus/Paxos", ["Invariants", "Hashing", collections]),
+        library("Support/Loops", ["NIOPosix"]),
+
+        // The longest chain of the build. It needs no SwiftNIO, so it is compiled beside the dependencies.
+        library("Data/RESP"),
         library("Data/Rows", ["Hashing"]),
-        library("Data/RDB", ["Rows", "RESP"]),
-        library("Data/Commands", ["Randomness", "Hashing", "RESP", "Rows", "RDB"]),
-        library("Data/ShardState", ["Invariants", "Randomness", "Hashing", "RESP", "Rows", "Commands"]),
-        library("Consensus/Sharding", ["Invariants", "Paxos", "Hashing"]),
-        library("Network/Wire", ["Invariants", "Hashing", "Paxos", "Rows", "Commands", "ShardState", "Sharding", nioCore]),
-        library("Consensus/Replica", ["Invariants", "Paxos", "Rows", "Commands", "ShardState", "Sharding", collections]),
-        library("Server/Routing", ["Invariants", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", collections]),
-        .systemLibrary(name: "CSQLite", path: "Sources/Disk/CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
-        library("Disk/SQLite", ["CSQLite"]),
+        library("Data/RDB", ["RESP", "Rows"]),
+        library("Data/Commands", ["Randomness", "RDB"]),
+        library("Data/ShardState", ["Invariants", "Commands"]),
+        library("Consensus/Paxos", ["Invariants", "Hashing", "DequeModule"]),
+        library("Consensus/Sharding", ["Paxos"]),
+        library("Consensus/Replica", ["ShardState", "Sharding"]),
+        .systemLibrary(name: "DecreeCSQLite", path: "Sources/Disk/CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
+        library("Disk/SQLite", ["CSQLite"], linking: [.unsafeFlags(runPath(of: "sqlite3"))]),
         library("Disk/Migrations", resources: [.embedInCode("sql/ledger"), .embedInCode("sql/table")]),
-        library(
-            "Disk/Storage",
-            [
-                "Invariants", "Measurements", "Hashing", "Paxos", "Rows", "Commands", "ShardState", "Replica", "SQLite", "Migrations",
-                collections, heap,
-            ]),
-        library("Support/Loops", [nioCore, nioPosix]),
-        library("Network/Sockets", ["Sharding", nioCore, nioPosix]),
-        library("Network/Encryption", ["Sharding", crypto, nioCore, nioSSL, x509, asn1]),
-        library(
-            "Network/Transport",
-            [
-                "Invariants", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", "Wire", "Sockets", "Encryption", nioCore,
-                nioPosix,
-            ]),
-        // Lua comes from the system, and is linked into the program.
-        .target(name: "CLua", path: "Sources/Data/CLua", linkerSettings: [.linkedLibrary(":liblua5.1.a"), .linkedLibrary("m")]),
-        library(
-            "Data/Scripting",
-            ["CLua", "Hashing", "RESP", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Replica", collections, nioCore]),
-        library(
-            "Server/Gateway",
-            [
-                "Invariants", "Scripting", "Hashing", "RESP", "Measurements", "Loops", "Paxos", "Replica", "Routing", "Rows", "Commands",
-                "ShardState",
-                "Sharding", "Sockets", "Encryption", "RDB",
-                collections,
-                crypto,
-                nioCore, nioPosix,
-            ]),
-        library("Network/HTTP", ["Sharding", "Sockets", nioCore, nioPosix, nioHTTP]),
+        library("Disk/Storage", ["Measurements", "Replica", "SQLite", "Migrations", "HeapModule"]),
+
+        library("Network/RESPWriter", ["RESP", "NIOCore"]),
+        library("Network/Wire", ["ShardState", "Sharding", "NIOCore"]),
+        library("Network/Sockets", ["Sharding", "NIOPosix"]),
+        library("Network/Encryption", ["Sharding", "Crypto", "NIOSSL", "SwiftASN1", "X509"]),
+        library("Network/Transport", ["Replica", "Wire", "Sockets", "Encryption"]),
+        library("Network/HTTP", ["Sockets", "NIOHTTP1"]),
+        .target(
+            name: "DecreeCLua", path: "Sources/Data/CLua", cSettings: [.unsafeFlags(lua.compiler)],
+            linkerSettings: [.unsafeFlags(lua.linker), .linkedLibrary("m")]),
+        library("Data/Scripting", ["Replica", "RESPWriter", "CLua"]),
+        library("Server/Routing", ["Replica"]),
+        library("Server/Gateway", ["Measurements", "Loops", "Sockets", "Encryption", "Scripting", "Routing"]),
+        library("Server/ClusterFile", ["Gateway", "Yams"]),
+        library("Server/Status", ["Transport", "ClusterFile", "Logging"]),
+        library("Server/NodeDirectory", ["Storage", "Status"]),
         library("Server/StatusPage", resources: [.embedInCode("files")]),
-        library("Server/ClusterFile", ["Paxos", "Rows", "Commands", "ShardState", "Sharding", "Gateway", yams]),
-        library(
-            "Server/Node",
-            [
-                "Invariants", "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Wire", "Replica", "Routing", "SQLite", "Storage",
-                "Sockets",
-                "Transport", "Gateway",
-                "Encryption", "Processes", "Measurements", "HTTP", "StatusPage", "Randomness", "Loops", "ClusterFile", "Scripting", "RESP",
-                nioCore, nioPosix, logging,
-            ]),
-        library(
-            "Tools/Operator",
-            [
-                "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Storage", "Encryption", "Processes", "RESP", "ClusterFile", "Node",
-                "RDB", "Hashing", "Gateway", "Replica", "Invariants",
-                nioCore, nioPosix, nioSSL,
-            ]),
+        library("Server/Node", ["Processes", "HTTP", "NodeDirectory", "StatusPage"]),
         // The only target with a public interface.
-        library(
-            "Server/Decree",
-            ["Rows", "Commands", "ShardState", "Sharding", "Replica", "Gateway", "ClusterFile", "Node", logging, lifecycle]),
+        library("Server/Decree", ["Node", "ServiceLifecycle"]),
+
+        // Only Launch needs Node. The other tools are compiled beside it.
+        library("Tools/Client", ["Processes", "Status"]),
+        library("Tools/Import", ["Client"]),
+        library("Tools/Backup", ["NodeDirectory", "Client"]),
+        library("Tools/Inspection", ["Backup"]),
+        library("Tools/Operator", ["Client"], unoptimized),
+        library("Tools/Launch", ["Node", "Client"], unoptimized),
+        .systemLibrary(name: "DecreeCEpoll", path: "Sources/Tools/CEpoll"),
         // A client of any server: it knows the protocol on the wire, and nothing of what is behind it.
-        .systemLibrary(name: "CEpoll", path: "Sources/Tools/CEpoll"),
-        library("Tools/Bench", ["Randomness", "Processes", "RESP", "CEpoll", collections, arguments]),
-        program("Tools/DecreeCLI", ["ClusterFile", "Node", "Operator", "Paxos", "RDB", "Bench", arguments]),
+        library("Tools/Bench", ["Randomness", "Processes", "RESPWriter", "CEpoll", "ArgumentParser", "DequeModule"]),
+        program("Tools/DecreeCLI", ["Import", "Inspection", "Operator", "Launch", "Bench"], unoptimized),
+
         library("Verification/Linearizability"),
         library("Verification/Fuzzing", ["Randomness"]),
-        library("Verification/FaultVFS", ["Randomness", "CSQLite", "SQLite"]),
-        .target(name: "CFiber", path: "Sources/Verification/CFiber"),
-        library(
-            "Verification/Simulator",
-            [
-                "Paxos", "Rows", "Commands", "ShardState", "Sharding", "Wire", "Replica", "Routing", "Transport", "SQLite", "Storage",
-                "FaultVFS",
-                "Linearizability", "Randomness", "Hashing", "Gateway", "Loops", "RESP", "CFiber", "Node", "Operator", "Scripting",
-                "ClusterFile",
-                heap, nioCore, .product(name: "NIOEmbedded", package: "swift-nio"),
-            ]),
-        program("Verification/decree-simulate", ["Simulator", "Paxos", "Processes", arguments]),
-        library("Verification/Explorer", ["Invariants", "Paxos", "Rows", "Commands", "ShardState"]),
-        program("Verification/decree-explore", ["Explorer", arguments]),
+        library("Verification/VirtualWorld", ["Randomness", "Paxos", "HeapModule"]),
+        library("Verification/Checkers", ["Replica", "Linearizability"]),
+        library("Verification/FaultVFS", ["Storage"]),
+        .target(name: "DecreeCFiber", path: "Sources/Verification/CFiber"),
+        library("Verification/Simulator", ["Node", "Backup", "Operator", "VirtualWorld", "Checkers", "FaultVFS", "CFiber", "NIOEmbedded"]),
+        program("Verification/decree-simulate", ["Simulator", "ArgumentParser"], unoptimized),
+        library("Verification/Explorer", ["ShardState", "Paxos"]),
+        program("Verification/decree-explore", ["Explorer", "ArgumentParser"], unoptimized),
+        .target(name: "DecreeCCounters", path: "Benchmarks/CCounters"),
+        program("decree-counts", in: "Benchmarks", ["Storage", "Wire", "Gateway", "CCounters", "ArgumentParser", "NIOEmbedded"]),
 
-        tests("Measurements", ["Measurements"]),
-        tests("HTTP", ["HTTP", "Sharding", nioCore, nioPosix]),
-        tests("Paxos", ["Fuzzing", "Randomness", "Hashing", "Paxos"]),
-        tests(
-            "ShardState", ["Randomness", "Hashing", "RESP", "Rows", "Commands", "ShardState", nioCore], exclude: ["released-entries.txt"]),
-        tests("Sharding", ["Sharding", "Paxos"]),
-        tests("Wire", ["Randomness", "Fuzzing", "Wire", "Paxos", "Rows", "Commands", "ShardState", "Sharding", nioCore]),
-        tests(
-            "Replica",
-            [
-                "Fuzzing", "Replica", "Routing", "Paxos", "RESP", "Rows", "Commands", "ShardState", "Sharding", "Linearizability",
-                "Simulator",
-            ]),
-        tests(
-            "Storage",
-            [
-                "Fuzzing", "Randomness", "Hashing", "Storage", "SQLite", "Migrations", "Replica", "Paxos", "RESP", "Rows", "Commands",
-                "ShardState", "Operator",
-            ]),
-        tests("Sockets", ["Sockets", "Sharding", nioCore, nioPosix, .product(name: "NIOEmbedded", package: "swift-nio")]),
-        tests("Encryption", ["Randomness", "Encryption", "Sharding", nioCore]),
-        tests(
-            "Transport",
-            [
-                "Encryption", "Rows", "Commands", "ShardState", "Transport", "Wire", "Replica", "Sharding", "Sockets", "Paxos", nioCore,
-                nioPosix,
-            ]),
-        tests(
-            "Gateway",
-            [
-                "Randomness", "Fuzzing", "Hashing", "Measurements", "RESP", "RDB", "Scripting", "Gateway", "Loops", "Replica", "Routing",
-                "Rows", "Commands", "ShardState", "Paxos", "Sharding", nioCore,
-                nioPosix,
-                .product(name: "NIOEmbedded", package: "swift-nio"),
-            ]),
-        tests("ClusterFile", ["ClusterFile", "Sharding", "Paxos"]),
-        tests("Node", ["Node", "Gateway", "ClusterFile", "Sharding"]),
-        tests("Operator", ["Operator", "Node", "ClusterFile", "Hashing", "Rows", "Commands", "ShardState", "Sharding", "Paxos"]),
-        tests("Decree", ["Decree", logging, lifecycle, signals]),
-        tests("Bench", ["Randomness", "Processes", "RESP", "Bench", arguments]),
-        tests("Linearizability", ["Randomness", "Linearizability"]),
-        tests("Cluster", ["Fuzzing", "Hashing", "Randomness", "Linearizability", "RESP", "Processes", "Bench", arguments, yams]),
-        tests("Simulator", ["Fuzzing", "Paxos", "Simulator"]),
+        library("Fixtures/CommandFixtures", in: "Tests", ["ShardState"]),
+        library("Fixtures/StorageFixtures", in: "Tests", ["Storage"]),
+        tests("Bench", ["Bench"]),
+        tests("ClusterFile", ["ClusterFile"]),
+        tests("Cluster", ["Hashing", "Bench", "Linearizability", "Fuzzing", "Yams"]),
+        tests("Decree", ["Decree", "UnixSignals"]),
+        tests("Encryption", ["Randomness", "Encryption"]),
         tests("Explorer", ["Explorer"]),
-        tests(
-            "FaultVFS", ["Randomness", "FaultVFS", "SQLite", "Storage", "Simulator", "Replica", "Paxos", "Rows", "Commands", "ShardState"]),
+        tests("FaultVFS", ["FaultVFS", "StorageFixtures"]),
+        tests("Gateway", ["Gateway", "Fuzzing", "NIOEmbedded"]),
+        tests("HTTP", ["HTTP"]),
+        tests("Linearizability", ["Randomness", "Linearizability"]),
+        tests("Measurements", ["Measurements"]),
+        tests("Node", ["Node"]),
+        tests("Paxos", ["Fuzzing", "VirtualWorld"]),
+        tests("Replica", ["Routing", "Fuzzing", "VirtualWorld", "Checkers", "CommandFixtures"]),
+        tests("ShardState", ["ShardState", "RESPWriter"], exclude: ["released-entries.txt"]),
+        tests("Sharding", ["Sharding"]),
+        tests("Simulator", ["Fuzzing", "Simulator"]),
+        tests("Sockets", ["Sockets", "NIOEmbedded"]),
+        tests("Storage", ["Fuzzing", "CommandFixtures", "StorageFixtures"]),
+        tests("Tool", ["Import", "Inspection", "Operator", "CommandFixtures", "StorageFixtures"]),
+        tests("Transport", ["Transport"]),
+        tests("Wire", ["Wire", "Fuzzing"]),
     ],
     swiftLanguageModes: [.v6]
 )

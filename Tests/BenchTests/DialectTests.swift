@@ -1,5 +1,5 @@
-import RESP
-import Bench
+import DecreeBench
+import DecreeRESP
 import Testing
 
 @Suite("Requests and replies on the wire")

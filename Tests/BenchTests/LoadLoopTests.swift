@@ -1,4 +1,4 @@
-import Bench
+import DecreeBench
 import Foundation
 import Synchronization
 import Testing

@@ -1,5 +1,5 @@
-import Bench
-import Randomness
+import DecreeBench
+import DecreeRandomness
 import Testing
 
 @Suite("What a load is made of")

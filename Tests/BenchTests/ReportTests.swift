@@ -1,4 +1,4 @@
-import Bench
+import DecreeBench
 import Testing
 
 @Suite("Reports")

@@ -1,6 +1,6 @@
-import Bench
+import DecreeBench
+import DecreeProcesses
 import Foundation
-import Processes
 import Testing
 
 @Suite("Delayed syncs")

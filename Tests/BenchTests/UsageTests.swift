@@ -1,4 +1,4 @@
-import Bench
+import DecreeBench
 import Glibc
 import Testing
 

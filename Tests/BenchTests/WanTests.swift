@@ -1,5 +1,5 @@
 import ArgumentParser
-import Bench
+import DecreeBench
 import Testing
 
 @Suite("Distance")

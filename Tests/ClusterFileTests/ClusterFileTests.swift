@@ -1,7 +1,7 @@
-import ClusterFile
+import DecreeClusterFile
+import DecreePaxos
+import DecreeSharding
 import Foundation
-import Paxos
-import Sharding
 import Testing
 
 @Suite struct ClusterFileTests {

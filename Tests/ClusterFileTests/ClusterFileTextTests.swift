@@ -1,4 +1,4 @@
-import ClusterFile
+import DecreeClusterFile
 import Foundation
 import Testing
 

@@ -1,6 +1,6 @@
-import ClusterFile
-import Paxos
-import Sharding
+import DecreeClusterFile
+import DecreePaxos
+import DecreeSharding
 import Testing
 
 /// Tests the map's rows, and which changes of a cluster are taken.

@@ -1,5 +1,5 @@
-import ClusterFile
-import Sharding
+import DecreeClusterFile
+import DecreeSharding
 import Testing
 
 @Suite struct MergeFileTests {

@@ -1,6 +1,6 @@
-import ClusterFile
+import DecreeClusterFile
+import DecreeSharding
 import Foundation
-import Sharding
 import Testing
 
 @Suite struct SizesAndSecretsTests {

@@ -1,12 +1,12 @@
-import Processes
-import RESP
+import DecreeProcesses
+import DecreeRESP
+import DecreeRESPWriter
 import Testing
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(3))) func pipelinesAcrossShardsKeepTheirOrder() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing() else { return }
+            try cluster.startServing(seconds: 30)
             let client = try RESPClient(cluster.nodes[0].client, seconds: 20)
             func last(of lines: [[String]]) throws -> Reply? {
                 try client.send(lines)
@@ -31,8 +31,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(3))) func commandsAcrossShardsLookUpManyElementsAndKeys() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing() else { return }
+            try cluster.startServing(seconds: 30)
             let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
             cluster.expect(Deadline(30).wait { (try? client.ask(["MSET", "a", "0", "b", "0"]))?.text == "OK" }, "MSET is refused")
             _ = try client.ask(["SADD", "a-set"] + (0..<300).map { "\(2 * $0)" })
@@ -157,8 +156,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(3))) func neighbouringWritesAcrossShardsKeepTheirEvents() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing() else { return }
+            try cluster.startServing(seconds: 30)
             let client = try RESPClient(cluster.nodes[0].client, seconds: 20)
             let listener = try RESPClient(cluster.nodes[0].client, seconds: 20)
             cluster.expect(Deadline(30).wait { (try? client.ask(["MSET", "a", "0", "b", "0"]))?.text == "OK" }, "MSET is refused")

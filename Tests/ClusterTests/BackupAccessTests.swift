@@ -1,6 +1,6 @@
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 import Testing
 
 extension ClusterTests {
@@ -51,8 +51,7 @@ extension ClusterTests {
     }
 
     /// The far node advertises the address of the near one, and both clusters have the same names.
-    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func aBackupSavesTheClusterAtItsEndpoint() async throws {
+    @Test(.timeLimit(.minutes(3))) func aBackupSavesTheClusterAtItsEndpoint() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             let (far, address) = (cluster.directory + "/far", SocketAddress(host: "127.0.0.2", port: cluster.nodes[0].client.port))
             try String(contentsOfFile: cluster.configuration, encoding: .utf8).replacing("http:", with: "listen: 127.0.0.2, http:")

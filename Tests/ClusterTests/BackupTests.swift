@@ -1,14 +1,13 @@
-import Processes
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 import Synchronization
 import Testing
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(2))) func aBackupHoldsWhatWasAcknowledgedThoughTheNodeThatIsAskedLacksIt() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let (cutOff, others) = (cluster.nodes[2], Array(cluster.nodes.dropLast()))
             cluster.expect(cluster.terminate(cutOff) == .exited(0), "it does not stop:\n\(cluster.lastLines(cutOff))")
             // In the changed file, all peers have other addresses, so this node can't reach the others.
@@ -25,18 +24,16 @@ extension ClusterTests {
             let out = cluster.directory + "/backup"
             let (ending, output) = try Program.run([DecreeExecutable.path, "backup", "--endpoint", "\(cutOff.client)", "--out", out])
             cluster.expect(ending == .exited(0) && output.contains("is whole"), "the backup ended with \(ending): \(output)")
-            guard let sqlite = Program.path(of: "sqlite3") else { return print("no sqlite3 shell: the backup is not looked into") }
+            let sqlite = try #require(Program.path(of: "sqlite3"))
             let rows = try Program.run([sqlite, out + "/shard1.sqlite", "SELECT value FROM keys WHERE key = 'a:kept'"]).output
             cluster.expect(rows == "value\n", "the backup holds '\(rows)'")
         }
     }
 
     /// One client writes the keys 0, 1, 2 and so on, one after the other.
-    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func aBackupUnderLoadHoldsAPrefixOfTheWritesAndIsRestoredRowForRow() async throws {
+    @Test(.timeLimit(.minutes(3))) func aBackupUnderLoadHoldsAPrefixOfTheWritesAndIsRestoredRowForRow() async throws {
         try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let acknowledged = Atomic(0)
             let isOver = Atomic(false)
             let writer = Worker("writer") {
@@ -68,8 +65,7 @@ extension ClusterTests {
                 cluster.expect(
                     try Program.run([DecreeExecutable.path, "restore", "--from", out] + options).ending == .exited(0), "no restore")
             }
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let query = "SELECT id, hex(key), hex(value), modified_slot FROM key_values WHERE hex(key) LIKE '6E%' ORDER BY id"
             for node in cluster.nodes {
                 let restored = try ReplicaFiles(cluster: cluster, node: node).query(.table, query)
@@ -82,8 +78,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(2))) func aBackupThatCannotBeWrittenSaysWhichFileAndBlamesNoNode() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let out = cluster.directory + "/backup"
             // The limit on file sizes has the same effect as a full disk.
             let command = "trap '' XFSZ; ulimit -f 8; exec \"$0\" backup --endpoint \(cluster.nodes[0].client) --out '\(out)'"

@@ -1,7 +1,7 @@
-import Fuzzing
-import Processes
 import ArgumentParser
-import Bench
+import DecreeBench
+import DecreeFuzzing
+import DecreeProcesses
 import Foundation
 import Testing
 
@@ -29,7 +29,7 @@ extension ClusterTests {
                 ("clients values shards keys", 2, "p99"), ("loops", 2, "in a second of CPU"), ("idle", 10, "all restarted"),
                 ("overwrites", 900, "ledgers"), ("reader", 1, "tables"), ("backup", 1, "backup"), ("split", 1, "p99"), ("grow", 1, "p99"),
                 ("datacenter", 4, "after the loss"), ("large", 40, "longest wait"),
-            ].filter { $0.0 != "reader" || Program.path(of: "sqlite3") != nil }, oneIn: 4))
+            ], oneIn: 4))
     func eachScenarioOfTheClusterBenchmarkMeasuresAndLosesNothing(scenarios: String, size: Int, figure: String) throws {
         let options = "--scenarios \(scenarios) --sizes \(size) --seconds 0.3 --rest 0.1 --keys 40 --rate 20 --kills 1"
         let findings = try measure(ClusterBenchmark.parse(words(options)).run).findings
@@ -58,12 +58,12 @@ extension ClusterTests {
     func eachWorkloadGetsTheRepliesThatItExpects(system: String) throws {
         let options: String = "--systems \(system) --workloads all --clients 2 --seconds 0.2 --keys 30"
         let findings: [Finding] = try measure(Comparison.parse(words(options, ports: 323)).run).findings
-        #expect(findings.map(\.scenario) == (try Bench.Workload.named(["all"]).map(\.name)))
+        #expect(findings.map(\.scenario) == (try DecreeBench.Workload.named(["all"]).map(\.name)))
         // Other errors, such as timeouts, depend on the machine's speed.
         for finding in findings { #expect(finding.errors["WRONGREPLY"] == nil && finding.errors["ERR"] == nil, "\(finding.scenario)") }
     }
 
-    @Test(.timeLimit(.minutes(4)), arguments: installedPeers)
+    @Test(.timeLimit(.minutes(4)), .enabled(if: !installedPeers.isEmpty, "neither Valkey nor Kvrocks"), arguments: installedPeers)
     func aPeerWithoutFailoverLosesNoWriteWhenItsPrimaryRestarts(system: String) throws {
         let options: String = "--systems \(system) --scenarios leader --clients 4 --rate 50"
         let report: FindingReport = try measure(Recovery.parse(words(options, ports: 323)).run)
@@ -72,7 +72,7 @@ extension ClusterTests {
         #expect(report.notes.contains { $0.contains("no failover") })
     }
 
-    @Test(.timeLimit(.minutes(2)), .enabled(if: Program.path(of: "etcd") != nil)) func etcdIsLeftOutOfWhatItCannotRun() throws {
+    @Test(.timeLimit(.minutes(2)), .enabled(if: Program.path(of: "etcd") != nil, "no etcd")) func etcdIsLeftOutOfWhatItCannotRun() throws {
         let options: String = "--systems etcd --workloads get get-pipelined hgetall --clients 2 --seconds 0.2 --keys 30"
         let report: FindingReport = try measure(Comparison.parse(words(options, ports: 113)).run)
         #expect(report.findings.map(\.scenario) == ["get"])
@@ -80,7 +80,7 @@ extension ClusterTests {
     }
 
     /// It takes a minute and a half. The tests in `BenchTests` can't see whether the parts still name their figures as the docs expect.
-    @Test(.timeLimit(.minutes(10)), .enabled(if: Soak.isRunning)) func anOverviewHasEachFigureOfTheDocs() throws {
+    @Test(.timeLimit(.minutes(10)), .enabled(if: Soak.isRunning, "long, see make soak")) func anOverviewHasEachFigureOfTheDocs() throws {
         let root: String = NSTemporaryDirectory() + "decree-docs-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: "\(root)/docs/plots", withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: root) }
@@ -126,7 +126,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(2))) func aBenchmarkSaysThatAServerHasEnded() throws {
-        let complaint = failure(of: "/bin/false", port: firstOfFreePorts(count: 23))
+        let complaint = failure(of: "/bin/false", port: Int(FreePorts.pick(23)[0]))
         #expect(complaint?.contains("of Decree has ended") == true, "it says \(complaint ?? "nothing")")
     }
 
@@ -137,7 +137,7 @@ extension ClusterTests {
         let benchmark = try ChildProcess(
             [
                 DecreeExecutable.path, "bench", "recovery", "--systems", "decree", "--scenarios", "kills", "--kill-seconds", "60",
-                "--directory", "\(directory)/data", "--port", "\(firstOfFreePorts(count: 23))",
+                "--directory", "\(directory)/data", "--port", "\(FreePorts.pick(23)[0])",
             ], standardError: "\(directory)/log")
         defer { benchmark.killAndWait() }
         func files() -> [String] { FileManager.default.enumerator(atPath: "\(directory)/data")?.compactMap { $0 as? String } ?? [] }
@@ -147,8 +147,8 @@ extension ClusterTests {
         #expect(files().isEmpty)
     }
 
-    private func words(_ options: String, ports: UInt16 = 40) -> [String] {
-        options.split(separator: " ").map(String.init) + ["--port", "\(firstOfFreePorts(count: ports))"]
+    private func words(_ options: String, ports: Int = 40) -> [String] {
+        options.split(separator: " ").map(String.init) + ["--port", "\(FreePorts.pick(ports)[0])"]
     }
 
     private func measure(_ benchmark: (Testbed) throws -> FindingReport, program: String = DecreeExecutable.path) throws -> FindingReport {
@@ -164,12 +164,5 @@ extension ClusterTests {
         } catch {
             return "\(error)"
         }
-    }
-
-    /// The first of `count` consecutive free ports.
-    func firstOfFreePorts(count: UInt16) -> Int {
-        var ports = FreePorts.pick(Int(count))
-        while ports[ports.count - 1] - ports[0] != count - 1 { ports = FreePorts.pick(Int(count)) }
-        return Int(ports[0])
     }
 }

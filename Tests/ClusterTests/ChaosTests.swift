@@ -1,7 +1,7 @@
-import Fuzzing
-import Processes
+import DecreeFuzzing
+import DecreeProcesses
+import DecreeRandomness
 import Foundation
-import Randomness
 import Testing
 
 extension ClusterTests {
@@ -14,8 +14,7 @@ extension ClusterTests {
     }
 
     private static func runChaos(_ cluster: Cluster, seed: UInt64) throws {
-        try cluster.startAll()
-        guard cluster.waitUntilServing(seconds: 60) else { return }
+        try cluster.startServing()
 
         var generator = SplitMix64(seed: seed)
         let faults = Fault.schedule(&generator)

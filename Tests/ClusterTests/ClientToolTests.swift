@@ -1,4 +1,4 @@
-import Processes
+import DecreeProcesses
 import Foundation
 import Testing
 
@@ -94,8 +94,7 @@ extension ClusterTests {
 
         private func withRunningCluster(_ body: @escaping @Sendable (Cluster) throws -> Void) async throws {
             try await withCluster { cluster in
-                try cluster.startAll()
-                guard cluster.waitUntilServing(seconds: 60) else { return }
+                try cluster.startServing()
                 try body(cluster)
                 cluster.expect(cluster.crashLines().isEmpty, "\(cluster.crashLines())")
             }

@@ -1,5 +1,5 @@
 import Testing
 
-/// Tests with real processes. They run one after the other, since each of them loads the whole machine.
+/// Tests with real processes. One process runs them one after the other, and `scripts/run-tests` starts several.
 @Suite("A cluster of three processes", .serialized)
 struct ClusterTests {}

@@ -1,7 +1,7 @@
+import DecreeHashing
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Hashing
-import Processes
-import RESP
 import Testing
 
 extension Cluster {
@@ -54,8 +54,7 @@ extension Cluster {
 }
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func sqlShowsWhatOnlyTheLogsHaveOrSaysSo() async throws {
+    @Test(.timeLimit(.minutes(3))) func sqlShowsWhatOnlyTheLogsHaveOrSaysSo() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..b\" }\n  b: { keys: \"b..\" }")) { cluster in
             let data = cluster.data(of: cluster.nodes[0])
             try cluster.startAll()
@@ -86,8 +85,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func sqlWarnsOfAWriteThatMayNotBeChosen() async throws {
+    @Test(.timeLimit(.minutes(3))) func sqlWarnsOfAWriteThatMayNotBeChosen() async throws {
         try await withCluster(try Cluster(nodeCount: 3, shards: "  a: { keys: \"*\" }")) { cluster in
             try cluster.startAll()
             var holder: Cluster.Node?
@@ -100,8 +98,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func sqlShowsMovedKeysOnceOrSaysSo() async throws {
+    @Test(.timeLimit(.minutes(3))) func sqlShowsMovedKeysOnceOrSaysSo() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             let node = cluster.nodes[0]
             try cluster.startAll()
@@ -122,8 +119,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func theSQLShellFollowsABusyNodeAndEndsCleanly() async throws {
+    @Test(.timeLimit(.minutes(3))) func theSQLShellFollowsABusyNodeAndEndsCleanly() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             let node = cluster.nodes[0]
             try cluster.startAll()

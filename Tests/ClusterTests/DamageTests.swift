@@ -1,14 +1,14 @@
-import Bench
+import DecreeBench
+import DecreeFuzzing
+import DecreeProcesses
+import DecreeRESP
+import DecreeRandomness
 import Foundation
-import Fuzzing
-import Processes
-import Randomness
-import RESP
 import Synchronization
 import Testing
 
 extension ClusterTests {
-    @Suite("loses nothing to damage", .serialized, .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+    @Suite("loses nothing to damage", .serialized)
     struct Damaged {
         /// So short a log is compacted soon, and a new replica needs a snapshot.
         private static let shortLog: String = "limits: { log-slots: 1024, log-bytes: 16MiB, disk-reserve: 8MiB }"

@@ -1,10 +1,10 @@
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"), arguments: [false, true])
+    @Test(.timeLimit(.minutes(3)), arguments: [false, true])
     func aFollowerKeepsTheLastStateOfALostCluster(comesBackOlder: Bool) async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             let (data, files) = (cluster.data(of: cluster.nodes[0]), FileManager.default)
@@ -36,7 +36,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"), arguments: [0, 5])
+    @Test(.timeLimit(.minutes(3)), arguments: [0, 5])
     func aFollowerNoticesSlotsThatAreUsedAgain(followedWrites: Int) async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             let (data, files) = (cluster.data(of: cluster.nodes[0]), FileManager.default)
@@ -91,8 +91,7 @@ extension ClusterTests {
     }
 
     /// Each file in turn is from before a split, and all others from after it.
-    @Test(.timeLimit(.minutes(4)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func aCopyOfARunningFollowerRestoresTheInstantThatItNames() async throws {
+    @Test(.timeLimit(.minutes(4))) func aCopyOfARunningFollowerRestoresTheInstantThatItNames() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
             let (files, early, copy) = (FileManager.default, cluster.directory + "/early", cluster.directory + "/copy")
             try cluster.startAll()

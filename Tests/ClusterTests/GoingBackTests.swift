@@ -1,15 +1,13 @@
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 import Synchronization
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(5)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func aFollowerReachesEveryInstantAcrossASplitAndAMerge() async throws {
+    @Test(.timeLimit(.minutes(5))) func aFollowerReachesEveryInstantAcrossASplitAndAMerge() async throws {
         try await withCluster(try Cluster(shards: Bank.shards)) { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let (bank, out) = (Bank(), cluster.directory + "/followed")
             let words = [DecreeExecutable.path, "backup", "--follow", "--endpoint", "\(cluster.nodes[0].client)", "--out", out]
             var follower = try ChildProcess(words, standardError: out + ".log")
@@ -68,8 +66,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(3))) func aStoppedNodeGivesBackWhatAFlushTookInOtherShards() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             cluster.insist("FUNCTION", "LOAD", "#!lua name=own\nredis.register_function('one', function() return 1 end)")
             let fill = """
                 for i = 1, 300 do redis.call('ZADD', 'a:ranks', i, 'm' .. i) redis.call('RPUSH', 'b:list', i) end
@@ -103,12 +100,10 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func aRestoreThatLacksAPartOfAnAddedShardIsRefused() async throws {
+    @Test(.timeLimit(.minutes(4))) func aRestoreThatLacksAPartOfAnAddedShardIsRefused() async throws {
         let first = "  a: { keys: \"..m\", nodes: [dc1] }\n"
         try await withCluster(try Cluster(nodeCount: 2, shards: first)) { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             try cluster.apply(shards: first + "  b: { keys: \"m..\", nodes: [dc1] }")
             cluster.insist("MSET", "n", "1", "z", "2")
             try cluster.apply(shards: first + "  b: { keys: \"m..t\", nodes: [dc1] }\n  c: { keys: \"t..\", from: b, nodes: [dc2] }")
@@ -123,8 +118,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func keysThatHaveMovedComeFromTheirNewShardIfTheFormerOneLags() async throws {
+    @Test(.timeLimit(.minutes(4))) func keysThatHaveMovedComeFromTheirNewShardIfTheFormerOneLags() async throws {
         let settings = "limits: { log-slots: 1000 }"
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }", settings: settings)) {
             cluster in
@@ -156,8 +150,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(3))) func aFollowerBeginsAgainAfterARestoreIntoOtherShards() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\" }")) { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             cluster.insist("SET", "a:kept", "1")
             let out = cluster.directory + "/followed"
             let follower = try ChildProcess(
@@ -202,8 +195,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(3))) func theLastNodeRecoversAndTheClusterGrowsAgain() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let (lost, endpoint) = (Array(cluster.nodes.prefix(2)), ["--endpoint", "\(cluster.nodes[2].client)"])
             cluster.awaitCheck(["--config", cluster.configuration], endsWith: 0)
             try cluster.decree(["recover", "--lost", "dc1,dc2"] + endpoint, endsWith: 78)

@@ -1,12 +1,11 @@
-import Fuzzing
+import DecreeFuzzing
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(4)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func aGrownClusterIsRestoredAndRecoveredFromItsLaterNodes() async throws {
+    @Test(.timeLimit(.minutes(4))) func aGrownClusterIsRestoredAndRecoveredFromItsLaterNodes() async throws {
         try await withCluster { cluster in
             try cluster.startAlone()
             try cluster.grow()
@@ -36,7 +35,7 @@ extension ClusterTests {
     enum FirstNodesPast: CaseIterable { case newDisk, olderImage, newDiskAfterItsShardWasRemoved }
 
     @Test(
-        .timeLimit(.minutes(4)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"),
+        .timeLimit(.minutes(4)),
         arguments: Soak.sample(FirstNodesPast.allCases, oneIn: 3))
     func aGrownClustersFirstNodeEndsItsSecondCluster(past: FirstNodesPast) async throws {
         try await withCluster { cluster in
@@ -79,8 +78,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(4)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func aGrownClustersFollowerComesBackFromASecondCluster() async throws {
+    @Test(.timeLimit(.minutes(4))) func aGrownClustersFollowerComesBackFromASecondCluster() async throws {
         try await withCluster { cluster in
             try cluster.startAlone()
             try cluster.grow()

@@ -1,6 +1,6 @@
-import Processes
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 import Testing
 
 extension ClusterTests {
@@ -11,8 +11,7 @@ extension ClusterTests {
               shard2: { keys: "b*", nodes: [dc1, dc2, dc3] }
             """
         try await withCluster(try Cluster(nodeCount: 6, shards: before)) { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let (first, last) = (cluster.nodes[0], cluster.nodes[5])
             cluster.expect(!cluster.hasReplica(last, of: "shard1"), "a node has a replica that the cluster file places elsewhere")
             try cluster.expectNews(of: "a:news", at: last, from: first)
@@ -59,8 +58,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(3))) func nodesTakeANewClusterFileOnlyWhereThatIsSafe() async throws {
         try await withCluster(try Cluster()) { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             func stored() throws -> String { try String(contentsOfFile: cluster.configuration, encoding: .utf8) }
             func apply(_ text: String, wait: Int = 60, says expected: String) throws {
                 let (path, log) = (cluster.directory + "/next.yaml", cluster.directory + "/apply-\(text.count).log")
@@ -94,8 +92,7 @@ extension ClusterTests {
     /// Half of a shard's keys get a shard of their own, while clients count in both halves and the node that moves them is killed.
     @Test(.timeLimit(.minutes(5))) func aShardIsSplitUnderLoad() async throws {
         try await withCluster(try Cluster()) { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let first = cluster.nodes[0]
             let client = try RESPClient(first.client, seconds: 10)
             let value = String(repeating: "v", count: 5_000)

@@ -1,6 +1,7 @@
+import DecreeProcesses
+import DecreeRESP
+import DecreeRESPWriter
 import Foundation
-import Processes
-import RESP
 import Synchronization
 import Testing
 
@@ -139,8 +140,8 @@ extension ClusterTests {
                     round += 1
                     try? move.send([
                         ["INCR", "a:count"], ["RPUSH", "b:rounds", "\(round)"], ["MSET", "a:last", "\(round)", "b:last", "\(round)"],
+                        ["RPUSH", "a:jobs", "\(round)"], ["LMOVE", "a:jobs", "b:rounds", "LEFT", "RIGHT"],
                     ])
-                    if round.isMultiple(of: 50) { try? move.send([["LMOVE", "b:rounds", "a:taken", "RIGHT", "LEFT"]]) }
                     Thread.sleep(forTimeInterval: 0.005)
                 }
             }

@@ -1,4 +1,4 @@
-import Processes
+import DecreeProcesses
 import Foundation
 import Testing
 

@@ -1,5 +1,5 @@
+import DecreeProcesses
 import Foundation
-import Processes
 import Testing
 
 /// An operator's command must not take a shard without a leader for one that is in order.

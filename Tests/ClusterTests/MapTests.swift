@@ -1,6 +1,7 @@
-import Processes
+import DecreeProcesses
+import DecreeRESP
+import DecreeRESPWriter
 import Foundation
-import RESP
 import Testing
 
 extension ClusterTests {

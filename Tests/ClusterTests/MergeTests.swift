@@ -1,13 +1,12 @@
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 import Testing
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(6))) func shardsAreMergedRemovedAndSplitAgainUnderLoad() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing() else { return }
+            try cluster.startServing(seconds: 30)
             let (node, away) = (cluster.nodes[0], cluster.nodes[2])
             let keys = (0..<600).map { "\($0.isMultiple(of: 2) ? "a" : "b"):\($0):kept" }
             let write = ["MSET"] + keys.flatMap { [$0, $0] }
@@ -57,8 +56,7 @@ extension ClusterTests {
             let first = try Program.run(cluster.command(node), seconds: 20)
             cluster.expect(first.ending == .exited(78) && first.output.contains("does not fit the map"), "with the first file: \(first)")
             try applied.write(toFile: cluster.configuration, atomically: true, encoding: .utf8)
-            try cluster.startAll()
-            guard cluster.waitUntilServing() else { return }
+            try cluster.startServing(seconds: 30)
             try expectAllKeys(at: node, "after a restart")
             try load.expectNothingLost(cluster, "merge")
         }
@@ -66,8 +64,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func aChangeWaitsForTheLeaderOfAnEarlierMove(isRemoval: Bool) async throws {
         try await withCluster(try Cluster(shards: "  low: { keys: ..m }\n  high: { keys: m.. }")) { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing() else { return }
+            try cluster.startServing(seconds: 30)
             let merged = "  low: { keys: ..m, into: high }\n  high: { keys: '*' }"
             let split = "  low: { keys: ..c }\n  high: { keys: m.. }\n  middle: { keys: c..m, from: low }"
             try cluster.apply(shards: isRemoval ? merged : split)

@@ -1,6 +1,6 @@
-import Processes
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 import Testing
 
 extension ClusterTests {
@@ -27,8 +27,7 @@ extension ClusterTests {
 
         @Test(.timeLimit(.minutes(3))) func everyNodeShowsTheLeadersAndWhoIsDown() async throws {
             try await withCluster { cluster in
-                try cluster.startAll()
-                guard cluster.waitUntilServing(seconds: 60) else { return }
+                try cluster.startServing()
                 for node in cluster.nodes {
                     let isRight = Deadline(30).wait {
                         let picture = Picture.of(node)
@@ -94,8 +93,7 @@ extension ClusterTests {
             let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../monitoring").path
             try await withCluster(try Cluster(settings: "tls: { certificates: ., plain: accept }")) { cluster in
                 try cluster.succeed("certificates", "--config", cluster.configuration, "--out", cluster.directory)
-                try cluster.startAll()
-                guard cluster.waitUntilServing(seconds: 60) else { return }
+                try cluster.startServing()
                 try cluster.succeed("backup", "--endpoint", "\(cluster.nodes[0].client)", "--out", cluster.directory + "/backup")
                 let texts = { cluster.nodes.compactMap { HTTPClient.get("/metrics", from: $0.http)?.body } }
                 for file in ["alerts.yaml", "grafana.json"] {
@@ -111,7 +109,7 @@ extension ClusterTests {
                     cluster.expect(unknown.isEmpty, "\(file) uses what no node has: \(unknown.sorted())")
                 }
                 guard let promtool = Program.path(of: "promtool") else {
-                    return print("no promtool: the form of the metrics is not checked")
+                    return print("skipped in part: no promtool: the form of the metrics is not checked")
                 }
                 let rules = try Program.run([promtool, "check", "rules", "\(folder)/alerts.yaml"])
                 cluster.expect(rules.ending == .exited(0), rules.output)

@@ -1,13 +1,12 @@
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 import Testing
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(2))) func aNodeWithoutAMajoritySendsItsSentinelClientsAway() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let (own, others) = (cluster.nodes[0], cluster.nodes.dropFirst())
             func named(by node: Cluster.Node) -> String? {
                 let fields = (try? RESPClient.ask(node.client, ["SENTINEL", "MASTERS"]))?.items.first?.items.compactMap(\.text) ?? []
@@ -35,8 +34,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(2))) func aChangeOfUsersReachesAllNodesAndOutlastsTheirEnd() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let nodes = cluster.nodes
             func logsIn(at node: Cluster.Node) -> Bool { (try? RESPClient.ask(node.client, ["AUTH", "app", "pass word"])) == .ok }
             let request = ["ACL", "SETUSER", "app", "on", ">pass word", "~a*", "+@read"]
@@ -57,7 +55,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(3))) func aSingleNodeNeedsNoFileAndGrowsIntoThreeDatacenters() async throws {
         try await withCluster { cluster in
-            let port = FreePorts.pick(20).first { $0 < 55_000 } ?? 0
+            let port = FreePorts.pick(1)[0]
             let (data, address) = (cluster.directory + "/single", SocketAddress(host: "127.0.0.1", port: port))
             try cluster.start(cluster.nodes[0], with: [DecreeExecutable.path, "serve", "--data", data, "--port", "\(port)"])
             cluster.expect(Deadline(60).wait { (try? RESPClient.ask(address, ["SET", "any key", "kept"])) == .ok }, "it does not serve")

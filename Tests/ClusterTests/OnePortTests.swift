@@ -1,6 +1,7 @@
+import DecreeProcesses
+import DecreeRESP
+import DecreeRESPWriter
 import Foundation
-import Processes
-import RESP
 import Testing
 
 extension ClusterTests {
@@ -76,8 +77,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(3))) func aRecoveredNodeWarnsUntilAFileIsApplied() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing() else { return }
+            try cluster.startServing(seconds: 30)
             let (endpoint, alone) = (["--endpoint", "\(cluster.nodes[0].client)"], cluster.directory + "/alone.yaml")
             cluster.kill(Array(cluster.nodes[1...]))
             _ = Deadline(30).wait { cluster.status(cluster.nodes[0])?.shards.allSatisfy { $0.leader == nil } ?? false }

@@ -1,6 +1,6 @@
-import Processes
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 import Testing
 
 extension ClusterTests {
@@ -9,8 +9,7 @@ extension ClusterTests {
     @Test(.timeLimit(.minutes(2))) func aBackupInOneFileIsRestored() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: Self.oneShard)) { cluster in
             let (node, backup) = (cluster.nodes[0], cluster.directory + "/nightly.sqlite")
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             cluster.expect(try RESPClient.ask(node.client, ["SET", "a:kept", "precious"]) == .ok, "the write failed")
             let take = try Program.run([DecreeExecutable.path, "backup", "--endpoint", "\(node.client)", "--out", backup])
             cluster.expect(take.ending == .exited(0), "no backup: \(take)")
@@ -33,8 +32,7 @@ extension ClusterTests {
             try bytes.write(to: URL(fileURLWithPath: backup + ".damaged"))
             try restore(backup + ".damaged", Self.oneShard, endsWith: 74, ".damaged")
             try restore(backup, Self.oneShard, endsWith: 0, "as of slot")
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             cluster.expect(try RESPClient.ask(node.client, ["GET", "a:kept"]).text == "precious", "the value is gone")
         }
     }
@@ -78,8 +76,7 @@ extension ClusterTests {
             let file = try String(contentsOfFile: cluster.configuration, encoding: .utf8)
             try file.replacing("Datacenter1", with: #""D\e[2J\r\nforged\u009b""#).write(
                 toFile: cluster.configuration, atomically: true, encoding: .utf8)
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             _ = try RESPClient.ask(node.client, ["EVAL", #"redis.log(redis.LOG_WARNING, "said\27[2J\r\nforged")"#, "1", "a"])
             var texts = [try RESPClient.ask(node.client, ["INFO"]).text?.replacing("\r\n", with: "\n") ?? ""]
             let endpoint = ["--endpoint", "\(node.client)"]

@@ -1,5 +1,5 @@
+import DecreeProcesses
 import Foundation
-import Processes
 import Testing
 
 extension ClusterTests {

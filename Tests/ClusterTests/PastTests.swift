@@ -1,10 +1,10 @@
-import Fuzzing
-import Randomness
+import DecreeFuzzing
+import DecreeRandomness
 import Testing
 
 /// Clusters with a past (docs/internals/cluster-tests.md).
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(20)), arguments: TestSeeds.some(1))
+    @Test(.timeLimit(.minutes(20)), arguments: TestSeeds.some(UInt64(Rescue.Way.allCases.count)))
     func aRescueAfterAnyHistoryHasWhatWasAcknowledged(seed: UInt64) async throws {
         try await Self.runHistory(seed: seed, oldProgram: seed.isMultiple(of: 3) ? DecreeExecutable.released : nil)
     }

@@ -1,6 +1,6 @@
-import Processes
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 import Testing
 
 extension ClusterTests {

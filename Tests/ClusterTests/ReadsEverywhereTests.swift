@@ -1,13 +1,12 @@
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 import Testing
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(5))) func applySwitchesReadLeasesOnAndOffWithoutARestart() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let far = cluster.nodes[2]
             // A restart would close this connection.
             let connection = try RESPClient(far.client, seconds: 20)
@@ -44,8 +43,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(5))) func holdersOfReadLeasesAnswerAloneAndMayDie() async throws {
         try await withCluster(try Cluster(settings: "reads: everywhere\n")) { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             cluster.expectHolders(2, 2)
             cluster.expectLocalReads()
             cluster.kill([cluster.nodes[2]])
@@ -63,7 +61,7 @@ extension ClusterTests {
         let directory = NSTemporaryDirectory() + "decree-demo-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: directory) }
-        let (port, file) = (firstOfFreePorts(count: 203), directory + "/cluster.yaml")
+        let (port, file) = (Int(FreePorts.pick(203)[0]), directory + "/cluster.yaml")
         let far = SocketAddress(host: "127.0.0.1", port: UInt16(port + 2))
         func write() -> Bool { (try? RESPClient.ask(far, ["SET", "a", "1"], seconds: 20)) == .ok }
         func run(_ options: [String], _ body: () throws -> Void) throws {

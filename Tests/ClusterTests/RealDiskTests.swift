@@ -1,6 +1,6 @@
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 import Testing
 
 extension ClusterTests {
@@ -13,8 +13,7 @@ extension ClusterTests {
             try await withCluster(try Cluster(nodeCount: 1, shards: Self.shard, settings: "limits: { disk-reserve: 4MiB }")) { cluster in
                 defer { _ = try? runShell("umount --lazy dc1", in: cluster.directory) }
                 try runShell("mkdir -p dc1; mount -t tmpfs -o size=48m,nr_inodes=200 tmpfs dc1", in: cluster.directory)
-                try cluster.startAll()
-                guard cluster.waitUntilServing() else { return }
+                try cluster.startServing(seconds: 30)
                 cluster.insist("SET", "a", "1")
                 cluster.expect(Deadline(30).wait { access(cluster.directory + "/dc1/RESERVE", F_OK) == 0 }, "there is no reserve")
                 try body(cluster, cluster.nodes[0])

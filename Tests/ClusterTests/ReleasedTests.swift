@@ -1,6 +1,6 @@
-import Processes
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 import Testing
 
 extension ClusterTests {
@@ -15,8 +15,7 @@ extension ClusterTests {
                     let (ending, output) = try Program.run([DecreeExecutable.path, "verify", cluster.data(of: node)])
                     cluster.expect(ending == .exited(0), "verify of \(node.name): \(ending) \(output)")
                 }
-                try cluster.startAll()
-                guard cluster.waitUntilServing(seconds: 60) else { return }
+                try cluster.startServing()
                 try Self.expectContents(of: released, cluster)
                 try cluster.expectIntegrity()
             }
@@ -34,8 +33,7 @@ extension ClusterTests {
                         [DecreeExecutable.path, "restore", "--from", "\(cluster.directory)/\(backup)"] + options)
                     cluster.expect(ending == .exited(0), "restore for \(node.name): \(ending) \(output)")
                 }
-                try cluster.startAll()
-                guard cluster.waitUntilServing(seconds: 60) else { return }
+                try cluster.startServing()
                 try Self.expectContents(of: released, cluster)
             }
         }
@@ -51,8 +49,7 @@ extension ClusterTests {
                 }
             }
             try await withCluster { cluster in
-                try cluster.startAll()
-                guard cluster.waitUntilServing(seconds: 60) else { return }
+                try cluster.startServing()
                 let node = cluster.nodes[0]
                 guard case .array(let settings) = try RESPClient.ask(node.client, ["CONFIG", "GET", "*"]) else {
                     return cluster.fail("CONFIG GET fails")
@@ -84,8 +81,7 @@ extension ClusterTests {
             try await withCluster { cluster in
                 // Some names are those of its shards, or appear only after a split.
                 try released.unpack("stopped", for: cluster)
-                try cluster.startAll()
-                guard cluster.waitUntilServing(seconds: 60) else { return }
+                try cluster.startServing()
                 for (kind, names) in try released.offers().sorted(by: { $0.key < $1.key }) {
                     var lost = Set(names)
                     // Some fields appear only once every group has a leader.

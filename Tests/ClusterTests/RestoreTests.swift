@@ -1,13 +1,12 @@
-import Processes
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 import Testing
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(2))) func halfARestoreStartsNoNodeAndIsBegunAnew() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             cluster.expect(try RESPClient.ask(cluster.nodes[0].client, ["SET", "a:kept", "value"]) == .ok, "the write failed")
             let backup = cluster.directory + "/backup"
             let take = [DecreeExecutable.path, "backup", "--endpoint", "\(cluster.nodes[0].client)", "--out", backup]
@@ -36,8 +35,7 @@ extension ClusterTests {
                 let again = try Program.run(restore(node))
                 cluster.expect(again.ending == .exited(78), "it is restored over: \(again)")
             }
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             cluster.expect(try RESPClient.ask(cluster.nodes[2].client, ["GET", "a:kept"]).text == "value", "the value is gone")
         }
     }

@@ -1,5 +1,5 @@
+import DecreeProcesses
 import Foundation
-import Processes
 import Testing
 
 /// The rows of the table of questions in the manual.
@@ -12,7 +12,7 @@ private func questions() throws -> [(question: String, query: String)] {
 
 extension ClusterTests {
     /// Beyond ten shards the views are copies.
-    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"), arguments: [0, 10])
+    @Test(.timeLimit(.minutes(3)), arguments: [0, 10])
     func theQuestionsOfTheManualAreAnsweredOnALiveNode(furtherShards: Int) async throws {
         let shards =
             ["  low: { keys: \"..p\" }", "  high: { keys: \"p..z\" }"] + (0..<furtherShards).map { "  z\($0): { keys: \"z\($0)*\" }" }

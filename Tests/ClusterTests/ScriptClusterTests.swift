@@ -1,13 +1,13 @@
-import Processes
-import RESP
+import DecreeProcesses
+import DecreeRESP
+import DecreeRESPWriter
 import Testing
 
 extension ClusterTests {
     /// Each node is back before the others miss its streams.
     @Test(.timeLimit(.minutes(3))) func loadedScriptsSurviveARollingRestart() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing() else { return }
+            try cluster.startServing(seconds: 30)
             let hash = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
             let client = try RESPClient(cluster.nodes[0].client, seconds: 10)
             try client.send([["SCRIPT", "LOAD", "return 1"], ["EVALSHA", hash, "1", "a"]])

@@ -1,11 +1,10 @@
-import RESP
+import DecreeRESP
 import Testing
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(2))) func aScriptThatReadsPendingEntriesCountsDeliveries() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  shard1: { keys: \"*\" }")) { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let node = cluster.nodes[0].client
             _ = try RESPClient.ask(node, ["XADD", "a", "1-1", "f", "v"])
             _ = try RESPClient.ask(node, ["XGROUP", "CREATE", "a", "g", "0"])

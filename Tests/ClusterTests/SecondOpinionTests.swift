@@ -1,7 +1,7 @@
-import Fuzzing
-import Processes
+import DecreeFuzzing
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 import Testing
 
 extension ClusterTests {

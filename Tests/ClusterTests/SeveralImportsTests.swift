@@ -1,6 +1,7 @@
+import DecreeProcesses
+import DecreeRESP
+import DecreeRESPWriter
 import Foundation
-import Processes
-import RESP
 import Testing
 
 /// Two servers of Redis beside a cluster. As a Redis Cluster, the first has the hash tag `{b}`, and the second has `{a}`.

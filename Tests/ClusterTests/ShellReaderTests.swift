@@ -1,6 +1,6 @@
-import Processes
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 import Testing
 
 extension ClusterTests {
@@ -8,13 +8,11 @@ extension ClusterTests {
     /// It must never believe so while the node runs. If the node lost its locks, writes acknowledged after that would be lost at the next
     /// crash.
     @Test(
-        "loses nothing to sqlite3 shells that come and go, followed by kill -9 of all", .timeLimit(.minutes(5)),
-        .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+        "loses nothing to sqlite3 shells that come and go, followed by kill -9 of all", .timeLimit(.minutes(5)))
     func shellReaders() async throws {
         let sqlite = try #require(Program.path(of: "sqlite3"))
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let load = Load(cluster, clientsPerNode: 2, seed: 5)
             var visits = 0
             for _ in 0..<3 {
@@ -34,13 +32,11 @@ extension ClusterTests {
 
     /// An open transaction of another program blocks one replica. The node's log names the program, and the rest of the group continues.
     @Test(
-        "names the sqlite3 shell that is in the way of a replica, and goes on when it has left", .timeLimit(.minutes(3)),
-        .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+        "names the sqlite3 shell that is in the way of a replica, and goes on when it has left", .timeLimit(.minutes(3)))
     func shellsAreNamed() async throws {
         let sqlite = try #require(Program.path(of: "sqlite3"))
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let (client, node) = (cluster.nodes[0].client, cluster.nodes[2])
             let ledger = try #require(cluster.databases(of: node).first { $0.contains("/shard1/ledger") })
             let table = try #require(cluster.databases(of: node).first { $0.contains("/shard1/table") })

@@ -1,6 +1,6 @@
-import Processes
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 import Testing
 
 extension ClusterTests {
@@ -24,8 +24,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(2))) func aReplicaThatLostItsDirectoryIsNoMemberAndTheOthersGoOn() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let (wiped, others) = (cluster.nodes[2], Array(cluster.nodes.dropLast()))
             _ = try RESPClient.ask(others[0].client, ["SET", "a:kept", "value"])
             cluster.kill([wiped])
@@ -52,8 +51,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(2))) func aTableThatIsGoneIsMadeAgainAndTheLogSaysSo() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let node = cluster.nodes[2]
             // Waits until the ledgers record a chosen slot. Before that, an empty table is correct, so a missing one would not be reported.
             let knows = Deadline(30).wait {
@@ -74,8 +72,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(2))) func aSecondProcessOnTheSameDirectoryIsRefused() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             // The same node and directory, but other addresses: only the directory is in use.
             let other = try Cluster()
             defer { _ = other.close() }
@@ -119,8 +116,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(2))) func aDirectoryOfAnotherNodeIsRefused() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             cluster.kill(cluster.nodes)
             try expectOneLine(of: cluster.command(cluster.nodes[1], data: cluster.data(of: cluster.nodes[0])), containing: "dc1", cluster)
             try cluster.startAll()

@@ -1,5 +1,6 @@
-import Processes
-import RESP
+import DecreeProcesses
+import DecreeRESP
+import DecreeRESPWriter
 import Testing
 
 extension ClusterTests {

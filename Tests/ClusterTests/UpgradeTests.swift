@@ -1,7 +1,7 @@
-import Fuzzing
-import Processes
+import DecreeFuzzing
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 import Testing
 
 extension ClusterTests {
@@ -14,8 +14,7 @@ extension ClusterTests {
         print("upgrade: DECREE_SEED=\(seed)")
         try await withCluster(try Cluster(nodeCount: 5, shards: RollingUpgrade.shards)) { cluster in
             for node in cluster.nodes { cluster.use(old, for: node) }
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             try RollingUpgrade(cluster, seed: seed).run()
             try Self.expectRefusal(by: old, cluster)
         }
@@ -27,8 +26,7 @@ extension ClusterTests {
     func upgradeOfTheLastNodeComesBeforeItsRecovery() async throws {
         try await withCluster { cluster in
             for node in cluster.nodes { cluster.use(DecreeExecutable.released, for: node) }
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let (last, endpoint) = (cluster.nodes[2], ["--endpoint", "\(cluster.nodes[2].client)"])
             cluster.insist("SET", "a:kept", "1", at: 2)
             let hasWrite = Deadline(30).wait {

@@ -1,13 +1,12 @@
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 import Testing
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(3))) func keysWithoutAShardGetOneWithTheLibraries() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             cluster.insist("FUNCTION", "LOAD", "#!lua name=own\nredis.register_function('one', function() return 1 end)")
             let shards = Cluster.usualShards + "\n  digits: { keys: \"0..:\" }"
             try cluster.apply(shards: shards)
@@ -48,8 +47,7 @@ extension ClusterTests {
     @Test(.timeLimit(.minutes(3))) func balanceCarriesOutItsAdvice() async throws {
         let shards = "  # all at first\n" + ["a", "b", "c"].map { "  s\($0): { keys: \"\($0)*\", leader: dc1 }" }.joined(separator: "\n")
         try await withCluster(try Cluster(shards: shards)) { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let balance = ["balance", "--config", cluster.configuration, "--apply"]
             try cluster.decree(balance)
             let isSpread = Deadline(30).wait { Set(["sa", "sb", "sc"].compactMap(cluster.leader)).count == 3 }

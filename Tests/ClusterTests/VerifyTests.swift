@@ -1,4 +1,4 @@
-import Processes
+import DecreeProcesses
 import Foundation
 import Testing
 
@@ -18,7 +18,7 @@ extension ClusterTests {
 
             let mount = "mount --bind '\(data)' '\(data)' && mount -o remount,bind,ro '\(data)'"
             guard (try? Program.run(["unshare", "-m", "sh", "-c", mount]))?.ending == .exited(0) else {
-                return print("no disk can be made read-only here: that is not tried")
+                return print("skipped in part: no disk can be made read-only here: that is not tried")
             }
             let check = "\(mount) && exec '\(DecreeExecutable.path)' verify '\(data)'"
             let reading = try Program.run(["unshare", "-m", "sh", "-c", check])

@@ -1,15 +1,13 @@
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 import Synchronization
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(5)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func backupsUnderTransfersAcrossShardsHaveWholeTransactions() async throws {
+    @Test(.timeLimit(.minutes(5))) func backupsUnderTransfersAcrossShardsHaveWholeTransactions() async throws {
         try await withCluster(try Cluster(shards: Bank.shards)) { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let bank = Bank()
             let clients = (0..<Bank.clientCount).map { number in
                 let address = cluster.nodes[number % 3].client
@@ -46,8 +44,7 @@ extension ClusterTests {
             }
             try FileManager.default.removeItem(atPath: cluster.configuration)
             try FileManager.default.copyItem(atPath: cluster.data(of: cluster.nodes[0]) + "/cluster.yaml", toPath: cluster.configuration)
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             try expectSaved("the restored cluster")
 
             try cluster.succeed("export", "--from", backup, "--out", cluster.directory + "/dump.rdb")
@@ -60,8 +57,7 @@ extension ClusterTests {
 
     @Test(.timeLimit(.minutes(3))) func aBackupOfSeveralShardsNeedsLeadersUnlessItIsToldOtherwise() async throws {
         try await withCluster { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             cluster.kill(Array(cluster.nodes.dropLast()))
             let backup = cluster.directory + "/backup"
             let words = [DecreeExecutable.path, "backup", "--endpoint", "\(cluster.nodes[2].client)", "--out", backup]

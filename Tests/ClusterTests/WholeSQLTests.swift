@@ -1,11 +1,10 @@
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 import Testing
 
 extension ClusterTests {
-    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func sqlShowsAWriteThatHasJustBeenAcknowledged() async throws {
+    @Test(.timeLimit(.minutes(3))) func sqlShowsAWriteThatHasJustBeenAcknowledged() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             let data = cluster.data(of: cluster.nodes[0])
             try cluster.startAll()
@@ -19,8 +18,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func sqlShowsNoKeyThatAFlushHasTakenFromClients() async throws {
+    @Test(.timeLimit(.minutes(3))) func sqlShowsNoKeyThatAFlushHasTakenFromClients() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
             try cluster.startAll()
             cluster.insist("SET", "first", "1")
@@ -35,8 +33,7 @@ extension ClusterTests {
         }
     }
 
-    @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
-    func sqlAnswersFromAllShardsOrFails() async throws {
+    @Test(.timeLimit(.minutes(3))) func sqlAnswersFromAllShardsOrFails() async throws {
         let names = "abcdefghijk".map(String.init)
         let shards = names.map { "  \($0): { keys: \"\($0)*\" }" }.joined(separator: "\n")
         try await withCluster(try Cluster(nodeCount: 1, shards: shards)) { cluster in

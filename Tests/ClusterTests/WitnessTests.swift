@@ -1,13 +1,12 @@
-import Processes
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 import Testing
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(5))) func aWitnessBreaksTiesAndSwapsRolesWithAFullReplica() async throws {
         try await withCluster(try Cluster(shards: "  all: { keys: '*', witnesses: [dc3] }")) { cluster in
-            try cluster.startAll()
-            guard cluster.waitUntilServing(seconds: 60) else { return }
+            try cluster.startServing()
             let (first, second, third) = (cluster.nodes[0], cluster.nodes[1], cluster.nodes[2])
             try cluster.expectNews(of: "news", at: third, from: first)
 

@@ -1,6 +1,6 @@
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 import Testing
 
 extension ClusterTests {
@@ -29,7 +29,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3)), .enabled(if: Program.path(of: "sqlite3") != nil, "no sqlite3 shell"))
+        @Test(.timeLimit(.minutes(3)))
         func aGenerationOfTheFutureHidesNoLaterOne() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"*\" }")) { cluster in
                 try cluster.startAhead()

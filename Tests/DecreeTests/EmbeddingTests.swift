@@ -22,13 +22,13 @@ import Testing
         try FileManager.default.removeItem(atPath: directory)
     }
 
-    /// Ports below those that the system gives to clients. Another program may have them, so several are tried.
+    /// Ports between those of the cluster tests and the system's own. Another program may have them, so several are tried.
     private func open() async throws -> DecreeNode {
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         var attempts = 0
         while true {
             attempts += 1
-            let port = Int.random(in: 10_000..<29_000)
+            let port = Int.random(in: 30_000..<32_000)
             let text = """
                 cluster: embedded
                 nodes: { here: { datacenter: D, peer: 127.0.0.1:\(port), client: 127.0.0.1:\(port + 1) } }

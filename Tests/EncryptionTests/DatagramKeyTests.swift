@@ -1,6 +1,6 @@
-import Encryption
+import DecreeEncryption
+import DecreeRandomness
 import NIOCore
-import Randomness
 import Testing
 
 @Suite struct DatagramKeyTests {

@@ -1,4 +1,4 @@
-import Explorer
+import DecreeExplorer
 import Testing
 
 @Suite("Everything that can happen to a small group")

@@ -1,5 +1,5 @@
-import FaultVFS
-import SQLite
+import DecreeFaultVFS
+import DecreeSQLite
 import Testing
 
 @Suite("A copy of a disk as a loss of power would leave it")

@@ -1,6 +1,6 @@
-import FaultVFS
-import Randomness
-import SQLite
+import DecreeFaultVFS
+import DecreeRandomness
+import DecreeSQLite
 
 /// A database that commits random rows and crashes. After each crash its contents are compared with the acknowledged commits.
 struct CrashingDatabase {

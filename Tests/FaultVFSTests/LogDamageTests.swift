@@ -1,7 +1,8 @@
-import FaultVFS
-import Randomness
-import SQLite
-import Storage
+import DecreeFaultVFS
+import DecreeRandomness
+import DecreeSQLite
+import DecreeStorage
+import DecreeStorageFixtures
 import Testing
 
 /// Flips one bit of a write-ahead log while the process is down.
@@ -36,7 +37,7 @@ import Testing
             var run = try killedRun(script)
             #expect(run.machine.disk.flip(bit: offset % 8, ofByte: offset, in: Self.ledgerLog))
             do throws(StorageError) {
-                _ = try run.open(Reports())
+                _ = try run.open(Recorder())
                 run.machine.disk.kill()
                 let violation = run.violation(lost: 1)
                 #expect(violation == nil, "byte \(offset) of \(length)")

@@ -1,7 +1,6 @@
-import FaultVFS
-import Randomness
-import Simulator
-import Storage
+import DecreeFaultVFS
+import DecreeRandomness
+import DecreeStorage
 import Synchronization
 
 /// Makes the names of the SQLite file systems unique, because tests run in parallel.

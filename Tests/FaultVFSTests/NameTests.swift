@@ -1,5 +1,5 @@
-import FaultVFS
-import Randomness
+import DecreeFaultVFS
+import DecreeRandomness
 import Testing
 
 @Suite struct NameTests {

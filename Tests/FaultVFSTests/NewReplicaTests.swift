@@ -1,6 +1,7 @@
-import FaultVFS
-import Paxos
-import Storage
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeStorage
+import DecreeStorageFixtures
 import Synchronization
 import Testing
 
@@ -11,7 +12,7 @@ import Testing
             cluster: "demo", nodeName: "dc1", node: NodeID(rawValue: 1), shardName: "shard1", shard: ShardID(rawValue: 7))
         return try ReplicaDirectory(nodeDirectory: "/node", owner: owner).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
-            handlers: Reports().handlers, medium: machine.medium, random: { 0xABC })
+            handlers: Recorder().handlers, medium: machine.medium, random: { 0xABC })
     }
 
     /// Two for the directories, four for the ledger, and three for the table.

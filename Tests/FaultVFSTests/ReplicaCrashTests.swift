@@ -1,7 +1,6 @@
-import FaultVFS
-import Paxos
-import Randomness
-import Storage
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeRandomness
 import Testing
 
 @Suite struct ReplicaCrashTests {

@@ -1,7 +1,8 @@
-import FaultVFS
-import Paxos
-import Replica
-import Storage
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeReplica
+import DecreeStorage
+import DecreeStorageFixtures
 import Testing
 
 @Suite struct ReplicaFaultTests {
@@ -68,7 +69,7 @@ import Testing
             try run.machine.kill()
             let stopping = Nth(second)
             run.machine.disk.watch { $0.action.changesDisk && stopping.isReached() ? .powerLoss : nil }
-            _ = try? run.open(Reports())
+            _ = try? run.open(Recorder())
             run.machine.disk.watch(nil)
             try run.machine.crash(seed: UInt64(second))
             try expectSound(&run, "sync \(sync), then operation \(second)")
@@ -94,7 +95,7 @@ import Testing
             _ = run.play()
             run.machine.disk.watch(nil)
             try run.machine.crash(seed: UInt64(second))
-            let reports = Reports()
+            let reports = Recorder()
             _ = try run.open(reports)
             #expect(reports.seen.notices.isEmpty, "sync \(sync), then operation \(second)")
             try run.machine.kill()
@@ -133,7 +134,7 @@ import Testing
         let place = contents.indices.first { contents[$0...].starts(with: wanted) }
         let offset = try #require(place)
         #expect(run.machine.disk.flip(bit: 3, ofByte: offset, in: ReplicaRun.ledgerPath))
-        let reports = Reports()
+        let reports = Recorder()
         let replica = try run.open(reports)
         replica.ledger.read(LedgerRead(token: 1, from: Slot(1), through: Slot(9), byteLimit: .max))
         #expect(reports.seen.entries.map(\.count) == [2])

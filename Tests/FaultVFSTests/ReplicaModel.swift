@@ -1,9 +1,9 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Storage
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeStorageFixtures
 
 /// A sequence of writes to a replica and entries for its table, with the state that must be found after any number of the writes.
 struct ReplicaScript {

@@ -1,104 +1,10 @@
-import Commands
-import FaultVFS
-import Paxos
-import Replica
-import ShardState
-import Storage
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Synchronization
-
-/// An executor that runs work at once. During `hold` it collects work, and runs it in order afterwards. Delayed work runs on request.
-final class InlineExecutor: StorageExecutor {
-    private let delayed = Mutex<[@Sendable () -> Void]>([])
-    /// The collected work; nil if work runs at once.
-    private let held = Mutex<[@Sendable () -> Void]?>(nil)
-
-    func enqueue(_ work: @escaping @Sendable () -> Void) {
-        let isHeld = held.withLock { held in
-            held?.append(work)
-            return held != nil
-        }
-        if !isHeld { work() }
-    }
-
-    /// Collects work while `body` runs, as if the thread were busy.
-    func hold<Result: ~Copyable>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
-        held.withLock { $0 = [] }
-        defer {
-            let works = held.withLock { held in
-                defer { held = nil }
-                return held ?? []
-            }
-            for work in works { work() }
-        }
-        return try body()
-    }
-
-    func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {
-        delayed.withLock { $0.append(work) }
-    }
-
-    func runDelayed() {
-        let due = delayed.withLock { delayed in
-            defer { delayed = [] }
-            return delayed
-        }
-        for work in due { work() }
-    }
-}
-
-/// Everything that a replica's stores have reported since they were opened.
-final class Reports: Sendable {
-    struct Seen: Sendable {
-        var receipts: [UInt64] = []
-        var entries: [[SlottedEntry]] = []
-        var outcomes: [Outcome] = []
-        var failures: [StorageError] = []
-        var notices: [String] = []
-        var stalls: [StorageStall] = []
-        var room: [Bool] = []
-        var offers: [SnapshotOffer?] = []
-        var shortages: [DiskShortage] = []
-        var refusals: [String] = []
-        var appliedUpTo = Slot.none
-        var durableUpTo = Slot.none
-    }
-
-    private let state = Mutex(Seen())
-
-    var seen: Seen { state.withLock { $0 } }
-
-    var handlers: StorageHandlers {
-        StorageHandlers(
-            completed: { event in
-                self.state.withLock { seen in
-                    switch event {
-                    case .ledgerCommitted(let receipt): seen.receipts.append(receipt.upTo)
-                    case .ledgerEntries(_, let rows): seen.entries.append(rows.entries)
-                    case .roomChanged(let hasRoom): seen.room.append(hasRoom)
-                    case .applied(let slot, _): seen.appliedUpTo = slot
-                    case .tableDurable(let slot): seen.durableUpTo = slot
-                    case .snapshotOffered(let offer): seen.offers.append(offer)
-                    case .snapshotLacksRoom(let shortage): seen.shortages.append(shortage)
-                    case .snapshotRefused(_, let reason): seen.refusals.append(reason)
-                    case .readsDropped, .expiry, .hashed, .rowsHashed, .snapshotSealed, .snapshotRead, .snapshotStored,
-                        .snapshotInstalled, .jobDone, .longAnswer, .answeredLate, .wantsStep, .parts:
-                        break
-                    case .answers(let answers): seen.outcomes += answers
-                    }
-                }
-            }, failed: { failure in self.state.withLock { $0.failures.append(failure) } },
-            stalled: { stall in self.state.withLock { $0.stalls.append(stall) } },
-            noticed: { notice in self.state.withLock { $0.notices.append(notice) } })
-    }
-}
-
-extension OpenReplica {
-    func close() {
-        ledger.close()
-        table.close()
-        snapshots.close()
-    }
-}
 
 /// Plays a script on a machine over several restarts, and tracks which writes were acknowledged.
 struct ReplicaRun {
@@ -136,7 +42,7 @@ struct ReplicaRun {
         return StorageMedium(vfs: machine.medium.vfs, fileSystem: machine.medium.fileSystem, limits: limits)
     }
 
-    func open(_ reports: Reports) throws(StorageError) -> OpenReplica {
+    func open(_ reports: Recorder) throws(StorageError) -> OpenReplica {
         do throws(DiskError) {
             if !machine.vfs.process.isAlive { try machine.boot() }
         } catch {
@@ -154,7 +60,7 @@ struct ReplicaRun {
     /// Continues the script to its end or to the first failure: an error when opening, or the first failure that the stores report. If
     /// `closing` is false, the process is killed at the end, after `last`.
     mutating func play(closing: Bool = true, last: (StorageMedium) -> Void = { _ in }) -> StorageError? {
-        var reports = Reports()
+        var reports = Recorder()
         isStalled = false
         do throws(StorageError) {
             var replica = try open(reports)
@@ -172,7 +78,7 @@ struct ReplicaRun {
                     // An earlier process may have applied some of the entries before it ended.
                     let rest = entries.filter { $0.slot > appliedUpTo }
                     replica.table.apply(rest)
-                    waitForRoom { rest.isEmpty || reports.seen.appliedUpTo == rest.last?.slot }
+                    waitForRoom { rest.isEmpty || reports.seen.appliedUpTo.last == rest.last?.slot }
                     appliedUpTo = max(appliedUpTo, entries.last?.slot ?? .none)
                 case .commitTable: runDelayed()
                 case .compact:
@@ -181,7 +87,7 @@ struct ReplicaRun {
                 case .restart:
                     replica.close()
                     if isTableDurable { durableUpTo = max(durableUpTo, appliedUpTo) }
-                    reports = Reports()
+                    reports = Recorder()
                     replica = try open(reports)
                     appliedUpTo = replica.appliedUpTo
                 }
@@ -226,7 +132,7 @@ struct ReplicaRun {
     }
 
     /// Checks that a store does nothing and answers nothing after it has failed.
-    private func checkSilence(_ replica: OpenReplica, _ reports: Reports, _ failure: StorageError) throws(StorageError) {
+    private func checkSilence(_ replica: OpenReplica, _ reports: Recorder, _ failure: StorageError) throws(StorageError) {
         guard failure.description.contains("ledger.sqlite") else { return }
         let before = reports.seen.receipts
         replica.ledger.commit(LedgerWrite(number: 1_000_000, promise: Ballot(round: 1_000_000, node: NodeID(rawValue: 1))))
@@ -238,7 +144,7 @@ struct ReplicaRun {
     /// Opens the replica again and checks it. Returns the first violated property, or nil if all hold. The newest `lost` acknowledged
     /// writes may be missing. Afterwards the process is killed, because closing would tidy up the files.
     mutating func violation(lost: Int = 0) -> String? {
-        let reports = Reports()
+        let reports = Recorder()
         do throws(StorageError) {
             let replica = try open(reports)
             defer {
@@ -252,7 +158,7 @@ struct ReplicaRun {
         }
     }
 
-    private mutating func ledgerViolation(_ replica: OpenReplica, _ reports: Reports, _ lost: Int) -> String? {
+    private mutating func ledgerViolation(_ replica: OpenReplica, _ reports: Recorder, _ lost: Int) -> String? {
         let compacted = replica.state.compactedUpTo
         guard compacted >= compactedUpTo, compacted <= givenUpTo else {
             return "the log begins behind \(compacted): it has begun behind \(compactedUpTo), and \(givenUpTo) is all that may go"
@@ -281,13 +187,13 @@ struct ReplicaRun {
         return nil
     }
 
-    private func tableViolation(_ replica: OpenReplica, _ reports: Reports) throws(StorageError) -> String? {
+    private func tableViolation(_ replica: OpenReplica, _ reports: Recorder) throws(StorageError) -> String? {
         let queries = [Query.count] + script.keys.map { Query.get(key: $0) }
         replica.table.read(queries)
         do {
             let reference = try script.ledgers[acknowledged].reference(through: replica.appliedUpTo)
             let expected = try queries.map { try reference.answer($0) }
-            return reports.seen.outcomes == expected ? nil : "the table is not the reference's at slot \(replica.appliedUpTo)"
+            return reports.seen.answers == expected ? nil : "the table is not the reference's at slot \(replica.appliedUpTo)"
         } catch {
             return "\(error)"
         }

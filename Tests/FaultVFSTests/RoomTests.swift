@@ -1,11 +1,11 @@
-import Commands
-import FaultVFS
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Simulator
-import Storage
+import DecreeCommands
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Testing
 
 /// A disk that fills up under a ledger. The process must not end, nothing may be lost, and writes must continue once there is space.
@@ -13,7 +13,7 @@ import Testing
     private static let reserveBytes = 100_000
     private let machine: Machine
     private let executor = InlineExecutor()
-    private let reports = Reports()
+    private let reports = Recorder()
 
     init() throws { machine = try Machine(seed: 1) }
 
@@ -142,11 +142,11 @@ import Testing
         setFree(1_000_000)
         executor.runDelayed()
         apply(through: 10, bytes: 1000, replica)
-        #expect(reports.seen.durableUpTo == .none)
+        #expect(reports.seen.durableUpTo.last ?? Slot.none == .none)
         setFree(99_000)
         executor.runDelayed()
         #expect(reports.seen.room == [false])
-        #expect(reports.seen.durableUpTo == Slot(10))
+        #expect(reports.seen.durableUpTo.last ?? Slot.none == Slot(10))
         #expect(reserve == Self.reserveBytes)
         replica.close()
     }
@@ -160,7 +160,7 @@ import Testing
         executor.runDelayed()
         setFree(10_000)
         executor.runDelayed()
-        #expect(reports.seen.durableUpTo == Slot(5))
+        #expect(reports.seen.durableUpTo.last ?? Slot.none == Slot(5))
         #expect(reserve == 0)
         #expect(reports.seen.stalls == [])
         replica.close()
@@ -189,12 +189,12 @@ import Testing
         setFree(0)
         for _ in 1...20 { executor.runDelayed() }
         #expect(reports.seen.room == [false])
-        #expect(reports.seen.durableUpTo == .none)
+        #expect(reports.seen.durableUpTo.last ?? Slot.none == .none)
         // Not enough to report that there is space again. But enough for all missing pages, including the first ones of a new table.
         setFree(180_000)
         for _ in 1...4 { executor.runDelayed() }
         #expect(reports.seen.room == [false])
-        #expect(reports.seen.durableUpTo == Slot(5))
+        #expect(reports.seen.durableUpTo.last ?? Slot.none == Slot(5))
         replica.close()
     }
 

@@ -1,5 +1,6 @@
-import FaultVFS
-import SQLite
+import DecreeFaultVFS
+import DecreeSQLite
+import DecreeStorageFixtures
 import Testing
 
 @Suite struct SQLiteTests {

@@ -1,11 +1,11 @@
-import Commands
-import FaultVFS
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Simulator
-import Storage
+import DecreeCommands
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Testing
 
 @Suite("Snapshots never take the room of clients' writes")
@@ -15,7 +15,7 @@ struct SnapshotRoomTests {
     private let executor = InlineExecutor()
     /// While it is held, a copy waits for its last batch.
     private let tableExecutor = InlineExecutor()
-    private let reports = Reports()
+    private let reports = Recorder()
     private let registry = SnapshotRegistry()
 
     init() throws { machine = try Machine(seed: 1) }

@@ -1,10 +1,10 @@
-import Commands
+import DecreeCommands
+import DecreeRESP
+import DecreeReplica
+import DecreeRouting
+import DecreeShardState
 import NIOCore
 import NIOEmbedded
-import RESP
-import Replica
-import Routing
-import ShardState
 import Testing
 
 /// Commands that wait until there is something to take.

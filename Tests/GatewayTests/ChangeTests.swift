@@ -1,11 +1,11 @@
-import Commands
-import Gateway
+import DecreeCommands
+import DecreeGateway
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
 import NIOCore
 import NIOEmbedded
-import Replica
-import Routing
-import Rows
-import ShardState
 import Testing
 
 /// What clients are told of changed keys.

@@ -1,4 +1,4 @@
-import Gateway
+import DecreeGateway
 import Testing
 
 /// When a client's requests are taken, and when its connection is read from and closed.

@@ -1,9 +1,9 @@
-import Gateway
+import DecreeGateway
+import DecreePaxos
+import DecreeRouting
+import DecreeSharding
 import NIOCore
 import NIOEmbedded
-import Paxos
-import Routing
-import Sharding
 import Testing
 
 @Suite("A node for clients of Redis Cluster") struct ClusterModeTests {

@@ -1,4 +1,4 @@
-import Gateway
+import DecreeGateway
 import Testing
 
 /// A parsed RESP2 reply.

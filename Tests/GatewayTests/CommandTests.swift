@@ -1,10 +1,10 @@
-import Commands
-import Gateway
+import DecreeCommands
+import DecreeGateway
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeShardState
 import NIOEmbedded
-import Paxos
-import Replica
-import Routing
-import ShardState
 import Testing
 
 let noDatabase = "-ERR DB index is out of range: there are databases 0 to 15\r\n"

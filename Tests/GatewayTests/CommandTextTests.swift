@@ -1,8 +1,8 @@
-import Commands
-import Fuzzing
-import RDB
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeFuzzing
+import DecreeRDB
+import DecreeRows
+import DecreeShardState
 import Testing
 
 private func wordsOf(_ line: String) -> [Bytes] { line.split(separator: " ").map { Bytes($0.utf8) } }

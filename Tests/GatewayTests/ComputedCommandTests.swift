@@ -1,9 +1,9 @@
-import Commands
-import Gateway
-import Replica
-import Routing
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeGateway
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// As Redis 7 answers.

@@ -1,6 +1,6 @@
-import Gateway
-import Rows
-import ShardState
+import DecreeGateway
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// `SELECT`, and what depends on it.

@@ -1,4 +1,4 @@
-import Gateway
+import DecreeGateway
 import Glibc
 import NIOCore
 import NIOPosix

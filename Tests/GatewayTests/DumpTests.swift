@@ -1,10 +1,10 @@
-import Commands
-import Randomness
-import Replica
-import Routing
-import Rows
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreeRandomness
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import Testing
 
 /// What a Redis 7 has dumped: text, numbers of one, two and four bytes, and compressed text.

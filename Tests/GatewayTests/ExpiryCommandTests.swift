@@ -1,7 +1,7 @@
-import Gateway
+import DecreeGateway
+import DecreeReplica
+import DecreeShardState
 import NIOEmbedded
-import Replica
-import ShardState
 import Testing
 
 /// As Redis 7 answers.

@@ -1,10 +1,10 @@
+import DecreeGateway
+import DecreeLoops
+import DecreePaxos
+import DecreeSharding
 import Foundation
-import Gateway
-import Loops
 import NIOCore
 import NIOPosix
-import Paxos
-import Sharding
 import Synchronization
 import Testing
 

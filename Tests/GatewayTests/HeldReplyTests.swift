@@ -1,4 +1,4 @@
-import Gateway
+import DecreeGateway
 import NIOCore
 import NIOEmbedded
 import Testing

@@ -1,7 +1,7 @@
-import Gateway
+import DecreeGateway
+import DecreeReplica
 import NIOCore
 import NIOEmbedded
-import Replica
 import Testing
 
 /// Reads that need no request to the service obey the same rules as all others.

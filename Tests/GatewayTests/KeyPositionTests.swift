@@ -1,9 +1,9 @@
-import Commands
-import Hashing
-import Replica
-import Routing
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeHashing
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// The keys that are checked against a user's rights, which `COMMAND GETKEYS` returns, are the keys that the shards are asked for.

@@ -1,10 +1,10 @@
-import Commands
-import Gateway
+import DecreeCommands
+import DecreeGateway
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
 import NIOCore
 import NIOEmbedded
-import Routing
-import Rows
-import ShardState
 import Testing
 
 /// Commands of a transaction that concern no keys, while the pipeline goes on behind `EXEC`.

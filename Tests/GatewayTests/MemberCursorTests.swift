@@ -1,7 +1,7 @@
-import Commands
-import Hashing
-import RESP
-import Replica
+import DecreeCommands
+import DecreeHashing
+import DecreeRESP
+import DecreeReplica
 import Testing
 
 @Suite struct MemberCursorTests {

@@ -1,9 +1,9 @@
-import Gateway
+import DecreeGateway
+import DecreeRandomness
+import DecreeReplica
+import DecreeSharding
 import NIOCore
 import NIOEmbedded
-import Randomness
-import Replica
-import Sharding
 import Testing
 
 @Suite struct ParsingTests {

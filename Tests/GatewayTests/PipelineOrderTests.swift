@@ -1,11 +1,11 @@
-import Commands
-import Gateway
-import Hashing
+import DecreeCommands
+import DecreeGateway
+import DecreeHashing
+import DecreeReplica
+import DecreeRouting
+import DecreeShardState
 import NIOCore
 import NIOEmbedded
-import Replica
-import Routing
-import ShardState
 import Testing
 
 /// From feature level 3 on, a pipeline of any mix goes to its shard at once.

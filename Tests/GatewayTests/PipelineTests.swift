@@ -1,8 +1,8 @@
-import Gateway
+import DecreeGateway
+import DecreeReplica
+import DecreeSharding
 import NIOCore
 import NIOEmbedded
-import Replica
-import Sharding
 import Testing
 
 @Suite struct PipelineTests {

@@ -1,7 +1,7 @@
-import Gateway
-import Routing
-import Rows
-import ShardState
+import DecreeGateway
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// Requests of a transaction that change what its later requests mean.

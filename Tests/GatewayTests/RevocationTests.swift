@@ -1,10 +1,10 @@
-import Commands
-import Gateway
-import Hashing
+import DecreeCommands
+import DecreeGateway
+import DecreeHashing
+import DecreeReplica
+import DecreeRows
 import NIOCore
 import NIOEmbedded
-import Replica
-import Rows
 import Testing
 
 /// Rights that are taken away while a connection uses them.

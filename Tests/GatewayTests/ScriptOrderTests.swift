@@ -1,8 +1,8 @@
-import Commands
-import Gateway
-import Replica
-import Routing
-import ShardState
+import DecreeCommands
+import DecreeGateway
+import DecreeReplica
+import DecreeRouting
+import DecreeShardState
 import Testing
 
 /// What a script sees of all keys and of its user's rights.

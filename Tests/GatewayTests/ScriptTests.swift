@@ -1,15 +1,15 @@
-import Commands
-import Gateway
-import Hashing
+import DecreeCommands
+import DecreeGateway
+import DecreeHashing
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeScripting
+import DecreeShardState
+import DecreeSharding
 import NIOCore
 import NIOPosix
-import Paxos
-import Replica
-import Routing
-import Rows
-import Scripting
-import ShardState
-import Sharding
 import Synchronization
 import Testing
 

@@ -1,9 +1,9 @@
-import Commands
-import Paxos
-import Replica
-import Routing
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
 
 /// A service with keys and values in memory. It answers at once, or when the test tells it to, in the order that the test chooses.
 final class ScriptedService: CommandService, BriefTable {

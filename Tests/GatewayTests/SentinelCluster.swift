@@ -1,10 +1,10 @@
-import Gateway
-import Loops
+import DecreeGateway
+import DecreeLoops
+import DecreePaxos
+import DecreeShardState
+import DecreeSharding
 import NIOCore
 import NIOEmbedded
-import Paxos
-import ShardState
-import Sharding
 
 /// The gateways of several nodes on one clock. Node n has the ports 7000 + n and 7300 + n. The first and the last are in one datacenter.
 final class SentinelCluster {

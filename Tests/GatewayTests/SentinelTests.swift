@@ -1,8 +1,8 @@
-import Gateway
+import DecreeGateway
+import DecreeRandomness
+import DecreeShardState
 import NIOCore
 import NIOEmbedded
-import Randomness
-import ShardState
 import Testing
 
 @Suite("A node as a Sentinel") struct SentinelTests {

@@ -1,10 +1,10 @@
-import Gateway
-import Loops
+import DecreeGateway
+import DecreeLoops
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import NIOCore
 import NIOEmbedded
-import Rows
-import ShardState
-import Sharding
 import Synchronization
 import Testing
 

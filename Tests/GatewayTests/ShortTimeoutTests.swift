@@ -1,7 +1,7 @@
-import Commands
+import DecreeCommands
+import DecreeReplica
 import NIOCore
 import NIOEmbedded
-import Replica
 import Testing
 
 /// Blocking commands whose timeout ends before the leader has answered.

@@ -1,4 +1,4 @@
-import Gateway
+import DecreeGateway
 import Testing
 
 /// Requests at and beyond the limits, and short ones that stand for much.

@@ -1,8 +1,8 @@
-import Gateway
-import Measurements
+import DecreeGateway
+import DecreeMeasurements
+import DecreeReplica
 import NIOCore
 import NIOEmbedded
-import Replica
 import Testing
 
 /// One measurement serves the slow log and the histograms of `/metrics`.

@@ -1,9 +1,9 @@
-import Commands
-import Randomness
-import Replica
-import Routing
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRandomness
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// Commands in steps have the outcomes and leave the keys that they would if each took effect at its own slot, at once.

@@ -1,8 +1,8 @@
-import Commands
-import Replica
-import Routing
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreeReplica
+import DecreeRouting
+import DecreeShardState
+import DecreeSharding
 import Testing
 
 /// As Redis 7 answers.

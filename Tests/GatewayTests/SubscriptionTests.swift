@@ -1,5 +1,5 @@
-import Gateway
-import ShardState
+import DecreeGateway
+import DecreeShardState
 import Testing
 
 @Suite struct SubscriptionTests {

@@ -1,9 +1,10 @@
-import RESP
-import Gateway
-import Loops
+import DecreeGateway
+import DecreeLoops
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeSharding
 import NIOCore
 import NIOEmbedded
-import Sharding
 
 /// A client on the other end of an embedded channel.
 final class TestClient {

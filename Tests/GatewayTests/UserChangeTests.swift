@@ -1,8 +1,8 @@
-import Gateway
+import DecreeGateway
+import DecreeRESP
+import DecreeRouting
 import NIOCore
 import NIOEmbedded
-import RESP
-import Routing
 import Testing
 
 @Suite("Users as Redis and Valkey have them") struct UserChangeTests {

@@ -1,7 +1,7 @@
-import Gateway
-import Replica
-import Routing
-import ShardState
+import DecreeGateway
+import DecreeReplica
+import DecreeRouting
+import DecreeShardState
 import Testing
 
 private let wrongPassword = "-WRONGPASS invalid username-password pair or user is disabled.\r\n"

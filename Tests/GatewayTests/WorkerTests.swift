@@ -1,7 +1,7 @@
-import Gateway
+import DecreeGateway
+import DecreeRows
 import NIOCore
 import NIOEmbedded
-import Rows
 import Synchronization
 import Testing
 

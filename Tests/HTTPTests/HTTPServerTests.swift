@@ -1,7 +1,7 @@
-import HTTP
+import DecreeHTTP
+import DecreeSharding
 import NIOCore
 import NIOPosix
-import Sharding
 import Testing
 
 /// Real connections on the loopback interface.

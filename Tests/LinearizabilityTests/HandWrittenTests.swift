@@ -1,4 +1,4 @@
-import Linearizability
+import DecreeLinearizability
 import Testing
 
 typealias Call = KeyModel.Call

@@ -1,19 +1,13 @@
+import DecreeLinearizability
 import Foundation
-import Linearizability
 import Testing
 
 /// Recorded histories with known verdicts. They are stored beside the project, not in it.
 private enum KnownHistories {
-    static let folder: URL = {
-        if let path = ProcessInfo.processInfo.environment["DECREE_SHARED"] {
-            return URL(fileURLWithPath: path).appendingPathComponent("histories")
-        }
-        let package = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-        return package.appendingPathComponent("../shared/histories").standardizedFileURL
-    }()
+    static let folder = ProcessInfo.processInfo.environment["DECREE_SHARED"].map { $0 + "/histories/" }
 
     static let verdicts: [(file: String, isLinearizable: Bool)] = {
-        let table = (try? String(contentsOf: folder.appendingPathComponent("verdicts.tsv"), encoding: .utf8)) ?? ""
+        let table = folder.flatMap { try? String(contentsOfFile: $0 + "verdicts.tsv", encoding: .utf8) } ?? ""
         return table.split(separator: "\n").dropFirst().map { line in
             let columns = line.split(separator: "\t")
             return (String(columns[0]), columns[1] == "yes")
@@ -25,10 +19,10 @@ private enum KnownHistories {
 struct JepsenHistoryTests {
     @Test(
         "agree with ours",
-        .enabled(if: !KnownHistories.verdicts.isEmpty, "no histories/verdicts.tsv in DECREE_SHARED or ../shared"),
+        .enabled(if: !KnownHistories.verdicts.isEmpty, "DECREE_SHARED names no folder with histories/verdicts.tsv"),
         arguments: KnownHistories.verdicts)
     func agree(file: String, isLinearizable: Bool) throws {
-        let text = try String(contentsOf: KnownHistories.folder.appendingPathComponent(file), encoding: .utf8)
+        let text = try String(contentsOfFile: #require(KnownHistories.folder) + file, encoding: .utf8)
         let history = try JepsenHistory(parsing: text)
         let verdict = Checker(KeyModel()).check(history.operations)
         #expect(verdict.isLinearizable == isLinearizable, "\(file): \(verdict)")

@@ -1,5 +1,5 @@
-import Linearizability
-import Randomness
+import DecreeLinearizability
+import DecreeRandomness
 import Testing
 
 @Suite("Random histories")

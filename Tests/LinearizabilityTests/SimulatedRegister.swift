@@ -1,5 +1,5 @@
-import Linearizability
-import Randomness
+import DecreeLinearizability
+import DecreeRandomness
 
 /// Simulates clients that access one key concurrently. Each call takes effect at a moment between its invocation and its return, so the
 /// recorded history is linearizable by construction.

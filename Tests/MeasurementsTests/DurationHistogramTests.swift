@@ -1,4 +1,4 @@
-import Measurements
+import DecreeMeasurements
 import Testing
 
 @Suite struct DurationHistogramTests {

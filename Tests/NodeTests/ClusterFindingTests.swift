@@ -1,6 +1,7 @@
+import DecreeNode
+import DecreeSharding
+import DecreeStatus
 import Foundation
-import Node
-import Sharding
 import Testing
 
 /// What the page says in words, and when a node is ready.

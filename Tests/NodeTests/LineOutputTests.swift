@@ -1,5 +1,5 @@
+import DecreeNode
 import Foundation
-import Node
 import Testing
 
 /// A named pipe whose reader can disconnect and return.

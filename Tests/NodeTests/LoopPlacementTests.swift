@@ -1,6 +1,6 @@
-import ClusterFile
-import Node
-import Sharding
+import DecreeClusterFile
+import DecreeNode
+import DecreeSharding
 import Testing
 
 @Suite struct LoopPlacementTests {

@@ -1,4 +1,4 @@
-import Node
+import DecreeNode
 import Testing
 
 @Suite struct OpenFilesTests {

@@ -1,7 +1,6 @@
-import ClusterFile
-import Gateway
-import Node
-import Sharding
+import DecreeClusterFile
+import DecreeGateway
+import DecreeNode
 import Testing
 
 @Suite("ACL LOAD does not open a node that needs a password") struct PasswordGuardTests {

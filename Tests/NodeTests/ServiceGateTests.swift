@@ -1,5 +1,6 @@
+import DecreeNode
+import DecreeStatus
 import Foundation
-import Node
 import Testing
 
 /// The node dc3 of three, with the shards a and b. Each test begins with replicas that vote and are current.

@@ -1,5 +1,6 @@
+import DecreeClusterFile
+import DecreeNode
 import Foundation
-import Node
 import Testing
 
 @Suite struct StartCheckTests {

@@ -1,9 +1,6 @@
-import Paxos
+import DecreePaxos
 import Testing
 
-private let n1 = NodeID(rawValue: 1)
-private let n2 = NodeID(rawValue: 2)
-private let n3 = NodeID(rawValue: 3)
 private let n5 = NodeID(rawValue: 5)
 
 /// A member returns after other members were replaced. It knows only their old incarnations.

@@ -1,12 +1,9 @@
-import Paxos
-import Randomness
+import DecreePaxos
+import DecreeRandomness
 import Testing
 
 /// A first member loses its directory while its group bootstraps. The fourth node has no replica, and the lowest member waits for it.
 @Suite struct BootstrapLossTests {
-    private let n1 = NodeID(rawValue: 1)
-    private let n2 = NodeID(rawValue: 2)
-    private let n3 = NodeID(rawValue: 3)
     private let fourth = NodeID(rawValue: 4)
     private var first: [NodeID] { [n1, n2, n3] }
 

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Reports a violated property.
 struct Violation: Error, CustomStringConvertible {

@@ -1,5 +1,5 @@
-import Hashing
-import Paxos
+import DecreeHashing
+import DecreePaxos
 import Testing
 
 @Suite struct ChecksumStreamTests {

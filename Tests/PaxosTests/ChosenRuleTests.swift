@@ -1,9 +1,5 @@
-import Paxos
+import DecreePaxos
 import Testing
-
-private let n1 = NodeID(rawValue: 1)
-private let n2 = NodeID(rawValue: 2)
-private let n3 = NodeID(rawValue: 3)
 
 /// Tests what a replica serves as chosen, and how far beyond its chosen index it accepts or proposes.
 @Suite struct ChosenRuleTests {

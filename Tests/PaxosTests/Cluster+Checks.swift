@@ -1,9 +1,9 @@
-import Paxos
+import DecreePaxos
 
 /// The properties that are checked after every turn.
 extension Cluster {
     /// At any true time, at most one replica may answer reads, and it has applied everything that was acknowledged.
-    mutating func checkLeases() throws {
+    func checkLeases() throws {
         var holder: NodeID?
         for index in nodes.indices {
             guard let group = nodes[index].group, group.isReadable, group.leaseHolds(at: nodes[index].local(time)) else { continue }
@@ -16,7 +16,7 @@ extension Cluster {
     }
 
     /// A leader or holder whose lease is in force knows a slot at or above all that are shown.
-    mutating func checkHorizons() throws {
+    func checkHorizons() throws {
         guard distance != nil else { return }
         for node in nodes {
             guard let group = node.group, group.answersReads(at: node.local(time)) else { continue }
@@ -27,7 +27,7 @@ extension Cluster {
 
     /// Within the lease that it has granted, a replica promises no other ballot, and does not become a candidate, unless the lease was
     /// released. This also holds for grants from before a restart. The replica may still follow a leader that others have elected.
-    mutating func checkGranted(_ index: Int, promised: Ballot, _ input: Input, _ output: Output) throws {
+    func checkGranted(_ index: Int, promised: Ballot, _ input: Input, _ output: Output) throws {
         var released: Ballot?
         var hasPrepare = false
         if case .received(let envelope) = input {
@@ -46,7 +46,7 @@ extension Cluster {
         nodes[index].granted = (.zero, 0)
     }
 
-    private mutating func noteGrant(_ message: HeartbeatReply, _ index: Int) {
+    private func noteGrant(_ message: HeartbeatReply, _ index: Int) {
         let holder = nodes[self.index(message.ballot.node)]
         guard settings.leasedReads, holder.group?.leads == message.ballot else { return }
         let until = holder.time(message.sentAt + settings.lease)
@@ -56,7 +56,7 @@ extension Cluster {
     }
 
     /// A read that asked a quorum may be answered once the quorum has confirmed a heartbeat that is as new as the read.
-    mutating func checkReads(_ index: Int) throws {
+    func checkReads(_ index: Int) throws {
         guard let group = nodes[index].group, group.isReadable, let confirmedAt = group.confirmedAt else { return }
         let node = nodes[index].node
         for read in reads where read.node == node && read.life == nodes[index].lifeCount && read.ballot == group.promised {
@@ -69,7 +69,7 @@ extension Cluster {
         reads.removeAll { $0.node == node && confirmedAt >= $0.startedLocally }
     }
 
-    mutating func checkLearned(_ index: Int) throws {
+    func checkLearned(_ index: Int) throws {
         guard let group = nodes[index].group else { return }
         try check(
             group.chosenUpTo <= checks.chosenUpTo,
@@ -77,7 +77,7 @@ extension Cluster {
         try checkReads(index)
     }
 
-    mutating func checkStaleness(_ index: Int) throws {
+    func checkStaleness(_ index: Int) throws {
         let now = nodes[index].local(time)
         guard let span = nodes[index].group?.staleness(at: now) else { return }
         staleChecked += 1
@@ -90,7 +90,7 @@ extension Cluster {
     }
 
     /// A message with a claim may leave only after the write behind the claim is durable.
-    mutating func checkSent(_ envelope: Envelope, _ index: Int) throws {
+    func checkSent(_ envelope: Envelope, _ index: Int) throws {
         let ledger = nodes[index].ledger
         let node = nodes[index].node
         switch envelope.message {
@@ -123,7 +123,7 @@ extension Cluster {
         }
     }
 
-    private mutating func checkAcknowledged(_ message: Acknowledgement, _ index: Int) throws {
+    private func checkAcknowledged(_ message: Acknowledgement, _ index: Int) throws {
         guard message.ballot > .zero else { return }
         let node = nodes[index].node
         let ledger = nodes[index].ledger

@@ -1,20 +1,21 @@
-import Hashing
-import Paxos
+import DecreeHashing
+import DecreePaxos
+import DecreeVirtualWorld
 
 /// Models ledger writes, the table and crashes.
 extension Cluster {
     /// At most one write is in progress. Later ones are merged until it is done.
-    mutating func writeNext(_ index: Int) {
+    func writeNext(_ index: Int) {
         guard nodes[index].writing == nil, let write = nodes[index].gathered else { return }
         nodes[index].writing = write
         nodes[index].gathered = nil
         var done = time + random.number(faults.syncDelay)
-        if random.isTrue(perThousand: faults.stalledPerThousand) { nodes[index].stalledUntil = done + 3000 * Faults.millisecond }
+        if random.isTrue(perMille: faults.stalledPerMille) { nodes[index].stalledUntil = done + 3000 * Faults.millisecond }
         done = max(done, nodes[index].stalledUntil)
-        queue.push(.committed(nodes[index].node, life: nodes[index].lifeCount), at: done)
+        schedule(at: done, of: index) { try $0.commit($0.members[index]) }
     }
 
-    mutating func commit(_ node: NodeID) throws {
+    func commit(_ node: NodeID) throws {
         let index = index(node)
         guard let write = nodes[index].writing else { return }
         try makeDurable(write, index)
@@ -23,7 +24,7 @@ extension Cluster {
         try feed(.persisted(SyncReceipt(committed: write)), to: node)
     }
 
-    private mutating func makeDurable(_ write: LedgerWrite, _ index: Int) throws {
+    private func makeDurable(_ write: LedgerWrite, _ index: Int) throws {
         try nodes[index].ledger.commit(write)
         if let membership = write.membership, membership.stage == .bootstrapped { try checks.bootstrapped(membership.genesis) }
         for row in write.entries { try checks.voted(row, by: nodes[index].life) }
@@ -37,16 +38,16 @@ extension Cluster {
         }
     }
 
-    mutating func applyNext(_ index: Int) {
+    func applyNext(_ index: Int) {
         guard !nodes[index].isApplying, !nodes[index].applying.isEmpty else { return }
         nodes[index].isApplying = true
-        schedule(.applied(nodes[index].node, life: nodes[index].lifeCount), after: faults.applyDelay)
+        schedule(after: faults.applyDelay, of: index) { try $0.apply($0.members[index]) }
     }
 
-    mutating func apply(_ node: NodeID) throws {
+    func apply(_ node: NodeID) throws {
         let index = index(node)
         guard nodes[index].pausedUntil <= time else {
-            return queue.push(.applied(node, life: nodes[index].lifeCount), at: nodes[index].pausedUntil)
+            return schedule(at: nodes[index].pausedUntil, of: index) { try $0.apply(node) }
         }
         // A snapshot has replaced the table before these entries were applied.
         guard !nodes[index].applying.isEmpty else {
@@ -61,14 +62,14 @@ extension Cluster {
             try check(row.slot == nodes[index].appliedUpTo.next, "\(node) applies \(row.slot) after \(nodes[index].appliedUpTo)")
             nodes[index].appliedUpTo = row.slot
         }
-        if random.isTrue(perThousand: 100) { nodes[index].tableDurable = nodes[index].appliedUpTo }
+        if random.isTrue(perMille: 100) { nodes[index].tableDurable = nodes[index].appliedUpTo }
         applyNext(index)
         try feed(.applied(upTo: nodes[index].appliedUpTo), to: node)
         for row in rows { acknowledge(row, by: node) }
     }
 
     /// The node that proposed a command answers its client after it has applied the command, even if it no longer leads.
-    private mutating func acknowledge(_ row: SlottedEntry, by node: NodeID) {
+    private func acknowledge(_ row: SlottedEntry, by node: NodeID) {
         guard case .command(let command) = row.entry.content else { return }
         if proposed.contains(where: { $0.slot == row.slot && $0.node == node && $0.command == command }) {
             checks.acknowledge(row.slot, at: time)
@@ -76,11 +77,11 @@ extension Cluster {
         proposed.removeAll { $0.node == node && $0.slot <= row.slot }
     }
 
-    mutating func crash(_ index: Int) throws {
+    func crash(_ index: Int) throws {
         guard nodes[index].group != nil else { return }
         record("\(nodes[index].node) crashes")
         // The write in progress may or may not have reached the disk.
-        if let write = nodes[index].writing, random.isTrue(perThousand: 500) { try makeDurable(write, index) }
+        if let write = nodes[index].writing, random.isTrue(perMille: 500) { try makeDurable(write, index) }
         nodes[index].group = nil
         nodes[index].lifeCount += 1
         nodes[index].writing = nil
@@ -101,13 +102,13 @@ extension Cluster {
     }
 
     /// Starts a node from what its disk holds. Rows up to the ledger's chosen index are applied before the core starts.
-    mutating func start(_ node: NodeID) throws {
+    func start(_ node: NodeID) throws {
         let index = index(node)
         guard nodes[index].group == nil else { return }
         nodes[index].ledger.start(number: startNumber(index))
         nodes[index].clockBase = nodes[index].local(time).nanoseconds
         // In half of the cases the whole machine has restarted, so its clock starts from another value.
-        if random.isTrue(perThousand: 500) { nodes[index].clockBase = random.number(0...2000 * Faults.millisecond) }
+        if random.isTrue(perMille: 500) { nodes[index].clockBase = random.number(0...2000 * Faults.millisecond) }
         nodes[index].clockSince = time
         nodes[index].clockDrift = random.number(faults.drift)
         let isWhole = nodes[index].tableDurable >= nodes[index].ledger.compactedUpTo

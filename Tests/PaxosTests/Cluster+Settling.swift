@@ -1,15 +1,15 @@
-import Paxos
+import DecreePaxos
 
 /// Checks the cluster after the faults: the right node leads, and every replica applies everything that was proposed.
 extension Cluster {
     /// Runs a whole simulation: a period with faults, then a calm one.
-    mutating func runThrough() throws {
+    func runThrough() throws {
         try run(until: 6000 * Faults.millisecond)
         try calm()
         try settle()
     }
 
-    private mutating func settle() throws {
+    private func settle() throws {
         let limit = time + 90_000 * Faults.millisecond
         let start = checks.acknowledgedCount
         while time < limit {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Describes the last events of a run, for people.
 extension Cluster {

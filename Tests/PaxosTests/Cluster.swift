@@ -1,41 +1,22 @@
-import Hashing
-import Paxos
+import DecreeHashing
+import DecreePaxos
+import DecreeVirtualWorld
 
 /// A group of replicas under virtual time. The cores are the production code. Disks, clocks and the network are models, and one seed
 /// determines everything.
-struct Cluster {
-    enum Event {
-        case deliver(Envelope)
-        case tick(NodeID, life: Int)
-        case committed(NodeID, life: Int)
-        case applied(NodeID, life: Int)
-        case rows(NodeID, life: Int, LogRequest)
-        case resume(NodeID)
-        case restart(NodeID)
-        case heal
-        case fault
-        case command
-        case read
-        // These events occur only in runs with losses: see `Cluster+Losses`.
-        case loss
-        case compaction
-        case operation
-        case snapshotWanted(NodeID, life: Int)
-        case snapshotCame(NodeID, life: Int, TableModel)
-    }
-
+final class Cluster {
     let seed: UInt64
     let settings: Settings
     let members: [NodeID]
     let preferred: NodeID?
     var random: SeededRandom
     var faults: Faults
-    var queue = EventQueue<Event>()
-    var time: Int64 = 0
+    let agenda = Agenda()
+    let network: VirtualNetwork
+    var time: Int64 { agenda.now.nanoseconds }
+    private var violation: (any Error)?
     var nodes: [VirtualNode] = []
     var checks: Checks
-    /// The links that are cut, indexed by sender × node count + receiver.
-    var isCut: [Bool]
     var reads: [PendingRead] = []
     var commandCount: UInt64 = 0
     /// Proposed commands whose client still waits for an answer.
@@ -75,93 +56,70 @@ struct Cluster {
         losses = SeededRandom(seed: ~seed)
         self.traceMax = traceMax
         var random = SeededRandom(seed: seed)
-        let count = random.isTrue(perThousand: 250) ? 5 : 3
+        let count = random.isTrue(perMille: 250) ? 5 : 3
         var settings = Settings()
         settings.alpha = random.pick([8, 32, 128])
         settings.messageBytesMax = random.pick([200, 1000, 1 << 20])
         settings.flightBytesMax = settings.messageBytesMax * random.pick([4, 100])
         settings.retainedEntriesMax = random.pick([4, 50, 4096])
         settings.applyingEntriesMax = random.pick([32, 256, 4096])
-        settings.reads = random.isTrue(perThousand: 150) ? .quorum : .lease
+        settings.reads = random.isTrue(perMille: 150) ? .quorum : .lease
         if isDistant { distance = SeededRandom(seed: Checksum.combine(seed, 1)) }
-        if distance?.isTrue(perThousand: 700) == true { settings.reads = .everywhere }
+        if distance?.isTrue(perMille: 700) == true { settings.reads = .everywhere }
         members = (1...UInt16(count)).map { NodeID(rawValue: $0) }
-        preferred = random.isTrue(perThousand: 700) ? members[0] : nil
-        faults = Faults(&random)
+        preferred = random.isTrue(perMille: 700) ? members[0] : nil
+        network = VirtualNetwork(nodes: members, agenda: agenda, random: SeededRandom(seed: seed, .network))
+        faults = Faults(&random, network)
         checks = Checks(alpha: settings.alpha)
-        isCut = Array(repeating: false, count: count * count)
         self.settings = settings
         nodes = members.map { VirtualNode(node: $0, incarnation: Incarnation(rawValue: random.next() | 1)) }
         self.random = random
-        for node in members { schedule(.restart(node), after: 0...200 * Faults.millisecond) }
-        queue.push(.command, at: Faults.millisecond)
-        queue.push(.read, at: Faults.millisecond)
-        queue.push(.fault, at: 500 * Faults.millisecond)
+        for node in members { schedule(after: 0...200 * Faults.millisecond) { try $0.start(node) } }
+        schedule(at: Faults.millisecond) { try $0.command() }
+        schedule(at: Faults.millisecond) { try $0.startRead() }
+        schedule(at: 500 * Faults.millisecond) { try $0.injectFault() }
         if hasLosses { startLosses() }
     }
 
     func index(_ node: NodeID) -> Int { Int(node.rawValue) - 1 }
 
-    mutating func run(until end: Int64) throws {
-        while time < end, let (next, event) = queue.pop() {
-            time = next
+    func run(until end: Int64) throws {
+        while time < end, let event = agenda.next(until: .distantFuture) {
             eventCount += 1
-            try handle(event)
+            event()
+            if let violation { throw violation }
             try checkLeases()
             try checkHorizons()
         }
     }
 
-    mutating func schedule(_ event: Event, after delay: ClosedRange<Int64>) {
-        let at = time + random.number(delay)
-        queue.push(event, at: at)
+    /// An event `of` a node belongs to its present process, and is dropped if that ends.
+    func schedule(at time: Int64, of index: Int? = nil, _ event: @escaping (Cluster) throws -> Void) {
+        let life = index.map { nodes[$0].lifeCount }
+        agenda.add(at: Instant(nanoseconds: time)) { [unowned self] in if life == index.map({ nodes[$0].lifeCount }) { perform(event) } }
+    }
+
+    func schedule(after delay: ClosedRange<Int64>, of index: Int? = nil, _ event: @escaping (Cluster) throws -> Void) {
+        schedule(at: time + random.number(delay), of: index, event)
+    }
+
+    private func perform(_ event: (Cluster) throws -> Void) {
+        do { try event(self) } catch { violation = error }
     }
 
     /// Adds a line to the trace. Callers build expensive lines only if `isTraced`.
-    mutating func record(_ line: String) {
+    func record(_ line: String) {
         guard isTraced else { return }
         if trace.count >= traceMax * 2 { trace.removeFirst(traceMax) }
         trace.append("\(Double(time / 1000) / 1000) ms  \(line)")
     }
 
-    private mutating func handle(_ event: Event) throws {
-        switch event {
-        case .deliver(let envelope):
-            guard !isCut[index(envelope.from.node) * nodes.count + index(envelope.to.node)] else { return }
-            try feed(.received(envelope), to: envelope.to.node)
-        case .tick(let node, let life):
-            guard nodes[index(node)].lifeCount == life, time >= nodes[index(node)].wakesAt else { return }
-            nodes[index(node)].wakesAt = .max
-            try feed(.ticked(random: random.next()), to: node)
-        case .committed(let node, let life):
-            guard nodes[index(node)].lifeCount == life else { return }
-            try commit(node)
-        case .applied(let node, let life):
-            guard nodes[index(node)].lifeCount == life else { return }
-            try apply(node)
-        case .rows(let node, let life, let request):
-            guard nodes[index(node)].lifeCount == life else { return }
-            let rows = nodes[index(node)].ledger.rows(from: request.from, through: request.through)
-            try feed(.ledgerRead(request, LogRows(entries: rows, compactedUpTo: nodes[index(node)].ledger.compactedUpTo)), to: node)
-        case .resume(let node):
-            let inputs = nodes[index(node)].waiting
-            nodes[index(node)].waiting = []
-            for input in inputs { try feed(input, to: node) }
-        case .restart(let node): try start(node)
-        case .heal: isCut = isCut.map { _ in false }
-        case .fault: injectFault()
-        case .command: try command()
-        case .read: try startRead()
-        case .loss: try lose()
-        case .compaction: compact()
-        case .operation: try operate()
-        case .snapshotWanted(let node, let life): try fetchSnapshot(node, lifeCount: life)
-        case .snapshotCame(let node, let life, let table): try install(table, at: node, lifeCount: life)
-        }
+    func resume(_ index: Int) throws {
+        for input in exchange(&nodes[index].waiting, with: []) { try feed(input, to: nodes[index].node) }
     }
 
     /// Runs one turn of a node: passes the input to its core, and carries out the output.
-    mutating func feed(_ input: Input, to node: NodeID) throws {
+    func feed(_ input: Input, to node: NodeID) throws {
         let index = index(node)
         guard nodes[index].group != nil else { return }
         if nodes[index].pausedUntil > time {
@@ -188,14 +146,14 @@ struct Cluster {
         wakeUp(index)
     }
 
-    private mutating func noteProposed(_ output: Output, by node: NodeID) {
+    private func noteProposed(_ output: Output, by node: NodeID) {
         for row in output.write?.entries ?? [] {
             guard case .command(let command) = row.entry.content else { continue }
             proposed.append((row.slot, node, row.entry.ballot, command))
         }
     }
 
-    private mutating func carryOut(_ output: Output, of node: NodeID) throws {
+    private func carryOut(_ output: Output, of node: NodeID) throws {
         let index = index(node)
         for notice in output.notices {
             record("\(node) \(notice)")
@@ -206,7 +164,9 @@ struct Cluster {
         }
         for envelope in output.messages {
             try checkSent(envelope, index)
-            transmit(envelope)
+            network.sendDatagram(Link(from: node, to: envelope.to.node)) { [unowned self] in
+                perform { try $0.feed(.received(envelope), to: envelope.to.node) }
+            }
         }
         if let write = output.write {
             if nodes[index].gathered == nil { nodes[index].gathered = write } else { nodes[index].gathered?.merge(write) }
@@ -215,18 +175,26 @@ struct Cluster {
         for row in output.apply { try checks.applied(row, by: node) }
         nodes[index].applying.append(contentsOf: output.apply)
         applyNext(index)
-        if output.snapshotWanted != nil { queue.push(.snapshotWanted(node, life: nodes[index].lifeCount), at: time + 1) }
+        if output.snapshotWanted != nil { schedule(at: time + 1, of: index) { $0.fetchSnapshot(node) } }
         for request in output.reads {
-            schedule(.rows(node, life: nodes[index].lifeCount, request), after: faults.applyDelay)
+            schedule(after: faults.applyDelay, of: index) { cluster in
+                let ledger = cluster.nodes[index].ledger
+                let rows = LogRows(entries: ledger.rows(from: request.from, through: request.through), compactedUpTo: ledger.compactedUpTo)
+                try cluster.feed(.ledgerRead(request, rows), to: node)
+            }
         }
     }
 
-    private mutating func wakeUp(_ index: Int) {
+    private func wakeUp(_ index: Int) {
         guard let deadline = nodes[index].group?.deadline else { return }
         let wake = nodes[index].wake(deadline)
         guard wake < nodes[index].wakesAt, wake != .max else { return }
         let at = max(wake, time + 1) + random.number(0...3 * Faults.millisecond)
         nodes[index].wakesAt = at
-        queue.push(.tick(nodes[index].node, life: nodes[index].lifeCount), at: at)
+        schedule(at: at, of: index) { cluster in
+            guard cluster.time >= cluster.nodes[index].wakesAt else { return }
+            cluster.nodes[index].wakesAt = .max
+            try cluster.feed(.ticked(random: cluster.random.next()), to: cluster.members[index])
+        }
     }
 }

@@ -1,9 +1,5 @@
-import Paxos
+import DecreePaxos
 import Testing
-
-private let n1 = NodeID(rawValue: 1)
-private let n2 = NodeID(rawValue: 2)
-private let n3 = NodeID(rawValue: 3)
 
 private func entry(_ ballot: Ballot, _ text: String, stamp: UInt64 = 1) -> Entry {
     Entry(ballot: ballot, stamp: Stamp(rawValue: stamp), content: .command(Array(text.utf8)))

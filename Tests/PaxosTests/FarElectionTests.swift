@@ -1,8 +1,5 @@
-import Paxos
+import DecreePaxos
 import Testing
-
-private let n1 = NodeID(rawValue: 1)
-private let n2 = NodeID(rawValue: 2)
 
 /// Elections among survivors whose answers take longer than a candidate usually waits.
 @Suite struct FarElectionTests {

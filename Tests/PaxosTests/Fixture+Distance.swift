@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 import Testing
 
 /// Groups with marks and read leases.

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// What nodes do for their quiescent groups.
 extension Fixture {

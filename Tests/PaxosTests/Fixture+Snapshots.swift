@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Models what storage does: lost directories, compaction and snapshots.
 extension Fixture {

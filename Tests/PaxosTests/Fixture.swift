@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// A few replicas that the test controls: it decides when messages arrive and writes are synced, and what time it is.
 struct Fixture {
@@ -166,3 +166,7 @@ struct Fixture {
 
     mutating func tick(_ node: NodeID) { step(node, .ticked(random: 0)) }
 }
+
+let n1 = NodeID(rawValue: 1)
+let n2 = NodeID(rawValue: 2)
+let n3 = NodeID(rawValue: 3)

@@ -1,9 +1,5 @@
-import Paxos
+import DecreePaxos
 import Testing
-
-private let n1 = NodeID(rawValue: 1)
-private let n2 = NodeID(rawValue: 2)
-private let n3 = NodeID(rawValue: 3)
 
 /// Tests the start of each time span. A replica always measures from the moment at which it sent its own request.
 @Suite struct LeaseRuleTests {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// A table, reduced to what the core knows of it.
 struct TableModel {

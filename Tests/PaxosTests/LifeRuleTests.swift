@@ -1,8 +1,5 @@
-import Paxos
+import DecreePaxos
 import Testing
-
-private let n1 = NodeID(rawValue: 1)
-private let n2 = NodeID(rawValue: 2)
 
 /// Tests which incarnations and starts of a replica may send messages, and which receive them.
 @Suite struct LifeRuleTests {

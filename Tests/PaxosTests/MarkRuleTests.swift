@@ -1,9 +1,5 @@
-import Paxos
+import DecreePaxos
 import Testing
-
-private let n1 = NodeID(rawValue: 1)
-private let n2 = NodeID(rawValue: 2)
-private let n3 = NodeID(rawValue: 3)
 
 /// Tests when a follower may take a slot for chosen before its leader does (docs/internals/distance.md, "Early learning").
 @Suite struct MarkRuleTests {

@@ -1,10 +1,9 @@
-import Paxos
+import DecreePaxos
 import Testing
 
 /// Tests groups whose replicas are on some nodes only, and move to others.
 @Suite struct MemberChangeTests {
     private static let all = (1...6).map { NodeID(rawValue: $0) }
-    private let n1 = NodeID(rawValue: 1)
 
     private func nodes(_ numbers: Int...) -> [NodeID] { numbers.map { Self.all[$0 - 1] } }
 

@@ -1,9 +1,5 @@
-import Paxos
+import DecreePaxos
 import Testing
-
-private let n1 = NodeID(rawValue: 1)
-private let n2 = NodeID(rawValue: 2)
-private let n3 = NodeID(rawValue: 3)
 
 /// Tests who may vote, who may lead, and for how long.
 @Suite struct MembershipRuleTests {

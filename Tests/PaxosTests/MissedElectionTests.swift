@@ -1,8 +1,5 @@
-import Paxos
+import DecreePaxos
 import Testing
-
-private let n1 = NodeID(rawValue: 1)
-private let n3 = NodeID(rawValue: 3)
 
 @Suite struct MissedElectionTests {
     @Test func aBallotThatIsTooLowCostsNoTimeout() throws {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 import Testing
 
 /// Tests groups whose nodes support three different feature levels.

@@ -1,9 +1,6 @@
-import Paxos
+import DecreePaxos
 import Testing
 
-private let n1 = NodeID(rawValue: 1)
-private let n2 = NodeID(rawValue: 2)
-private let n3 = NodeID(rawValue: 3)
 private let all: Set<NodeID> = [n1, n2, n3]
 
 /// A replica whose directory was replaced by an older copy must stop voting. No other replica may be taken for such a copy.

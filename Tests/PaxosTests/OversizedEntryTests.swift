@@ -1,7 +1,5 @@
-import Paxos
+import DecreePaxos
 import Testing
-
-private let n1 = NodeID(rawValue: 1)
 
 /// Tests what a leader does with a command that release 0.2.0 accepted but could not send.
 @Suite struct OversizedEntryTests {

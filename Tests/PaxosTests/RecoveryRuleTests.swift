@@ -1,9 +1,5 @@
-import Paxos
+import DecreePaxos
 import Testing
-
-private let n1 = NodeID(rawValue: 1)
-private let n2 = NodeID(rawValue: 2)
-private let n3 = NodeID(rawValue: 3)
 
 /// Tests how a candidate handles unusual promises, and how a replica handles a group that knows more about it than it does itself.
 @Suite struct RecoveryRuleTests {

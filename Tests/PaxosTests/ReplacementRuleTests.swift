@@ -1,9 +1,5 @@
-import Paxos
+import DecreePaxos
 import Testing
-
-private let n1 = NodeID(rawValue: 1)
-private let n2 = NodeID(rawValue: 2)
-private let n3 = NodeID(rawValue: 3)
 
 /// Tests how the next incarnation of a node replaces its lost one as a member.
 @Suite struct ReplacementRuleTests {

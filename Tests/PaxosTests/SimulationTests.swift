@@ -1,6 +1,6 @@
+import DecreeFuzzing
+import DecreePaxos
 import Foundation
-import Fuzzing
-import Paxos
 import Testing
 
 /// Simulates whole groups of cores, each from one seed. They have to be safe during faults, and to make progress afterwards.
@@ -20,7 +20,7 @@ import Testing
     }
 
     static func run(seed: UInt64, hasLosses: Bool = false, isDistant: Bool = false, trace: Int = 0) throws -> Run {
-        var cluster = Cluster(seed: seed, hasLosses: hasLosses, isDistant: isDistant, traceMax: trace)
+        let cluster = Cluster(seed: seed, hasLosses: hasLosses, isDistant: isDistant, traceMax: trace)
         do {
             try cluster.runThrough()
         } catch {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 import Testing
 
 /// Tests who leads while disks are slow. The first node is the preferred leader.

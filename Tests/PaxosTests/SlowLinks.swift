@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Replicas whose links have a delay and a limited bandwidth. Long messages queue up on each link, and short ones pass them.
 struct SlowLinks {

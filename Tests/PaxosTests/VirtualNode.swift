@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// One replica with its disk, its clock and its work in progress. It does what `Replica` does around the core.
 struct VirtualNode {

@@ -1,12 +1,8 @@
-import Paxos
+import DecreePaxos
 import Testing
 
 /// Tests members that vote and keep the log, and have no rows.
 @Suite struct WitnessTests {
-    private let n1 = NodeID(rawValue: 1)
-    private let n2 = NodeID(rawValue: 2)
-    private let n3 = NodeID(rawValue: 3)
-
     private func bootstrap(witnesses: [NodeID], level: FeatureLevel = .newest, quiesces: Bool = false) throws -> Fixture {
         var settings = Settings()
         settings.alpha = 16

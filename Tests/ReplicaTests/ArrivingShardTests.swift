@@ -1,10 +1,10 @@
-import Commands
-import Paxos
-import Replica
-import Routing
-import Rows
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import Testing
 
 /// A router over `low`, `middle` from `low`, and `high` from `middle`. The shards are real tables, and answer when the test says so.

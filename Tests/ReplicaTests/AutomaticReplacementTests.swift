@@ -1,6 +1,6 @@
-import Paxos
-import Replica
-import Sharding
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
 import Testing
 
 @Suite struct AutomaticReplacementTests {

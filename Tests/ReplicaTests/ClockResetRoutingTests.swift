@@ -1,10 +1,10 @@
-import Commands
-import Paxos
-import Replica
-import Routing
-import Rows
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import Testing
 
 private final class ResetCounter: CommandExecutor, NodeDescriber {

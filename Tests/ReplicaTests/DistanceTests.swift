@@ -1,9 +1,11 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Sharding
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
+import DecreeVirtualWorld
 import Testing
 
 /// Three datacenters, 60 ms of round trip apart, in virtual time. The first one leads.
@@ -22,7 +24,7 @@ private final class Datacenters {
         var cluster = ClusterSettings()
         cluster.reads = reads
         world = World(seed: 7, cluster: cluster, preferredLeader: NodeID(rawValue: 1))
-        world.network.latency = 30_000...30_000
+        world.network.jitter = 30_000...30_000
         for machine in world.machines {
             machine.start()
             machine.life?.server.streamsChanged(with: world.nodes.filter { $0 != machine.node })
@@ -121,7 +123,7 @@ struct DistanceTests {
 
     @Test func aHolderWaitsForAWriteThatItDoesNotKnowToBeChosen() {
         let cluster = Datacenters(.everywhere)
-        cluster.world.network.setCut(true, from: NodeID(rawValue: 2), to: NodeID(rawValue: 3))
+        cluster.world.network.cut([Link(from: NodeID(rawValue: 2), to: NodeID(rawValue: 3))], .everything)
         cluster.wait(cluster.write("SET k new", at: 1))
         let calls = [cluster.read("GET k", at: 3), cluster.run("get", "k", at: 3), cluster.read("GET other", at: 3, of: 2)]
         #expect(calls.map { cluster.wait($0).text } == ["new", "new", "nil"])
@@ -130,7 +132,7 @@ struct DistanceTests {
 
     @Test func aHolderThatIsCutOffPausesWritesOnceAndStopsReading() {
         let cluster = Datacenters(.everywhere)
-        cluster.world.network.isolate(NodeID(rawValue: 3))
+        cluster.world.isolate(NodeID(rawValue: 3))
         #expect(cluster.wait(cluster.write("SET k new", at: 1)).roundTrips < 600 / 60)
         let calls = [cluster.read("GET k", at: 3), cluster.run("get", "k", at: 3)]
         #expect(cluster.wait(cluster.write("SET other 1", at: 2)).roundTrips < 1.2)
@@ -192,7 +194,7 @@ struct DistanceTests {
 
     @Test func aBusyConnectionsScriptsReturnToAHolderThatHasItsLeaseAgain() {
         let cluster = Datacenters(.everywhere)
-        cluster.world.network.isolate(NodeID(rawValue: 3))
+        cluster.world.isolate(NodeID(rawValue: 3))
         cluster.wait(cluster.write("SET k new", at: 1))
         cluster.world.network.heal()
         var last = cluster.run("get", "k", at: 3)

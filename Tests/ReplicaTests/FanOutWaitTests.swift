@@ -1,9 +1,9 @@
-import Commands
-import Paxos
-import Replica
-import Routing
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeShardState
+import DecreeSharding
 import Testing
 
 @Suite struct FanOutWaitTests {

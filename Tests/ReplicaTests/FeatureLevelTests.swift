@@ -1,9 +1,10 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Sharding
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import Testing
 
 @Suite struct FeatureLevelTests {

@@ -1,5 +1,5 @@
-import Paxos
-import Replica
+import DecreePaxos
+import DecreeReplica
 import Testing
 
 private let nodes = (1...3).map { NodeID(rawValue: $0) }

@@ -1,6 +1,6 @@
-import Routing
-import Rows
-import Simulator
+import DecreeRouting
+import DecreeRows
+import DecreeVirtualWorld
 import Testing
 
 @Suite struct KnownElementsTests {

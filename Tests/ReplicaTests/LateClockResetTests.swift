@@ -1,6 +1,6 @@
-import Commands
-import Replica
-import ShardState
+import DecreeCommands
+import DecreeReplica
+import DecreeShardState
 import Testing
 
 @Suite struct LateClockResetTests {

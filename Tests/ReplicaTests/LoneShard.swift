@@ -1,11 +1,10 @@
-import Commands
-import Paxos
-import Replica
-import Routing
-import Rows
-import ShardState
-import Sharding
-import Simulator
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 
 /// A shard server whose ports are controlled by the test. Its group has either one member, which leads by itself, or three. In that case
 /// this is the first, and the test plays the others.
@@ -38,7 +37,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     /// Each number is another one, and stands for the same election timeout.
     func random() -> UInt64 {
         randomCount += 1
-        return 7 + randomCount * UInt64(Paxos.Settings().electionJitter.nanoseconds)
+        return 7 + randomCount * UInt64(DecreePaxos.Settings().electionJitter.nanoseconds)
     }
 
     /// - Parameter awaiting: If not `.none`, the ledger is complete up to this slot, but the table is lost.
@@ -55,7 +54,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
             membership: isNew ? Membership(stage: .bootstrapping, genesis: []) : Membership(stage: .bootstrapped, genesis: members),
             configurations: isNew ? [] : [ChosenConfiguration(slot: .none, configuration: Configuration(number: 1, members: members))],
             rows: [], compactedUpTo: awaiting)
-        var group = Paxos.Settings()
+        var group = DecreePaxos.Settings()
         group.supportedLevel = supportedLevel
         var cluster = ClusterSettings()
         cluster.reads = reads

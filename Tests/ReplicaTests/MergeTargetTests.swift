@@ -1,5 +1,5 @@
-import Paxos
-import Sharding
+import DecreePaxos
+import DecreeSharding
 import Testing
 
 /// The map gives all keys to a shard that began with a part of them.

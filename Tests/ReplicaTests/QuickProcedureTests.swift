@@ -1,9 +1,10 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Sharding
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import Testing
 
 private func bytes(_ text: String) -> [UInt8] { [UInt8](text.utf8) }

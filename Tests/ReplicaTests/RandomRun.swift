@@ -1,8 +1,9 @@
-import Linearizability
-import Paxos
-import Replica
-import Sharding
-import Simulator
+import DecreeCheckers
+import DecreeLinearizability
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Runs a cluster from one seed: first under load and faults, then for a while without faults.
 struct RandomRun {

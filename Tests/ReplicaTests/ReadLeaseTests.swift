@@ -1,9 +1,9 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import Testing
 
 /// What another event loop would read under a leader's published lease. It may look between any two events of the leader's loop.

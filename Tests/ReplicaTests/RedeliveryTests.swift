@@ -1,8 +1,9 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// A consumer reads its pending entries again.

@@ -1,7 +1,7 @@
-import Commands
-import Paxos
-import Replica
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
 import Testing
 
 @Suite struct RefusedWritesTests {

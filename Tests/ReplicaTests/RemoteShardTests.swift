@@ -1,10 +1,11 @@
-import Commands
-import Paxos
-import Replica
-import Routing
-import Rows
-import ShardState
-import Sharding
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import Testing
 
 private let n2 = NodeID(rawValue: 2)

@@ -1,10 +1,11 @@
-import Commands
-import Paxos
-import Replica
-import Routing
-import Rows
-import ShardState
-import Sharding
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import Testing
 
 /// A router over shards with prepared answers. The shards record the requests that they get.

@@ -1,11 +1,12 @@
-import Commands
-import Linearizability
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Sharding
-import Simulator
+import DecreeCheckers
+import DecreeCommands
+import DecreeLinearizability
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
+import DecreeVirtualWorld
 import Testing
 
 /// Each test is one scenario under virtual time. The network has only the faults that the scenario causes.
@@ -36,7 +37,7 @@ struct ScenarioTests {
         let world = try makeWorld()
         // The leader's messages still reach the others, so the command is chosen. But the client's node gets neither the answer nor the
         // chosen index.
-        world.network.isLost = { message, from, _ in if case .outcome = message { from == NodeID(rawValue: 1) } else { false } }
+        world.isLost = { message, from, _ in if case .outcome = message { from == NodeID(rawValue: 1) } else { false } }
         world[2].tableDelay = 900_000...900_000
         let number = try #require(world[2].ask(.increment(by: 1), key: "c"))
         #expect(world.run { world.truth.entries.last??.content.isIncrement ?? false })
@@ -52,7 +53,7 @@ struct ScenarioTests {
 
     @Test func aForwardedCommandIsAnsweredThoughTheOutcomeIsLost() throws {
         let world = try makeWorld()
-        world.network.isLost = { message, _, _ in if case .outcome = message { true } else { false } }
+        world.isLost = { message, _, _ in if case .outcome = message { true } else { false } }
         let asked = world.now
         #expect(world[3].answer(.increment(by: 1), key: "c") == .outcome(.integer(1)))
         #expect(world.now - asked < .milliseconds(200), "its own table knows before anything is sent again")
@@ -77,7 +78,7 @@ struct ScenarioTests {
     func aDeposedLeaderAnswersNoRead(reads: ReadMode) throws {
         let world = try makeWorld(reads: reads)
         #expect(world[1].answer(.set("old"), key: "k") == .outcome(.set(isApplied: true, previous: nil)))
-        world.network.isolate(NodeID(rawValue: 1))
+        world.isolate(NodeID(rawValue: 1))
         let isReplaced = world.run {
             world.machines.contains { $0.node != NodeID(rawValue: 1) && $0.life?.server.report.role == .leader }
         }
@@ -98,7 +99,7 @@ struct ScenarioTests {
         world[3].start()
         #expect(world.run { world[3].life?.server.report.role == .notMember })
         #expect(world[3].answer(.set("first"), key: "k") == .outcome(.set(isApplied: true, previous: nil)))
-        world.network.latency = 20_000...30_000
+        world.network.jitter = 20_000...30_000
         for (from, to) in [(UInt16(1), UInt16(2)), (2, 1)] {
             world[from].life?.server.handOver {}
             #expect(world.run { world.leader?.node == NodeID(rawValue: to) })
@@ -116,7 +117,7 @@ struct ScenarioTests {
         var limits = ShardLimits()
         limits.sessionTimeToLive = .milliseconds(3000)
         let world = try makeWorld(limits: limits)
-        world.network.isolate(NodeID(rawValue: 3))
+        world.isolate(NodeID(rawValue: 3))
         world.run(for: .milliseconds(4000))
         // An expired session is removed when another one opens.
         world[2].crash()
@@ -170,13 +171,13 @@ struct ScenarioTests {
 
     @Test func whatMayHaveHappenedBeforeASessionExpiredIsIndeterminate() throws {
         let world = try makeWorld()
-        world.network.isLost = { message, _, _ in if case .outcome = message { true } else { false } }
+        world.isLost = { message, _, _ in if case .outcome = message { true } else { false } }
         world[2].tableDelay = 3_000_000...3_000_000
         let number = try #require(world[2].ask(.increment(by: 1), key: "c"))
         world.run(for: .milliseconds(300))
         for machine in world.machines { machine.stampSkew += 700_000 }
         world.run(for: .milliseconds(1_500))
-        world.network.isLost = { _, _, _ in false }
+        world.isLost = { _, _, _ in false }
         world[2].tableDelay = 20...600
         #expect(world.run { world.history.calls[number].reply != nil })
         #expect(world.history.calls[number].isIndeterminate)
@@ -185,12 +186,12 @@ struct ScenarioTests {
 
     @Test func whatWasHandedOverBeforeTheCommandThatFindsItsSessionLostIsIndeterminate() throws {
         let world = try makeWorld()
-        world.network.isLost = { message, _, _ in if case .outcome = message { true } else { false } }
+        world.isLost = { message, _, _ in if case .outcome = message { true } else { false } }
         world[2].tableDelay = 3_000_000...3_000_000
         let former = try #require(world[2].ask(.increment(by: 1), key: "c"))
         world.run(for: .milliseconds(300))
         for machine in world.machines { machine.stampSkew += 700_000 }
-        world.network.isLost = { _, _, _ in false }
+        world.isLost = { _, _, _ in false }
         let latter = try #require(world[2].ask(.increment(by: 1), key: "c"))
         #expect(world.run { world.history.calls[latter].reply != nil })
         #expect(world.history.calls[latter].reply == .outcome(.integer(2)))
@@ -201,7 +202,7 @@ struct ScenarioTests {
 
     @Test func whatWasHandedOverAndNeverAnsweredIsIndeterminate() throws {
         let world = try makeWorld()
-        world.network.isolate(NodeID(rawValue: 1))
+        world.isolate(NodeID(rawValue: 1))
         let number = try #require(world[1].ask(.increment(by: 1), key: "c"))
         #expect(world.run { world.history.calls[number].reply != nil })
         #expect(world.leader?.node != NodeID(rawValue: 1))

@@ -1,6 +1,6 @@
-import Commands
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRows
+import DecreeShardState
 
 /// A shard as of the end of its log, with one client.
 struct ShardTable {

@@ -1,8 +1,9 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// Commands and answers that are too large for a message.

@@ -1,5 +1,5 @@
-import Paxos
-import Replica
+import DecreePaxos
+import DecreeReplica
 import Testing
 
 @Suite("A snapshot is compared before anybody gets it")

@@ -1,8 +1,8 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// Tests what the receiver of a snapshot requests, depending on the messages of peers and the progress of its disk.

@@ -1,9 +1,9 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Simulator
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeVirtualWorld
 import Testing
 
 /// Simulates both sides of a transfer. The network loses, delays and reorders messages, and the receiver's process restarts now and then.

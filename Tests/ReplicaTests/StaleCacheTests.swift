@@ -1,8 +1,9 @@
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Sharding
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
+import DecreeVirtualWorld
 import Testing
 
 @Suite struct StaleCacheTests {
@@ -26,7 +27,7 @@ import Testing
         life.server.reportChanges(true)
         world.run(for: .milliseconds(7_000))
         #expect(count == 0)
-        world.network.isolate(NodeID(rawValue: node))
+        world.isolate(NodeID(rawValue: node))
         world.run(for: .milliseconds(2_400))
         #expect(count == 1)
         world.run(for: .milliseconds(2_000))
@@ -40,13 +41,13 @@ import Testing
         let world = makeWorld()
         let life = try #require(world[3].life)
         var sent: [KeyChanges?] = []
-        world.network.isLost = { message, _, _ in
+        world.isLost = { message, _, _ in
             if case .changes(_, let changes) = message { sent.append(changes) }
             return false
         }
         life.server.received(.changesWanted, from: NodeID(rawValue: 2))
         world.run(for: .milliseconds(100))
-        for other in world.nodes.prefix(2) { world.network.setCut(true, from: other, to: NodeID(rawValue: 3)) }
+        for other in world.nodes.prefix(2) { world.network.cut([Link(from: other, to: NodeID(rawValue: 3))], .everything) }
         world.run(for: .milliseconds(2_400))
         life.server.received(.changesWanted, from: NodeID(rawValue: 2))
         #expect(sent == [KeyChanges(), nil])

@@ -1,5 +1,5 @@
-import Paxos
-import Replica
+import DecreePaxos
+import DecreeReplica
 import Testing
 
 @Suite("Replicas compare their tables")

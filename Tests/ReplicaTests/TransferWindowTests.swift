@@ -1,5 +1,5 @@
-import Paxos
-import Replica
+import DecreePaxos
+import DecreeReplica
 import Testing
 
 @Suite("A transfer's window follows the link")

@@ -1,7 +1,7 @@
-import Commands
-import Randomness
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRandomness
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// Random commands on collections, beside Swift's own types.

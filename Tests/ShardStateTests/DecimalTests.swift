@@ -1,6 +1,6 @@
-import Commands
-import Randomness
-import ShardState
+import DecreeCommands
+import DecreeRandomness
+import DecreeShardState
 import Testing
 
 @Suite struct DecimalTests {

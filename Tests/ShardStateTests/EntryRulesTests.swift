@@ -1,6 +1,6 @@
-import Commands
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// What an entry does with and without the limit that leaders of feature level 3 add.

@@ -1,7 +1,7 @@
-import Commands
-import RESP
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRESP
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// Answers that are much larger than their requests, and names that go on after bytes 0xFF.

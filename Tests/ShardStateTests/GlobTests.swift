@@ -1,5 +1,5 @@
-import Randomness
-import Rows
+import DecreeRandomness
+import DecreeRows
 import Testing
 
 @Suite struct GlobTests {

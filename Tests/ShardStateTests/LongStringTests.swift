@@ -1,8 +1,8 @@
-import Commands
-import Hashing
-import Randomness
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeHashing
+import DecreeRandomness
+import DecreeRows
+import DecreeShardState
 import Testing
 
 @Suite("A long string changes in pages")

@@ -1,6 +1,6 @@
-import Commands
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// The keys below `m` move to the shard that has the others. The test plays the leader that copies them.

@@ -1,8 +1,8 @@
-import Commands
-import RESP
-import Randomness
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRESP
+import DecreeRandomness
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// Every replica applies a chosen command, and applies it again when it starts. So no operands that decode may stop a replica.

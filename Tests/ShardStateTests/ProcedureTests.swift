@@ -1,7 +1,7 @@
-import Commands
-import Hashing
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeHashing
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// What the log gets of a script.

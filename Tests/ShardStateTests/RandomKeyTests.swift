@@ -1,7 +1,7 @@
-import Commands
-import Randomness
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRandomness
+import DecreeRows
+import DecreeShardState
 import Testing
 
 @Suite struct RandomKeyTests {

@@ -1,8 +1,8 @@
-import Commands
-import Hashing
-import Randomness
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeHashing
+import DecreeRandomness
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// Replicas of all releases apply the same entries, and compare their tables by a hash. The recorded numbers come from correcting the

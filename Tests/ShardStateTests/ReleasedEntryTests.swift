@@ -1,9 +1,10 @@
-import Commands
+import DecreeCommands
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeRows
+import DecreeShardState
 import Foundation
 import NIOCore
-import RESP
-import Rows
-import ShardState
 import Testing
 
 /// Ledgers hold the entries that a release wrote, and its replicas read what today's leaders write. So neither bytes nor effects may change.

@@ -1,7 +1,7 @@
-import Commands
-import RESP
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRESP
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// The arguments of a request whose words have single spaces between them.

@@ -1,6 +1,6 @@
-import Randomness
-import Rows
-import ShardState
+import DecreeRandomness
+import DecreeRows
+import DecreeShardState
 import Testing
 
 @Suite struct SessionRecordTests {

@@ -1,5 +1,5 @@
-import Commands
-import ShardState
+import DecreeCommands
+import DecreeShardState
 import Testing
 
 /// Commands that depend on several keys.

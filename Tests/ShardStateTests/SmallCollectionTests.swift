@@ -1,8 +1,8 @@
-import Commands
-import Hashing
-import Randomness
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeHashing
+import DecreeRandomness
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// The order of small collections, and the pages of scans.

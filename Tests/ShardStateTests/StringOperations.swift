@@ -1,6 +1,6 @@
-import Commands
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRows
+import DecreeShardState
 
 // These operations on strings are built from their byte forms, so that tests can also use operands that no request has.
 

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// Rows of strings alone, for tests that need no collections.
 protocol StringRows: Rows {}

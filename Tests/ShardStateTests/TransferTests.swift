@@ -1,6 +1,6 @@
-import Commands
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// Keys from `m` on move from one shard to another. The test plays the leader that copies them.

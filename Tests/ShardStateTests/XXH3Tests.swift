@@ -1,4 +1,4 @@
-import Hashing
+import DecreeHashing
 import Testing
 
 @Suite struct XXH3Tests {

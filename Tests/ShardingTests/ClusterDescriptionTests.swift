@@ -1,5 +1,5 @@
-import Paxos
-import Sharding
+import DecreePaxos
+import DecreeSharding
 import Testing
 
 @Suite struct ClusterDescriptionTests {

@@ -1,4 +1,4 @@
-import Sharding
+import DecreeSharding
 import Testing
 
 @Suite struct KeyRangeTests {

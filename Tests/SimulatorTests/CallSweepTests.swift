@@ -1,4 +1,4 @@
-import Simulator
+import DecreeSimulator
 import Testing
 
 /// `decree-simulate each-call` tries every call. These tests try a few, at regular intervals.

@@ -1,4 +1,4 @@
-import Simulator
+import DecreeSimulator
 import Synchronization
 import Testing
 

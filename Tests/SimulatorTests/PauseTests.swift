@@ -1,4 +1,4 @@
-import Simulator
+import DecreeSimulator
 import Testing
 
 /// The leader's machine is paused, and its clocks do not count the pause. The leader believes that it still holds its lease, while another
@@ -6,8 +6,7 @@ import Testing
 @Suite struct PauseTests {
     private func violations(_ scenario: Scenario) -> [String] {
         (1...2 as ClosedRange<UInt64>).flatMap { (seed) -> [String] in
-            var options = SimulationOptions(seed: seed, profile: .lan)
-            options.scenario = scenario
+            let options = SimulationOptions(seed: seed, profile: .lan, scenario: scenario)
             return Simulation.run(options).violations
         }
     }

@@ -1,12 +1,11 @@
-import Simulator
+import DecreeSimulator
 import Testing
 
 /// The seed decides the distance: 100, 60, 20 or 2 ms.
 @Suite struct ProgressTests {
     private func expectProgress(_ scenario: Scenario, seed: UInt64) {
-        var options = SimulationOptions(seed: seed, profile: .wan)
-        options.scenario = scenario
-        #expect(Simulation.run(options).violations == [], "\(options.replayCommand)")
+        let options = SimulationOptions(seed: seed, profile: .wan, scenario: scenario)
+        expectKept(options)
     }
 
     @Test func noCommandIsRefusedWithoutFaults() { expectProgress(.contention, seed: 4) }

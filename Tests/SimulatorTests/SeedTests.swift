@@ -1,11 +1,11 @@
+import DecreeFuzzing
+import DecreeSimulator
 import Foundation
-import Fuzzing
-import Simulator
 import Testing
 
 /// Runs a seed. A failure prints the command that repeats the run, and its last events.
 @discardableResult
-private func expectKept(_ options: SimulationOptions) -> SimulationResult {
+func expectKept(_ options: SimulationOptions) -> SimulationResult {
     let result = Simulation.run(options)
     guard !result.violations.isEmpty else { return result }
     var again = options
@@ -58,19 +58,15 @@ struct SeedTests {
 
     /// The seed decides whether the others are up, one of them is down, or all restart.
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func aDirectoryThatWasPutBackIsNoticedAndLosesNothing(seed: UInt64) {
-        var options = SimulationOptions(seed: seed, profile: .lan)
-        options.scenario = .olderCopy
-        expectKept(options)
-        #expect(Simulation.run(options).statistics.faults["older copy noticed"] == 1)
+        let options = SimulationOptions(seed: seed, profile: .lan, scenario: .olderCopy)
+        #expect(expectKept(options).statistics.faults["older copy noticed"] == 1)
     }
 
     @Test func aGroupReplacesALostDirectoryByItself() {
         var statistics = SimulationStatistics()
         for seed in UInt64(90_000)...90_003 {
-            var options = SimulationOptions(seed: seed, profile: .lan)
-            options.scenario = .olderCopy
-            let result = Simulation.run(options)
-            #expect(result.violations == [], "\(options.replayCommand)")
+            let options = SimulationOptions(seed: seed, profile: .lan, scenario: .olderCopy)
+            let result = expectKept(options)
             statistics.add(result.statistics)
         }
         #expect(statistics.faults["replacement left to the group", default: 0] > 0)
@@ -93,14 +89,13 @@ struct SeedTests {
     }
 
     @Test func aWitnessSkipsSlotsAndKeepsThoseThatAFullReplicaNeeds() {
-        var options = SimulationOptions(seed: 1, profile: .lan)
-        options.scenario = .witness
+        let options = SimulationOptions(seed: 1, profile: .lan, scenario: .witness)
         #expect(expectKept(options).statistics.faults["witness skips slots", default: 0] > 0)
     }
 }
 
 /// Each of these seeds has once shown a fault. It meets that situation only while the simulator draws the same numbers.
-@Suite("Seeds that have found faults", .enabled(if: Soak.isRunning, "see make soak"))
+@Suite("Seeds that have found faults")
 struct FoundSeedTests {
     /// In this run a leader's wall clock jumps while its table looks for expired keys.
     @Test func keysExpireAfterALeaderHasForgottenTheTime() { expectKept(SimulationOptions(seed: 273_039_108_916, profile: .lan)) }

@@ -1,4 +1,4 @@
-import Simulator
+import DecreeSimulator
 import Testing
 
 private func wholeNodes(seed: UInt64, profile: Profile) -> SimulationOptions {
@@ -11,8 +11,7 @@ private func wholeNodes(seed: UInt64, profile: Profile) -> SimulationOptions {
 struct WholeNodeTests {
     @Test func aShardThatCameFromASplitIsSplitAgain() {
         let options = wholeNodes(seed: 9, profile: .wan)
-        let result = Simulation.run(options)
-        #expect(result.violations == [], "\(options.replayCommand)")
+        let result = expectKept(options)
         #expect(result.statistics.faults["keys moved again", default: 0] > 0)
         #expect(result.statistics.commandsAcknowledged > 300)
     }
@@ -26,8 +25,7 @@ struct WholeNodeTests {
             "values", "appends", "jobs", "windows", "leases", "watches", "listing", "strays", "libraries", "users", "sizes", "feeds",
             "messages", "tokens",
         ]
-        let result = Simulation.run(options)
-        #expect(result.violations == [], "\(options.replayCommand)")
+        let result = expectKept(options)
         #expect(result.statistics.faults["backup with decisions", default: 0] > 0)
         #expect(result.statistics.faults["cluster restored"] == 1)
     }
@@ -35,15 +33,14 @@ struct WholeNodeTests {
     /// The seed removes a shard's source, and the shard through which its first keys have left it.
     @Test func backupsGoOnAfterRemovals() {
         let options = wholeNodes(seed: 31_845, profile: .lan)
-        let result = Simulation.run(options)
-        #expect(result.violations == [], "\(options.replayCommand)")
+        let result = expectKept(options)
         #expect(result.statistics.faults["backup under load", default: 0] >= 3)
     }
 
     /// A new leader applies the steps of the former one, while a script waits at the head of its queue.
     @Test func stepsDoNotPileUpBehindAScript() {
         let options = wholeNodes(seed: 20_012, profile: .lan)
-        #expect(Simulation.run(options).violations == [], "\(options.replayCommand)")
+        expectKept(options)
     }
 
     @Test func pipelinesAcrossShardsKeepTheirOrderWithinEach() {
@@ -51,7 +48,7 @@ struct WholeNodeTests {
         options.shardCount = 2
         options.omissions.loadMilliseconds = 4_000
         options.omissions.commands = SimulationOmissions.commandNames.filter { $0 != "order" }
-        #expect(Simulation.run(options).violations == [], "\(options.replayCommand)")
+        expectKept(options)
     }
 
     @Test func subscribersGetEveryMessageOrAnError() {
@@ -60,8 +57,7 @@ struct WholeNodeTests {
         options.shardCount = 1
         options.omissions.loadMilliseconds = 9_000
         options.omissions.commands = SimulationOmissions.commandNames.filter { $0 != "subscribers" }
-        let result = Simulation.run(options)
-        #expect(result.violations == [], "\(options.replayCommand)")
+        let result = expectKept(options)
         #expect(result.statistics.faults["subscriber told of a loss", default: 0] > 0)
     }
 

@@ -1,7 +1,7 @@
+import DecreeSockets
 import Glibc
 import NIOCore
 import NIOEmbedded
-import Sockets
 import Testing
 
 @Suite struct AcceptPauseTests {

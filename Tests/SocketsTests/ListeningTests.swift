@@ -1,8 +1,8 @@
+import DecreeSharding
+import DecreeSockets
 import Glibc
 import NIOCore
 import NIOPosix
-import Sharding
-import Sockets
 import Testing
 
 @Suite struct ListeningTests {

@@ -1,8 +1,9 @@
-import Commands
-import Paxos
-import Replica
-import ShardState
-import Storage
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Testing
 
 /// `WATCH` outlasts a restart of the replicas.

@@ -1,8 +1,10 @@
-import Commands
-import Replica
-import Rows
-import ShardState
-import Storage
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Testing
 
 @Suite struct BackgroundWorkTests {

@@ -1,9 +1,11 @@
-import Commands
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import Paxos
-import Replica
-import ShardState
-import Storage
 import Synchronization
 import Testing
 

@@ -1,10 +1,11 @@
-import Commands
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Storage
 import Testing
 
 /// Reads have to detect changes that the disk made to a table. Tables at the same slot have to be comparable.

@@ -1,6 +1,7 @@
-import Paxos
-import Replica
-import Storage
+import DecreePaxos
+import DecreeReplica
+import DecreeStorage
+import DecreeStorageFixtures
 import Testing
 
 /// Rows that the table holds durably are deleted together with commits that happen anyway.

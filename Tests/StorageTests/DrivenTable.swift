@@ -1,9 +1,11 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Storage
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 
 /// A replica's files, for which the test is the leader.
 final class DrivenTable {

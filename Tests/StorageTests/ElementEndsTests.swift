@@ -1,7 +1,7 @@
-import Commands
-import Rows
-import ShardState
-import Storage
+import DecreeCommands
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
 import Testing
 
 @Suite struct ElementEndsTests {

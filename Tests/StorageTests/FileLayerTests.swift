@@ -1,5 +1,6 @@
+import DecreeSQLite
+import DecreeStorageFixtures
 import Foundation
-import SQLite
 import Testing
 
 @Suite struct FileLayerTests {

@@ -1,4 +1,4 @@
-import Storage
+import DecreeStorage
 import Testing
 
 @Suite struct KeyMapTests {

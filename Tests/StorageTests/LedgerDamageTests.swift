@@ -1,7 +1,8 @@
+import DecreePaxos
+import DecreeReplica
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import Paxos
-import Replica
-import Storage
 import Testing
 
 /// Damage to a ledger has different consequences. They depend on whether the replica may have sent a claim that relies on the damaged data.

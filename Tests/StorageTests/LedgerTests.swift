@@ -1,7 +1,8 @@
-import Paxos
-import Replica
-import SQLite
-import Storage
+import DecreePaxos
+import DecreeReplica
+import DecreeSQLite
+import DecreeStorage
+import DecreeStorageFixtures
 import Testing
 
 @Suite struct LedgerTests {

@@ -1,7 +1,8 @@
+import DecreePaxos
+import DecreeReplica
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import Paxos
-import Replica
-import Storage
 import Testing
 
 @Suite struct LedgerVerificationTests {

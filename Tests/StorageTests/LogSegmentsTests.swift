@@ -1,6 +1,7 @@
+import DecreePaxos
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import Paxos
-import Storage
 import Testing
 
 @Suite struct LogSegmentsTests {

@@ -1,9 +1,11 @@
-import Commands
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import Paxos
-import Rows
-import ShardState
-import Storage
 import Testing
 
 /// The ledger's views read every command's byte form in SQL.

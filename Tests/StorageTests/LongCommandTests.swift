@@ -1,9 +1,11 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Storage
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Testing
 
 @Suite struct LongCommandTests {

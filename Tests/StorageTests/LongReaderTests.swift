@@ -1,8 +1,9 @@
+import DecreePaxos
+import DecreeReplica
+import DecreeSQLite
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import Paxos
-import Replica
-import SQLite
-import Storage
 import Testing
 
 /// A reader that stays must not make a write-ahead log grow without a limit.
@@ -66,8 +67,8 @@ import Testing
         let replica = try replicas.open(recorder)
         let shell = Process()
         let (input, output) = (Pipe(), Pipe())
-        shell.executableURL = URL(fileURLWithPath: "/usr/bin/sqlite3")
-        shell.arguments = [replicas.ledgerPath]
+        shell.executableURL = URL(fileURLWithPath: "/usr/bin/env")
+        shell.arguments = ["sqlite3", replicas.ledgerPath]
         shell.standardInput = input
         shell.standardOutput = output
         try shell.run()

@@ -1,6 +1,7 @@
-import Paxos
-import Replica
-import Storage
+import DecreePaxos
+import DecreeReplica
+import DecreeStorage
+import DecreeStorageFixtures
 import Testing
 
 /// Tests the log's places, which are reused for later rows.

@@ -1,8 +1,10 @@
-import Commands
-import Paxos
-import Randomness
-import Rows
-import ShardState
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeRandomness
+import DecreeRows
+import DecreeShardState
+import DecreeStorageFixtures
 
 /// The same seed gives the same commands everywhere.
 struct RandomCommands {

@@ -1,9 +1,11 @@
-import Commands
-import Randomness
-import Replica
-import Rows
-import ShardState
-import Storage
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreeRandomness
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Synchronization
 import Testing
 

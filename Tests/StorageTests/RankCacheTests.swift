@@ -1,10 +1,12 @@
-import Commands
-import Paxos
-import Randomness
-import Replica
-import Rows
-import ShardState
-import Storage
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeRandomness
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Testing
 
 /// A table caches the boundaries that writes to a sorted set search. The reference table has no cache.

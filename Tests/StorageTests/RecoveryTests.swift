@@ -1,11 +1,12 @@
-import Commands
+import DecreeCommands
+import DecreeMigrations
+import DecreePaxos
+import DecreeReplica
+import DecreeSQLite
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import Migrations
-import Paxos
-import Replica
-import SQLite
-import ShardState
-import Storage
 import Testing
 
 @Suite struct RecoveryTests {

@@ -1,9 +1,10 @@
-import Commands
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import Paxos
-import Replica
-import ShardState
-import Storage
 import Testing
 
 @Suite struct RestoreTests {

@@ -1,6 +1,7 @@
+import DecreeSQLite
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import SQLite
-import Storage
 import Testing
 
 @Suite struct SQLiteErrorTests {

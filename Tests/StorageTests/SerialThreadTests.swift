@@ -1,6 +1,6 @@
+import DecreePaxos
+import DecreeStorage
 import Dispatch
-import Paxos
-import Storage
 import Synchronization
 import Testing
 

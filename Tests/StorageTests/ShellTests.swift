@@ -1,10 +1,12 @@
-import Commands
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Storage
 import Testing
 
 /// People may read the files with the `sqlite3` shell while the node runs.
@@ -39,8 +41,8 @@ import Testing
         let reader = Process()
         let input = Pipe()
         let output = Pipe()
-        reader.executableURL = URL(fileURLWithPath: "/usr/bin/sqlite3")
-        reader.arguments = [replicas.ledgerPath]
+        reader.executableURL = URL(fileURLWithPath: "/usr/bin/env")
+        reader.arguments = ["sqlite3", replicas.ledgerPath]
         reader.standardInput = input
         reader.standardOutput = output
         try reader.run()

@@ -1,12 +1,13 @@
-import Commands
+import DecreeCommands
+import DecreeHashing
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import Hashing
-import Paxos
-import Replica
-import Rows
-import SQLite
-import ShardState
-import Storage
 import Testing
 
 @Suite struct SnapshotTests {

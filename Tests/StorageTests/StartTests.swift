@@ -1,6 +1,7 @@
+import DecreePaxos
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import Paxos
-import Storage
 import Testing
 
 /// Tests what a ledger records about its own starts, and about those of its peers.

@@ -1,5 +1,6 @@
-import Paxos
-import Storage
+import DecreePaxos
+import DecreeStorage
+import DecreeStorageFixtures
 import Testing
 
 @Suite struct StoredReplicaTests {

@@ -1,10 +1,12 @@
-import Commands
-import Fuzzing
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Storage
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreeFuzzing
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Testing
 
 @Suite("A table counts its TTLs") struct TTLCountTests {

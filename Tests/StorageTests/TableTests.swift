@@ -1,13 +1,15 @@
-import Fuzzing
-import Commands
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreeFuzzing
+import DecreePaxos
+import DecreeRandomness
+import DecreeReplica
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import Paxos
-import Randomness
-import Replica
-import Rows
-import SQLite
-import ShardState
-import Storage
 import Testing
 
 @Suite struct TableTests {

@@ -1,6 +1,7 @@
+import DecreePaxos
+import DecreeStorage
+import DecreeStorageFixtures
 import Foundation
-import Paxos
-import Storage
 import Testing
 
 /// A new ledger or table is a copy of a template.
@@ -25,7 +26,7 @@ import Testing
 
     private func contents(of path: String) throws -> String {
         let settings: [String] = ["application_id", "user_version", "page_size", "auto_vacuum", "journal_mode", "encoding"]
-        let text: String = try run("/usr/bin/sqlite3", [path, ".dump"] + settings.map { "PRAGMA \($0)" })
+        let text: String = try run("/usr/bin/env", ["sqlite3", path, ".dump"] + settings.map { "PRAGMA \($0)" })
         #expect(text.contains("INSERT INTO migrations"))
         return text.replacing(/\d{4}-\d\d-\d\d \d\d:\d\d:\d\d/, with: "TIME")
     }

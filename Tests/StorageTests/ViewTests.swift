@@ -1,8 +1,10 @@
-import Commands
-import Paxos
-import Rows
-import ShardState
-import Storage
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
 import Testing
 
 @Suite struct ViewTests {

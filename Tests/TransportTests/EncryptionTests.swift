@@ -1,14 +1,14 @@
-import Encryption
+import DecreeEncryption
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeSharding
+import DecreeTransport
+import DecreeWire
 import Foundation
 import NIOCore
 import NIOPosix
-import Paxos
-import Replica
-import ShardState
-import Sharding
 import Testing
-import Transport
-import Wire
 
 /// Certificates in a folder that is removed with the value.
 private final class Certificates: Sendable {

@@ -1,12 +1,12 @@
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeSharding
+import DecreeTransport
+import DecreeWire
 import NIOCore
 import NIOPosix
-import Paxos
-import Replica
-import ShardState
-import Sharding
 import Testing
-import Transport
-import Wire
 
 @Suite struct ExchangeTests {
     private let small = Message.handover(Handover(ballot: Ballot(round: 1, node: id(1))))

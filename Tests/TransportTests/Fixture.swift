@@ -1,17 +1,17 @@
+import DecreeEncryption
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeSharding
+import DecreeSockets
+import DecreeTransport
+import DecreeWire
 import Dispatch
-import Encryption
 import Glibc
 import NIOCore
 import NIOPosix
-import Paxos
-import Replica
-import ShardState
-import Sharding
-import Sockets
 import Synchronization
 import Testing
-import Transport
-import Wire
 
 let shard = ShardID(rawValue: 5)
 

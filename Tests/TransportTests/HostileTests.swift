@@ -1,13 +1,13 @@
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeSharding
+import DecreeTransport
+import DecreeWire
 import NIOCore
 import NIOPosix
-import Paxos
-import Replica
-import ShardState
-import Sharding
 import Synchronization
 import Testing
-import Transport
-import Wire
 
 /// Tests invalid input from unknown senders, other clusters and faulty peers. The transport has to count it, and the link between the nodes
 /// has to keep working.

@@ -1,7 +1,7 @@
+import DecreePaxos
+import DecreeTransport
 import NIOPosix
-import Paxos
 import Testing
-import Transport
 
 @Suite struct LargeEntryTests {
     /// Release 0.2.0 wrote such entries into its log, and could not replicate them.

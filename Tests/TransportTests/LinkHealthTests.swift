@@ -1,8 +1,8 @@
+import DecreePaxos
+import DecreeTransport
 import NIOCore
 import NIOPosix
-import Paxos
 import Testing
-import Transport
 
 /// Tests links on which only one protocol gets through, or only in one direction.
 @Suite struct LinkHealthTests {

@@ -1,12 +1,12 @@
+import DecreePaxos
+import DecreeSharding
+import DecreeSockets
+import DecreeTransport
 import Dispatch
 import NIOCore
 import NIOPosix
-import Paxos
-import Sharding
-import Sockets
 import Synchronization
 import Testing
-import Transport
 
 /// A name server that resolves every name, until a test silences it. Lookups then wait until it answers again, and fail.
 private final class NameServer: Sendable {

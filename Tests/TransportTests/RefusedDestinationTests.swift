@@ -1,8 +1,8 @@
+import DecreePaxos
+import DecreeSharding
+import DecreeTransport
 import NIOPosix
-import Paxos
-import Sharding
 import Testing
-import Transport
 
 /// The machine itself may refuse to send to one peer, because of a route or a firewall. `sendto` then fails at once.
 @Suite struct RefusedDestinationTests {

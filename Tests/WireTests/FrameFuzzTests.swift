@@ -1,8 +1,8 @@
-import Fuzzing
+import DecreeFuzzing
+import DecreePaxos
+import DecreeWire
 import NIOCore
-import Paxos
 import Testing
-import Wire
 
 @Suite struct FrameFuzzTests {
     /// Changed sections get a valid checksum, or the decoders would never see them.

@@ -1,9 +1,9 @@
+import DecreePaxos
+import DecreeShardState
+import DecreeSharding
+import DecreeWire
 import NIOCore
-import Paxos
-import ShardState
-import Sharding
 import Testing
-import Wire
 
 @Suite struct FrameTests {
     let sender = FrameCodec(cluster: cluster(), node: one)

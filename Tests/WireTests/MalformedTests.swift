@@ -1,7 +1,7 @@
+import DecreePaxos
+import DecreeWire
 import NIOCore
-import Paxos
 import Testing
-import Wire
 
 /// Frames with a correct checksum but invalid contents, as a faulty or malicious node could send them.
 @Suite struct MalformedTests {

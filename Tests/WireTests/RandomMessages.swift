@@ -1,11 +1,11 @@
-import Commands
+import DecreeCommands
+import DecreePaxos
+import DecreeRandomness
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
+import DecreeWire
 import NIOCore
-import Paxos
-import Randomness
-import Rows
-import ShardState
-import Sharding
-import Wire
 
 let one = NodeID(rawValue: 1)
 let two = NodeID(rawValue: 2)

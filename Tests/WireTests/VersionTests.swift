@@ -1,9 +1,9 @@
+import DecreePaxos
+import DecreeShardState
+import DecreeSharding
+import DecreeWire
 import NIOCore
-import Paxos
-import ShardState
-import Sharding
 import Testing
-import Wire
 
 /// Tests how two nodes agree on a newer version of the protocol, and when they return to the first one.
 @Suite struct VersionTests {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Finds in introductions the members that have come back empty (docs/internals/membership.md, "Automatic replacement").
 /// A non-member repeats its introduction, so no step needs a timer.

@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// When clients have to empty their caches, because this node may have missed changes of a shard for too long (docs/internals/reads.md, "Staleness").
 ///

@@ -1,6 +1,6 @@
-import Paxos
-import Rows
-import ShardState
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 
 /// Has the table report changed keys while they are needed, and sends them to subscribed nodes, which do not apply the shard's log.
 final class ChangePublisher {

@@ -1,7 +1,7 @@
-import Commands
-import Paxos
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 
 /// Tells this node's clients and subscribed nodes which keys have changed. Asks this replica's table for the changes or, without one, a peer.
 final class ChangeReporting {

@@ -1,7 +1,7 @@
-package import Commands
-package import Paxos
-package import Rows
-package import ShardState
+package import DecreeCommands
+package import DecreePaxos
+package import DecreeRows
+package import DecreeShardState
 
 /// One shard, as the clients of this node see it.
 package protocol CommandExecutor: AnyObject {

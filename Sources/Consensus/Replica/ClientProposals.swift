@@ -1,8 +1,7 @@
-import Commands
-import Paxos
-import Rows
-import ShardState
-import Sharding
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 
 /// Takes the writes and procedures that the clients of all nodes propose to this replica, and sends back their outcomes.
 final class ClientProposals {

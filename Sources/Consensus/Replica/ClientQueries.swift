@@ -1,7 +1,6 @@
-import Commands
-import Paxos
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeShardState
 
 /// Takes the queries that the clients of all nodes send to this replica, and sends back their answers.
 final class ClientQueries {

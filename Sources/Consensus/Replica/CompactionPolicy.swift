@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// Decides how much of its log a replica forgets: what its table holds durably, except for a tail from which others catch up cheaply.
 package struct CompactionPolicy: Hashable {

@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// Limits how many of a node's replicas are candidates at once. A candidacy writes to the disks of several nodes. If a thousand groups began
 /// their elections together, all of them would time out.

@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// Measures the removal of expired keys and fields. The unit is one short key (docs/internals/expiry.md).
 ///

@@ -1,7 +1,7 @@
-import Commands
-internal import Paxos
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 
 /// Holds commands that the group can't carry out yet, since its feature level is too low. The first leader of a new group raises the level a moment
 /// after its election, and so does the first one after an upgrade. So these commands wait a little before they are refused.

@@ -1,5 +1,5 @@
-package import Paxos
-import ShardState
+package import DecreePaxos
+import DecreeShardState
 
 /// The time by which a group's keys expire, as one replica knows it (docs/internals/expiry.md).
 ///

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// The callers that wait until a replica has handed its leadership over.
 struct Handovers {

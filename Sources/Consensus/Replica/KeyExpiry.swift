@@ -1,8 +1,7 @@
-import Commands
-internal import DequeModule
-import Paxos
-import Rows
-import ShardState
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DequeModule
 
 /// Keeps the group's time, and expires keys while this replica leads (docs/internals/expiry.md).
 ///

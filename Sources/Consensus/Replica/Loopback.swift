@@ -1,7 +1,6 @@
+import DecreePaxos
+import DecreeShardState
 import DequeModule
-import Paxos
-import ShardState
-import Sharding
 
 /// Carries messages between a shard's client and its leader: over the network or, if both are on this node, through a queue.
 final class Loopback {

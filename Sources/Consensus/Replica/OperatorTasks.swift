@@ -1,5 +1,4 @@
-import Paxos
-import ShardState
+import DecreePaxos
 
 /// Carries out what operators ask of one replica: backups, changes of members, moves of keys, repairs, and hand-overs of leadership.
 final class OperatorTasks {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Detects that the machine was paused from outside, as hypervisors do, and the clock that leases use with it. After such a pause the time service
 /// corrects the wall clock, so it has advanced further than the other clock. Until then nothing on the machine shows the pause.

@@ -1,7 +1,7 @@
-package import Commands
-package import Paxos
-package import Rows
-package import ShardState
+package import DecreeCommands
+package import DecreePaxos
+package import DecreeRows
+package import DecreeShardState
 
 /// The ports are what a replica needs from its surroundings. Calls return at once. Completions come back to the replica's owner as
 /// `StorageEvent`s, in the order of the calls within each port.

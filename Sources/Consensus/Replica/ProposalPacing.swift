@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// Decides when a leader proposes the commands that have gathered. If a quorum is near, the leader has one batch in flight at a time: a
 /// sync is so short there that batches would otherwise be small, and each batch costs every replica an event loop iteration, a commit and a message,

@@ -1,7 +1,7 @@
-package import Commands
-package import Paxos
-package import Rows
-package import ShardState
+package import DecreeCommands
+package import DecreePaxos
+package import DecreeRows
+package import DecreeShardState
 import Synchronization
 
 /// The lease of a leader or a holder, as all event loops of its node see it (docs/internals/reads.md). The replica's loop publishes each change before it

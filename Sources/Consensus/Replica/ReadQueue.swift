@@ -1,8 +1,8 @@
-import Commands
-internal import DequeModule
-import Invariants
-internal import Paxos
-import ShardState
+import DecreeCommands
+import DecreeInvariants
+import DecreePaxos
+import DecreeShardState
+import DequeModule
 
 /// The reads of one replica, from their arrival to their answers. It decides nothing about leases or elections: its owner passes in what it
 /// has to know of them.

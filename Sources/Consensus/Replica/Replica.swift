@@ -1,10 +1,10 @@
-import Commands
+import DecreeCommands
+import DecreeInvariants
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import DequeModule
-import Invariants
-internal import Paxos
-import Rows
-import ShardState
-internal import Sharding
 
 /// Drives one group. Input that arrives while the ledger syncs goes into the next write as one batch. Batching needs no timer, and an event
 /// loop iteration has no `await`.

@@ -1,5 +1,5 @@
-import Invariants
-import Paxos
+import DecreeInvariants
+import DecreePaxos
 
 /// A replica's use of its ledger: group commit, reads for peers that catch up, and compaction.
 final class ReplicaLog {

@@ -1,7 +1,7 @@
-import Commands
-internal import Paxos
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 
 /// What a replica asks its `ShardServer` to do.
 enum ReplicaRequest {

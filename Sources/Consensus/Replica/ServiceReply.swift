@@ -1,7 +1,7 @@
-package import Commands
-package import Paxos
-import Rows
-package import ShardState
+package import DecreeCommands
+package import DecreePaxos
+import DecreeRows
+package import DecreeShardState
 
 package enum ServiceReply: Hashable, Sendable {
     case outcome(Outcome)

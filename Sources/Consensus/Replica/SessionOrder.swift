@@ -1,5 +1,5 @@
-import Paxos
-import ShardState
+import DecreePaxos
+import DecreeShardState
 
 /// Tracks what a leader has proposed for each session under its ballot. It takes a session's commands in order, and each only once.
 struct SessionOrder {

@@ -1,7 +1,7 @@
-import Commands
-internal import Paxos
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 
 /// The sizes of what enters a log (docs/internals/sizes.md).
 extension ShardLimits {

@@ -1,6 +1,6 @@
-import Commands
-package import Paxos
-import ShardState
+import DecreeCommands
+package import DecreePaxos
+import DecreeShardState
 
 /// The limits of one shard's queues on one node. Beyond them the client is told that nothing happened, and to try again.
 package struct ShardLimits: Hashable, Sendable {

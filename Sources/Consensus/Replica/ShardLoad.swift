@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// The lengths of one shard's queues on one node. Each queue has a limit, and all are empty while the shard is idle.
 package struct ShardLoad: Hashable, Sendable {

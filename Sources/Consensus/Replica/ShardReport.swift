@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// A replica's view of itself and its group at one moment, for `decree status`.
 package struct ShardReport: Hashable, Sendable {

@@ -1,8 +1,8 @@
-package import Commands
-package import Paxos
-package import Rows
-package import ShardState
-import Sharding
+package import DecreeCommands
+package import DecreePaxos
+package import DecreeRows
+package import DecreeShardState
+import DecreeSharding
 
 /// One shard on one node: its replica, and the client that finds the leader for this node's clients. Confined to one thread: all calls to
 /// it, and all its calls to its ports, are made there.

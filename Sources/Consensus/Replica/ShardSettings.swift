@@ -1,5 +1,5 @@
-package import Paxos
-package import Sharding
+package import DecreePaxos
+package import DecreeSharding
 
 extension ShardServer {
     package struct Settings: Hashable, Sendable {
@@ -8,7 +8,7 @@ extension ShardServer {
         /// All nodes of the cluster.
         package let nodes: [NodeID]
         package let cluster: ClusterSettings
-        package let group: Paxos.Settings
+        package let group: DecreePaxos.Settings
         package let limits: ShardLimits
         /// The shards that get keys from this one.
         package let receivers: [ShardDescription]
@@ -18,7 +18,8 @@ extension ShardServer {
         package let firstRange: KeyRange?
 
         package init(
-            shard: ShardDescription, node: NodeID, nodes: [NodeID], cluster: ClusterSettings, group: Paxos.Settings = Paxos.Settings(),
+            shard: ShardDescription, node: NodeID, nodes: [NodeID], cluster: ClusterSettings,
+            group: DecreePaxos.Settings = DecreePaxos.Settings(),
             limits: ShardLimits = ShardLimits(), receivers: [ShardDescription] = [], target: ShardDescription? = nil,
             firstRange: KeyRange? = nil
         ) {

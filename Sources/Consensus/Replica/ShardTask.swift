@@ -1,5 +1,5 @@
-package import Paxos
-package import ShardState
+package import DecreePaxos
+package import DecreeShardState
 
 /// An operator's request to one shard, with the names of shards and nodes resolved.
 package enum ShardTask: Hashable, Sendable {

@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 import Synchronization
 
 /// A node's `NodeLeases`, and its watch for pauses. The node's replicas share them, on whichever threads they run.

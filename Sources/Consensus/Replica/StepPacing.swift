@@ -1,4 +1,4 @@
-internal import Paxos
+import DecreePaxos
 
 /// When a leader proposes the next step of the deferred commands. Other commands enter the log between two steps.
 struct StepPacing {

@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// How much work the next step of the deferred commands gets.
 ///

@@ -1,4 +1,4 @@
-internal import Paxos
+import DecreePaxos
 import Synchronization
 
 /// Carries storage's completions from its threads to the event loop. Those that arrive while the loop is busy are handed over together.

@@ -1,5 +1,5 @@
-import Invariants
-package import Paxos
+import DecreeInvariants
+package import DecreePaxos
 
 /// Chosen entries on their way to a follower's table. The table takes many at a time, since each call wakes its thread.
 package struct TableFeed {

@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// Calls `TimingPort.wake` only for an earlier deadline. If the deadline moves later, the wake-up comes early and sets the timer again.
 package struct WakeTimer {

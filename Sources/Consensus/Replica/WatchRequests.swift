@@ -1,5 +1,5 @@
-import Commands
-import ShardState
+import DecreeCommands
+import DecreeShardState
 
 /// The leader's side of `WATCH`, from feature level 3 on. Keys that are absent and have no version get one through the log.
 ///

@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// The group that keeps the cluster's description (docs/adr/0018-the-map-is-the-cluster-file-as-rows.md).
 extension ClusterDescription {

@@ -1,5 +1,4 @@
-import Invariants
-import Paxos
+import DecreeInvariants
 
 extension ClusterDescription {
     package static let nodesMax = 100

@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// What the cluster file says: nodes, shards and settings. It holds only the first members and the addresses. The log says who votes later.
 package struct ClusterDescription: Hashable, Sendable {

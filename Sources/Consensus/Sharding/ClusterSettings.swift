@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// What a node presents itself as: a standalone Redis, or the owner of all slots of a Redis Cluster.
 package enum ClusterMode: String, Hashable, Sendable, CaseIterable { case standalone, emulated }

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// What a cluster file has to say about merged and removed shards, and how it may change.
 struct MergeRules {

@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// Chooses the nodes of shards for which the cluster file says only how many replicas they have. The same file gives the same nodes everywhere.
 package struct ReplicaPlacement {

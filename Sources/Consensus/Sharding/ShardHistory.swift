@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// The splits (`from:`) and merges (`into:`) that have made a cluster's shards (docs/internals/moving-keys.md).
 ///

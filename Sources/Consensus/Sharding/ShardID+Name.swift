@@ -1,5 +1,5 @@
-import Hashing
-package import Paxos
+import DecreeHashing
+package import DecreePaxos
 
 extension ShardID {
     /// The lower half of the name's checksum. It is the same on every node, whatever the order of the shards in its file.

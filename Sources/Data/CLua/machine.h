@@ -2,9 +2,9 @@
 #define DECREE_MACHINE_H
 
 #include "CLua.h"
-#include <lua5.1/lauxlib.h>
-#include <lua5.1/lua.h>
-#include <lua5.1/lualib.h>
+#include <lauxlib.h>
+#include <lua.h>
+#include <lualib.h>
 #include <stdint.h>
 
 struct ScriptMachine {

@@ -1,5 +1,5 @@
-import RESP
-package import Rows
+import DecreeRESP
+package import DecreeRows
 
 /// The payload of `DUMP` and `RESTORE`: the value's type, the value as in Redis's database files, the version of that form (u16), and a checksum
 /// over all of that (u64). Both numbers are little-endian.

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// Redis packs a small collection into one string. Integers are binary there, and stand for their digits.
 enum PackedList {

@@ -1,5 +1,5 @@
-import RESP
-package import Rows
+import DecreeRESP
+package import DecreeRows
 
 /// Bytes that can be read at any offset, such as a file.
 package protocol RDBSource {

@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// The servers that can load a file. They agree on everything but TTLs of hash fields, and one length in listpacks.
 package enum RDBDialect: String, CaseIterable, Sendable {

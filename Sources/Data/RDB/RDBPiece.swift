@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// A part of a value, so that a large one need not be in memory as a whole.
 package enum RDBPiece: Hashable, Sendable {

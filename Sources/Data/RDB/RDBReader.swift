@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// The error for bytes that no Redis writes.
 let badFormat: RequestError = RequestError("ERR Bad data format")

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// Redis packs about a hundred entries of a stream into one listpack. It begins with field names, and an entry that has these leaves them out.
 private enum EntryFlags {

@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// The value of a key, as Redis's dump format holds it.
 package enum RDBValue: Hashable, Sendable {

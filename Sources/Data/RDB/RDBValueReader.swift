@@ -1,5 +1,4 @@
-import RESP
-import Rows
+import DecreeRows
 
 /// Reads the value of one key, piece by piece.
 struct RDBValueReader {

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// Writes values as Redis has them in its database files.
 struct RDBWriter {

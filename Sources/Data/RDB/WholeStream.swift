@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// A stream with its groups, independent of how it is stored.
 package struct WholeStream: Hashable, Sendable {

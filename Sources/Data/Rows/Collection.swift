@@ -1,4 +1,4 @@
-import Hashing
+import DecreeHashing
 
 /// What a key's row says of a hash, set, sorted set, list or stream. Each element has a row of its own.
 package struct Collection: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Hashing
+import DecreeHashing
 
 /// A row of a collection. Its subkey names it within the collection, and orders it there. The first byte of a subkey says what the row is.
 package struct Element: Hashable, Sendable {

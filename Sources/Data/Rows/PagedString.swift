@@ -1,4 +1,4 @@
-import Hashing
+import DecreeHashing
 
 /// A long string in pages. Copies share their pages, so a change copies one page and two short lists, even if the string is shared.
 package struct PagedString: Sendable {

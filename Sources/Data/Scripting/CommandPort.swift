@@ -1,7 +1,7 @@
-package import Commands
-package import RESP
-package import Rows
-package import ShardState
+package import DecreeCommands
+package import DecreeRESP
+package import DecreeRows
+package import DecreeShardState
 
 /// What scripts need of the gateway's command table and of its ACLs.
 package protocol CommandPort: Sendable {

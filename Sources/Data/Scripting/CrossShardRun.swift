@@ -1,7 +1,7 @@
-import Commands
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// Carries out a command, or a transaction without scripts, on the rows of several shards.
 struct CrossShardRun {

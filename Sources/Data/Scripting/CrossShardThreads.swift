@@ -1,7 +1,7 @@
+import DecreeReplica
+import DecreeShardState
 import DequeModule
 import NIOCore
-import Replica
-import ShardState
 import Synchronization
 
 /// The threads on which one event loop's commands across shards run. Each waits for other nodes most of the time.

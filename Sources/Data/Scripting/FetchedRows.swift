@@ -1,9 +1,9 @@
-import Commands
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 import NIOCore
-import Paxos
-import Replica
-import Rows
-import ShardState
 
 /// The rows of all shards, for a thread that waits for their coordinator.
 final class FetchedRows: RowSource {

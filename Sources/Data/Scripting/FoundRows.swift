@@ -1,7 +1,7 @@
-import Commands
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// The rows that a procedure has read, each from the shard when it is first needed.
 final class FoundRows: ReadableRows {

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// What `SCAN` finds in a script: the table's keys, with the script's own changes.
 struct ListedKeys {

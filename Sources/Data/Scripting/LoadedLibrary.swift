@@ -1,8 +1,9 @@
-import Hashing
+import DecreeHashing
+import DecreePaxos
+import DecreeRESP
+import DecreeRESPWriter
+package import DecreeShardState
 import NIOCore
-import Paxos
-import RESP
-package import ShardState
 
 /// What the source of a function library defines.
 package enum LoadedLibrary: Sendable {

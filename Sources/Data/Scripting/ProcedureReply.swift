@@ -1,5 +1,5 @@
-package import Rows
-package import ShardState
+package import DecreeRows
+package import DecreeShardState
 
 /// What the log keeps of a procedure's reply: the reply itself in RESP, and notes for the client's node.
 package struct ProcedureReply {

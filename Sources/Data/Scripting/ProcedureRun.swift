@@ -1,12 +1,13 @@
-import Commands
-import Hashing
+import DecreeCommands
+import DecreeHashing
+import DecreePaxos
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import NIOCore
-import Paxos
-import RESP
-import Replica
-import Rows
-import ShardState
-import Sharding
 import Synchronization
 
 /// Carries out one procedure on the rows that its shard has. What it changes stays here until the log has it.

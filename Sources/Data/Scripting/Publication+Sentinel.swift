@@ -1,5 +1,5 @@
-package import RESP
-package import ShardState
+package import DecreeRESP
+package import DecreeShardState
 
 extension Publication {
     /// The events by which a Sentinel tells its clients which servers to use or to avoid.

@@ -1,9 +1,8 @@
-import Commands
+import DecreeCommands
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 import NIOCore
-import Paxos
-import Replica
-import Rows
-import ShardState
 
 /// Where a procedure gets its shard's rows. After a call has thrown, the run counts for nothing.
 protocol RowSource {

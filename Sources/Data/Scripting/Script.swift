@@ -1,4 +1,4 @@
-package import RESP
+package import DecreeRESP
 
 /// The source of a script.
 package struct Script {

@@ -1,5 +1,5 @@
+import DecreeHashing
 import DequeModule
-import Hashing
 import Synchronization
 
 /// The scripts that `EVALSHA` finds, by the hash of their source. Every node has those that any node was given since it started.

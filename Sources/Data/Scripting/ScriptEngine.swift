@@ -1,10 +1,10 @@
-package import Commands
+package import DecreeCommands
+import DecreePaxos
+package import DecreeReplica
+import DecreeRows
+import DecreeShardState
+package import DecreeSharding
 package import NIOCore
-import Paxos
-package import Replica
-import Rows
-import ShardState
-package import Sharding
 package import Synchronization
 
 /// Runs the scripts of a node: on their shard's table thread, or if they are slow, on a thread that each shard has for that.

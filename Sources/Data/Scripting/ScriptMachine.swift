@@ -1,7 +1,8 @@
-import CLua
-import Hashing
+import DecreeCLua
+import DecreeHashing
+import DecreeRESP
+import DecreeRESPWriter
 import NIOCore
-import RESP
 
 /// The answer to `redis.acl_check_cmd`. The numbers are those of `ScriptHost.mayCall`.
 enum CallPermission: Int32 {

@@ -1,6 +1,6 @@
-import Commands
-import Hashing
-package import Rows
+import DecreeCommands
+import DecreeHashing
+package import DecreeRows
 
 /// Keys that did not exist when a client watched them, and have not been written since. They are replicated state beside the rows.
 ///

@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// How far clock resets have set a shard's time back, in all (docs/internals/expiry.md, "Clock resets").
 ///

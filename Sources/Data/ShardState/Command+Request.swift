@@ -1,6 +1,6 @@
-import Commands
-package import RESP
-package import Rows
+import DecreeCommands
+package import DecreeRESP
+package import DecreeRows
 
 extension Command {
     private static let byName: [String: DataCommand] = Dictionary(Catalog.commands.map { ($0.description.name, $0) }) { $1 }

@@ -1,5 +1,5 @@
-package import Commands
-package import Rows
+package import DecreeCommands
+package import DecreeRows
 
 /// What a client asks of one shard.
 package enum Command: Hashable, Sendable {

@@ -1,5 +1,5 @@
-package import Commands
-import Rows
+package import DecreeCommands
+import DecreeRows
 
 /// Writes that feature level 3 carries out as Redis does, and release 0.2.0 does not: a consumer that reads its pending entries gets them delivered again
 /// (`GroupRead.countsRedelivery`), and `KEEPTTL` keeps the TTL of a collection (`SetString.keepingAnyTTL`).

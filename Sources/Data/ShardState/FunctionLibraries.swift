@@ -1,5 +1,5 @@
-import Commands
-package import Rows
+import DecreeCommands
+package import DecreeRows
 
 /// Functions in Lua that clients call by name, as one source defines them.
 package struct FunctionLibrary: Hashable, Sendable {

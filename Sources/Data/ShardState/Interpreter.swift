@@ -1,5 +1,5 @@
-import Commands
-import Rows
+import DecreeCommands
+import DecreeRows
 
 /// Says what commands do with a shard's rows, and with the replicated state beside them. `StateMachine` decides whether and when.
 struct Interpreter: Hashable, Sendable {

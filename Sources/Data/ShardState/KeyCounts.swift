@@ -1,5 +1,5 @@
-package import Commands
-import Rows
+package import DecreeCommands
+import DecreeRows
 
 /// The answer to `Query.keyCounts`: what `INFO keyspace` says of each database.
 package struct KeyCounts: Hashable, Sendable {

@@ -1,5 +1,5 @@
-import Commands
-import Rows
+import DecreeCommands
+import DecreeRows
 
 /// Answers questions about all keys that a shard serves.
 struct Keyspace<Base: ReadableRows> {

@@ -1,5 +1,5 @@
-package import Commands
-package import Rows
+package import DecreeCommands
+package import DecreeRows
 
 /// A command that goes through the log. `SessionCommand` describes the byte form. Large cases are boxed, so that every command is cheap to copy.
 package enum Mutation: Sendable {

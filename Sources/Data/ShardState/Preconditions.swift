@@ -1,6 +1,6 @@
-package import Commands
-import Hashing
-import Rows
+package import DecreeCommands
+import DecreeHashing
+import DecreeRows
 
 /// What a script's effects rest on, besides the rows that it has read. From feature level 3 on it is the first command of their transaction.
 ///

@@ -1,5 +1,5 @@
-package import Commands
-package import Rows
+package import DecreeCommands
+package import DecreeRows
 
 /// Requests that the shard's leader carries out before the log has them: scripts, and transactions with scripts in them. The log gets a
 /// transaction with their effects.

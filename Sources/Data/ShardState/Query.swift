@@ -1,5 +1,5 @@
-package import Commands
-package import Rows
+package import DecreeCommands
+package import DecreeRows
 
 /// A command that changes nothing. Large cases are boxed, as in `Mutation`.
 ///

@@ -1,5 +1,5 @@
-import Randomness
-import Rows
+import DecreeRandomness
+import DecreeRows
 
 /// Draws one of a shard's keys, each about as likely as any other, at a cost that does not grow with their number.
 ///

@@ -1,5 +1,5 @@
-package import Commands
-package import Rows
+package import DecreeCommands
+package import DecreeRows
 
 /// A whole shard in memory, with rows and sessions. A replica's table must be equal to it at the same slot.
 package struct ReferenceTable: Hashable, Sendable {

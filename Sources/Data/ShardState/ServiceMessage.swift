@@ -1,5 +1,5 @@
-package import Commands
-package import Rows
+package import DecreeCommands
+package import DecreeRows
 
 /// A message about a shard between two nodes: from its client to its leader, back, or between its replicas.
 package enum ServiceMessage: Hashable, Sendable {

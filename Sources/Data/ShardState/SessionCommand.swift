@@ -1,5 +1,5 @@
-package import Commands
-package import Rows
+package import DecreeCommands
+package import DecreeRows
 
 /// A mutation as the log holds it.
 package struct SessionCommand: Hashable, Sendable {

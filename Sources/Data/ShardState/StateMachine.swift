@@ -1,5 +1,5 @@
-package import Commands
-package import Rows
+package import DecreeCommands
+package import DecreeRows
 
 /// Applies the log's commands to a shard's rows, and answers queries from them. Given the same slots and stamps, the result is the same on every
 /// replica.

@@ -1,6 +1,6 @@
-package import Commands
-import Hashing
-package import Rows
+package import DecreeCommands
+import DecreeHashing
+package import DecreeRows
 
 /// Commands for keys of one shard that take effect together, at one slot, or not at all.
 package struct Transaction: Hashable, Sendable {

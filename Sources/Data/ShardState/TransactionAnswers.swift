@@ -1,4 +1,4 @@
-package import Commands
+package import DecreeCommands
 
 /// Collects the outcomes of a transaction's commands, and throws once they can't be delivered.
 package struct TransactionAnswers {

@@ -1,4 +1,4 @@
-import CSQLite
+import DecreeCSQLite
 import Glibc
 
 /// Copies a database into another file, page by page, while the database's own connection continues to write it

@@ -1,4 +1,4 @@
-import CSQLite
+import DecreeCSQLite
 
 /// A connection to one database file. It closes at the end of its lifetime. One thread at a time may use it.
 package struct Connection: ~Copyable {

@@ -1,4 +1,4 @@
-import CSQLite
+import DecreeCSQLite
 
 /// Owns SQLite's connection. A transaction holds the handle too, so that neither outlives the other.
 final class DatabaseHandle {

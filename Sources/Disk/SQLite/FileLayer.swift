@@ -1,4 +1,4 @@
-package import CSQLite
+package import DecreeCSQLite
 import Glibc
 
 /// Stands between SQLite and an open database or write-ahead log of any VFS. It gathers a log's frames (`FrameBuffer`), and may pace writes.

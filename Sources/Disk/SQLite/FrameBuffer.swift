@@ -1,4 +1,4 @@
-import CSQLite
+import DecreeCSQLite
 
 /// Gathers the frames of a transaction for one write to the write-ahead log. SQLite writes each frame's header and its page apart, and the
 /// calls cost the kernel more than the bytes do. Format: <https://www.sqlite.org/fileformat2.html#the_write_ahead_log>.

@@ -1,4 +1,4 @@
-import CSQLite
+import DecreeCSQLite
 import Dispatch
 import Synchronization
 

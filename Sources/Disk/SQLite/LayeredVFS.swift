@@ -1,4 +1,4 @@
-import CSQLite
+import DecreeCSQLite
 import Glibc
 
 /// SQLite's own VFS with a `FileLayer` over its files. Connections open them by these names, which are nil if this SQLite lacks that VFS.

@@ -1,4 +1,4 @@
-import CSQLite
+import DecreeCSQLite
 import Glibc
 
 /// An error that SQLite has returned.

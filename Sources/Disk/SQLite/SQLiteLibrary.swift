@@ -1,4 +1,4 @@
-import CSQLite
+import DecreeCSQLite
 
 /// SQLite as a whole.
 package enum SQLiteLibrary {

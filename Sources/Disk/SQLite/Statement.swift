@@ -1,4 +1,4 @@
-import CSQLite
+import DecreeCSQLite
 
 /// A prepared statement, which is finalized at the end of its lifetime. Parameters count from 1 and columns from 0, as in SQLite.
 package struct Statement: ~Copyable {

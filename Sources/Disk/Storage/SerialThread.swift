@@ -1,8 +1,8 @@
+import DecreeInvariants
+package import DecreePaxos
 import Dispatch
 import Glibc
-internal import HeapModule
-import Invariants
-package import Paxos
+import HeapModule
 import Synchronization
 
 /// A thread that does its work in order, at once or after a delay. `ThreadPool` shares such threads among many files.

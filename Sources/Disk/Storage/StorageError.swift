@@ -1,5 +1,5 @@
-import Paxos
-package import SQLite
+import DecreePaxos
+package import DecreeSQLite
 
 /// Why a replica's files can't be opened, or can't be used any more. The description is one line that says what to do.
 package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible {

@@ -1,5 +1,5 @@
+package import DecreePaxos
 import Dispatch
-package import Paxos
 
 /// Runs a store's work, one piece at a time, in the order in which it was enqueued.
 package protocol StorageExecutor: Sendable {

@@ -1,4 +1,4 @@
-package import Replica
+package import DecreeReplica
 
 /// The callbacks to which a replica's stores report. The stores call them on their executors.
 package struct StorageHandlers: Sendable {

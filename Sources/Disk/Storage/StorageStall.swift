@@ -1,4 +1,4 @@
-import SQLite
+import DecreeSQLite
 
 /// What prevents a write to a file. The obstacle goes away by itself, or when an operator does something.
 package enum StorageObstacle: Hashable, Sendable {

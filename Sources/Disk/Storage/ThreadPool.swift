@@ -1,6 +1,6 @@
-internal import DequeModule
+package import DecreePaxos
+import DequeModule
 import Dispatch
-package import Paxos
 import Synchronization
 
 /// Threads for one kind of work on many files. SQLite's calls block, so the number of threads says how many may do so at once. A thread is made

@@ -1,7 +1,7 @@
+package import DecreeSharding
 import Foundation
 package import NIOCore
 import NIOSSL
-package import Sharding
 import Synchronization
 
 /// Encrypted connections of one node. Its files may be read again at any time; what is connected stays as it is.

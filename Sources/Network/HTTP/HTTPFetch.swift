@@ -1,8 +1,8 @@
+package import DecreeSharding
 import Glibc
 package import NIOCore
 import NIOHTTP1
 import NIOPosix
-package import Sharding
 
 /// Fetches a document from another node's HTTP port, on a connection of its own. Time and size are bounded.
 package enum HTTPFetch {

@@ -1,8 +1,8 @@
+package import DecreeSharding
+import DecreeSockets
 import Glibc
 package import NIOCore
 import NIOPosix
-package import Sharding
-import Sockets
 
 /// Answers `GET` and `HEAD` on one port. It has a thread of its own, so that no request delays whatever the answers are about.
 package final class HTTPServer: Sendable {

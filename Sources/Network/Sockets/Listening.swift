@@ -1,7 +1,7 @@
+package import DecreeSharding
 import Glibc
 package import NIOCore
 package import NIOPosix
-package import Sharding
 
 /// Listens at every address that a name has on this machine: `localhost` has two, and a client may try either alone.
 package enum Listening {

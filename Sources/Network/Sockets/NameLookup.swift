@@ -1,7 +1,7 @@
+package import DecreeSharding
 import Dispatch
 import Glibc
 package import NIOCore
-package import Sharding
 import Synchronization
 
 /// Every address that a name stands for, ascending by the system's preference.

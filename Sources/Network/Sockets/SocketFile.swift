@@ -1,6 +1,6 @@
+package import DecreeSharding
 import Glibc
 import NIOCore
-package import Sharding
 
 /// The file of a Unix socket that this process has bound.
 package struct SocketFile: Sendable {

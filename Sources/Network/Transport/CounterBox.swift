@@ -1,5 +1,5 @@
+import DecreeWire
 import NIOCore
-import Wire
 
 /// The counters that a transport's parts share. It also logs what was dropped. Confined to the event loop.
 final class CounterBox {

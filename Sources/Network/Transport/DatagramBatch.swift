@@ -1,6 +1,6 @@
+import DecreePaxos
+import DecreeWire
 import NIOCore
-import Paxos
-import Wire
 
 /// The small messages of one event loop iteration to one peer, of all shards, in as few datagrams as can hold them.
 struct DatagramBatch {

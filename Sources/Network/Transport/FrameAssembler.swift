@@ -1,5 +1,5 @@
+import DecreeWire
 import NIOCore
-import Wire
 
 /// Puts a stream's frames together. It holds only what has arrived of a frame, and reserves no memory for what is announced. It refuses a
 /// frame by its header, before the payload has arrived.

@@ -1,9 +1,9 @@
-import Encryption
+import DecreeEncryption
+import DecreePaxos
+import DecreeSharding
+import DecreeWire
 import NIOCore
 import NIOPosix
-import Paxos
-import Sharding
-import Wire
 
 /// Receives the events of a connection to a peer.
 protocol PeerConnectionDelegate: AnyObject {

@@ -1,11 +1,11 @@
-import Encryption
+import DecreeEncryption
+import DecreePaxos
+import DecreeShardState
+import DecreeSharding
+import DecreeSockets
+import DecreeWire
 import Glibc
 import NIOCore
-import Paxos
-import ShardState
-import Sharding
-import Sockets
-import Wire
 
 /// Everything between this node and one peer. It decides whether a message goes by datagram or by stream, and gathers what goes each way.
 final class PeerLink {

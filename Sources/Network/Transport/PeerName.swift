@@ -1,6 +1,6 @@
+import DecreeSharding
+import DecreeSockets
 import NIOCore
-import Sharding
-import Sockets
 import Synchronization
 
 /// A peer's name, and the addresses that it resolves to. The name is looked up again for each attempt to connect, off the event loop and

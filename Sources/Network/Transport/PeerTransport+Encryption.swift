@@ -1,6 +1,6 @@
-import Encryption
+import DecreeEncryption
+import DecreeSharding
 import NIOCore
-import Sharding
 
 extension PeerTransport {
     /// Nil if nothing is encrypted.

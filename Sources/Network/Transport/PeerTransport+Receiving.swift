@@ -1,7 +1,7 @@
-import Encryption
+import DecreeEncryption
+import DecreePaxos
+import DecreeWire
 import NIOCore
-import Paxos
-import Wire
 
 extension PeerTransport: DatagramDelegate {
     func received(datagram: ByteBuffer) {

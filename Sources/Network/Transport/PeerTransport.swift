@@ -1,13 +1,13 @@
-package import Encryption
-import Invariants
+package import DecreeEncryption
+import DecreeInvariants
+package import DecreePaxos
+import DecreeReplica
+package import DecreeShardState
+package import DecreeSharding
+package import DecreeSockets
+import DecreeWire
 package import NIOCore
 import NIOPosix
-package import Paxos
-import Replica
-package import ShardState
-package import Sharding
-package import Sockets
-import Wire
 
 /// What a transport reports to its owner. All calls come on the transport's event loop.
 package struct TransportHandlers {

@@ -1,6 +1,6 @@
+import DecreePaxos
+import DecreeWire
 import NIOCore
-import Paxos
-import Wire
 
 /// Receives the events of a connection. Calls come on the event loop.
 protocol StreamDelegate: AnyObject {

@@ -1,6 +1,6 @@
+import DecreePaxos
+import DecreeWire
 import NIOCore
-import Paxos
-import Wire
 
 /// Frames that wait for one peer's stream: those of this event loop iteration, or all until there is a connection.
 struct StreamQueue {

@@ -1,5 +1,5 @@
-package import Paxos
-import Wire
+package import DecreePaxos
+import DecreeWire
 
 /// What a node's transport has done since it started.
 package struct TransportCounters: Hashable, Sendable {

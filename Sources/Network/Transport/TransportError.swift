@@ -1,4 +1,4 @@
-package import Sharding
+package import DecreeSharding
 
 /// Why the transport did not start. The cluster file is wrong, or another process has the port.
 package enum TransportError: Error, Hashable, Sendable, CustomStringConvertible {

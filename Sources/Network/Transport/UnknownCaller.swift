@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// A node that takes this one for its peer, and that this node's cluster file does not have. Both files have the same name and shards.
 package struct UnknownCaller: Hashable, Sendable {

@@ -1,5 +1,5 @@
+import DecreePaxos
 import NIOCore
-import Paxos
 
 /// Reads little-endian numbers from the body of a section. It never reads past the end. It reserves memory for an announced count only if
 /// the remaining bytes can hold that many items.

@@ -1,5 +1,5 @@
+import DecreeShardState
 import NIOCore
-import ShardState
 
 /// The section kinds of messages between gateways, with their wire format. The section's shard is 0. They exist from feature level 2 on, and
 /// an older node is sent none.

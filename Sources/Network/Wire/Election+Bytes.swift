@@ -1,5 +1,5 @@
+import DecreePaxos
 import NIOCore
-import Paxos
 
 // Messages for the bootstrap, for elections, and for the end of a lease.
 

@@ -1,5 +1,5 @@
+import DecreePaxos
 import NIOCore
-import Paxos
 
 // An entry on the wire: [slot u64] [ballot] stamp u64, kind u8, length u32, payload. Kind and payload are those of a ledger row
 // (`Entry.Content`). Slot and ballot are left out where the message gives them once for all entries.

@@ -1,5 +1,5 @@
+import DecreePaxos
 import NIOCore
-import Paxos
 
 /// The section kinds of messages between replicas. These numbers are the wire format, so none may ever get another meaning.
 enum ReplicaKind: UInt8 {

@@ -1,6 +1,6 @@
+package import DecreePaxos
+import DecreeShardState
 import NIOCore
-package import Paxos
-import ShardState
 
 /// A frame with a valid header and checksum. Its sections are decoded one by one, on request.
 package struct Frame {

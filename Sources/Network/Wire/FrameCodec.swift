@@ -1,8 +1,8 @@
-import Hashing
-import Invariants
+import DecreeHashing
+import DecreeInvariants
+package import DecreePaxos
+package import DecreeSharding
 package import NIOCore
-package import Paxos
-package import Sharding
 
 /// Writes one node's frames. Of the frames that reach this node, it accepts those that are addressed to it and come from a node that it knows.
 ///

@@ -1,5 +1,5 @@
+import DecreePaxos
 import NIOCore
-import Paxos
 
 /// The versions of the protocol between nodes. `FrameCodec` writes to each peer in the highest one that both know.
 package enum WireVersion {

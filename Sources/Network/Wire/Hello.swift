@@ -1,5 +1,5 @@
+package import DecreePaxos
 import NIOCore
-package import Paxos
 
 /// What a node says of itself in each probe, after the probe's number. A node of release 0.1.0 sends zeros there, and skips whatever it
 /// receives there. Later versions may add fields after these.

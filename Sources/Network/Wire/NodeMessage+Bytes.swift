@@ -1,5 +1,5 @@
+import DecreePaxos
 import NIOCore
-import Paxos
 
 /// The section kinds of messages for all quiescent groups of two nodes, from version 4 on. The section's shard is 0.
 ///

@@ -1,6 +1,6 @@
-import Invariants
+import DecreeInvariants
+import DecreePaxos
 import NIOCore
-import Paxos
 
 // Phase 2, heartbeats and catch-up.
 

@@ -1,6 +1,6 @@
+package import DecreePaxos
+package import DecreeShardState
 package import NIOCore
-package import Paxos
-package import ShardState
 
 /// One message in a frame. On the wire: kind u8, shard u32, length of the body u32, body.
 package enum Section: Hashable, Sendable {

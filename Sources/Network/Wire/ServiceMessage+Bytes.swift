@@ -1,8 +1,8 @@
-import Commands
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 import NIOCore
-import Paxos
-import Rows
-import ShardState
 
 /// The section kinds of the messages between a shard's client on one node and the shard's leader on another, with their wire format:
 ///

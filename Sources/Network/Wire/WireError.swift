@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// Why bytes are not a valid frame for this node. The frame is counted and dropped. On a stream, the connection is closed as well.
 package enum WireError: Error, Hashable, Sendable, CustomStringConvertible {

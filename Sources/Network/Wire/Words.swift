@@ -1,5 +1,5 @@
+import DecreePaxos
 import NIOCore
-import Paxos
 
 // The parts that messages consist of: slot u64 · ballot = round u64, node u16 · instant and duration u64 (nanoseconds) · optional = u8 (0
 // or 1), then the value if that is 1 · acknowledgement = ballot, slot.

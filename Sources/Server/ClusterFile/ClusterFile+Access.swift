@@ -1,5 +1,5 @@
-import Gateway
-import Sharding
+import DecreeGateway
+import DecreeSharding
 
 /// The fields for TLS and ACL users.
 extension ClusterFile {

@@ -1,4 +1,4 @@
-package import Sharding
+package import DecreeSharding
 
 /// Loading for the command line: an error in the file ends the command.
 extension ClusterFile {

@@ -1,6 +1,6 @@
-import Paxos
-import ShardState
-import Sharding
+import DecreePaxos
+import DecreeShardState
+import DecreeSharding
 
 extension ClusterFile {
     /// A key and its value must fit into one message between nodes.

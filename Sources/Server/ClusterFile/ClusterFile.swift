@@ -1,6 +1,6 @@
+import DecreePaxos
+package import DecreeSharding
 import Foundation
-import Paxos
-package import Sharding
 import Yams
 
 /// The cluster file:

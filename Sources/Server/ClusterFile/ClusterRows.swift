@@ -1,5 +1,5 @@
-package import Paxos
-package import Sharding
+package import DecreePaxos
+package import DecreeSharding
 import Yams
 
 /// A cluster file without `tls` and users, as rows of text. Values stay YAML, so the rows carry every field that a cluster file may have.

@@ -1,5 +1,5 @@
-import Gateway
-import Sharding
+import DecreeGateway
+import DecreeSharding
 
 /// The passwords and hashes that stand in a cluster file.
 extension ParsedFile {

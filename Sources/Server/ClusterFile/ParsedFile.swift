@@ -1,5 +1,5 @@
+package import DecreeSharding
 import Foundation
-package import Sharding
 
 /// A valid cluster file: as text, as a description, and as the map's rows.
 package struct ParsedFile: Sendable {

@@ -4,6 +4,9 @@ import Glibc
 package enum Secret {
     /// The password of a single node, and the one with which commands log in.
     package static let passwordVariable: String = "DECREE_PASSWORD"
+    /// The users of a cluster that has only that password.
+    package static let users = "user default on password-env=\(passwordVariable) ~* &* +@all\n"
+    package static let usersField = "users: |\n  " + users
 
     /// The variable `name`, or else the file that `name_FILE` names. Nil if both are unset or empty.
     package static func inEnvironment(_ name: String) throws(ExitFailure) -> String? {

@@ -1,5 +1,5 @@
-import Paxos
-import Sharding
+import DecreePaxos
+import DecreeSharding
 
 /// Reads fields whose values have a special form.
 extension YAMLFields {

@@ -1,7 +1,6 @@
-import ClusterFile
-import Commands
-import Node
-import Replica
+import DecreeClusterFile
+import DecreeCommands
+import DecreeReplica
 
 /// Why a node could not be opened, or why a command has no answer. What to do about it depends on its kind.
 public struct DecreeError: Error, Hashable, Sendable, CustomStringConvertible {

@@ -1,6 +1,6 @@
-import ClusterFile
+import DecreeClusterFile
+import DecreeNode
 public import Logging
-import Node
 public import ServiceLifecycle
 
 /// One node of a Decree cluster, inside your own program.

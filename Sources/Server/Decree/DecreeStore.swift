@@ -1,8 +1,8 @@
-import Commands
-import Node
-import Replica
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreeNode
+import DecreeReplica
+import DecreeShardState
+import DecreeSharding
 
 /// The keys and values of a cluster, for the program that runs one of its nodes. Any key can be asked for, wherever its shard is led.
 ///

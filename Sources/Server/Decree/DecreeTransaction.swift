@@ -1,6 +1,6 @@
-import Commands
-import Gateway
-import ShardState
+import DecreeCommands
+import DecreeGateway
+import DecreeShardState
 
 /// What one transaction has read so far, and what it is going to write. `DecreeStore.transaction` makes it.
 public struct DecreeTransaction: Sendable {

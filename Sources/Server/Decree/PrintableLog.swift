@@ -1,5 +1,5 @@
+import DecreeSharding
 import Logging
-import Sharding
 
 /// Passes a node's messages on to the program's own log, each as one line without control characters.
 struct PrintableLog: LogHandler {

@@ -1,9 +1,9 @@
-import Commands
-import RESP
-import Routing
-import Rows
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreeRESP
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 
 /// A request that the shard's leader runs: a script, a function, or a command that the log can't take.
 struct ProcedureRequest {

@@ -1,4 +1,4 @@
-import RESP
+import DecreeRESP
 
 /// Slows pipelines down before a shard's queues are full (docs/limits.md, "Load"). It counts the work that the connections of one event loop
 /// have under way at each shard.

@@ -1,10 +1,10 @@
-import Commands
+import DecreeCommands
+import DecreeRESP
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
 import NIOCore
-import RESP
-import Replica
-import Routing
-import Rows
-import ShardState
 
 /// A command that blocks until there is something to take, such as `BLPOP`.
 struct BlockedRequest {

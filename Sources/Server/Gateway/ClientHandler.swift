@@ -1,9 +1,9 @@
-import Commands
-import Loops
+import DecreeCommands
+import DecreeLoops
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeReplica
 package import NIOCore
-import Paxos
-import RESP
-import Replica
 
 /// One client's connection: handles the events of its channel, and applies backpressure to its requests and replies.
 ///

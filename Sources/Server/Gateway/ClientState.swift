@@ -1,9 +1,9 @@
-import Commands
+import DecreeCommands
+import DecreeRESP
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import NIOCore
-import RESP
-import Rows
-import ShardState
-import Sharding
 
 /// The state of one connection, including the settings that its client has chosen.
 final class ClientState {

@@ -1,5 +1,6 @@
-import Commands
-import RESP
+import DecreeCommands
+import DecreeRESP
+import DecreeRESPWriter
 
 /// Turns a request into an `Action`. Does no I/O.
 final class CommandInterpreter {

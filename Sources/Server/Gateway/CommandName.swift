@@ -1,4 +1,4 @@
-import RESP
+import DecreeRESP
 
 /// A command's name in upper case, packed into 64-bit integers, so that it is compared and hashed without its bytes.
 struct CommandName: Equatable, Sendable {

@@ -1,6 +1,6 @@
-import Commands
-import RESP
-import Scripting
+import DecreeCommands
+import DecreeRESP
+import DecreeScripting
 import Synchronization
 
 /// A command that the gateway answers: its description and its implementation. Dispatch, ACLs and the statistics all use it.

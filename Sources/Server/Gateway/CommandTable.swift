@@ -1,5 +1,5 @@
-import Commands
-import RESP
+import DecreeCommands
+import DecreeRESP
 
 /// Every command that the gateway answers.
 enum CommandTable {

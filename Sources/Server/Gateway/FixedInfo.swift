@@ -1,4 +1,4 @@
-import Sharding
+import DecreeSharding
 
 /// The fields of `INFO` that never change. Monitoring agents read them. Each has the value of a Redis that never evicts, forks or rewrites.
 enum FixedInfo {

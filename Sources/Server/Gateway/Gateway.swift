@@ -1,13 +1,13 @@
-package import Commands
-package import Loops
+package import DecreeCommands
+package import DecreeLoops
+import DecreePaxos
+import DecreeRESP
+package import DecreeRouting
+import DecreeRows
+package import DecreeScripting
+package import DecreeShardState
+package import DecreeSharding
 package import NIOCore
-import Paxos
-import RESP
-package import Routing
-import Rows
-package import Scripting
-package import ShardState
-package import Sharding
 import Synchronization
 
 /// The state that the connections of one event loop share. Confined to that loop, like the service.

@@ -1,4 +1,4 @@
-import Commands
+import DecreeCommands
 
 /// Totals of the gateway since it started.
 package struct GatewayCounters: Hashable, Sendable {

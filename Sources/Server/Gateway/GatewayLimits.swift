@@ -1,6 +1,6 @@
+package import DecreeRESP
+package import DecreeSharding
 package import NIOCore
-package import RESP
-package import Sharding
 
 /// The gateway's limits. Each comment says what happens when the limit is reached.
 package struct GatewayLimits: Hashable, Sendable {

@@ -1,10 +1,10 @@
-package import Encryption
+package import DecreeEncryption
+import DecreeLoops
+package import DecreeSharding
+import DecreeSockets
 import Glibc
-import Loops
 package import NIOCore
 import NIOPosix
-package import Sharding
-import Sockets
 import Synchronization
 
 /// Accepts clients on one gateway's event loop, where every call is made, and deals them out to the gateways of all loops.

@@ -1,9 +1,9 @@
-import Commands
+import DecreeCommands
+import DecreeRESP
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
 import NIOCore
-import RESP
-import Replica
-import Routing
-import Rows
 
 /// Carries out `KEYS`: reads page after page of `SCAN`, up to a limit. Between pages, the event loop serves other clients.
 final class KeysCollection {

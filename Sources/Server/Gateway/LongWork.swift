@@ -1,8 +1,9 @@
-import Commands
+import DecreeCommands
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeReplica
+import DecreeRows
 import NIOCore
-import RESP
-import Replica
-import Rows
 
 /// What the worker has made of a long request. It is a class, so that the many requests without one pass only a nil reference.
 final class ParsedRequest: Sendable {

@@ -1,13 +1,12 @@
-import Commands
+import DecreeCommands
+import DecreePaxos
+import DecreeRESP
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeScripting
+import DecreeShardState
 import DequeModule
-import Loops
-import Paxos
-import RESP
-import Replica
-import Routing
-import Rows
-import Scripting
-import ShardState
 import Synchronization
 
 /// Keeps the order of one connection's pipeline without waiting between its commands (docs/internals/pipelines.md). Reads and procedures

@@ -1,8 +1,8 @@
-import Commands
-import Hashing
-import RESP
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeHashing
+import DecreeRESP
+import DecreeRows
+import DecreeShardState
 
 /// What a client has sent since `MULTI`.
 struct QueuedTransaction {

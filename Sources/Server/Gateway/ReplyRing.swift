@@ -1,10 +1,9 @@
-import Commands
-import Invariants
+import DecreeCommands
+import DecreeInvariants
+import DecreePaxos
+import DecreeRESP
+import DecreeReplica
 import NIOCore
-import Paxos
-import RESP
-import Replica
-import Rows
 
 /// The replies that a connection owes, in the order of their requests. The ring grows up to the limit on outstanding commands.
 struct ReplyRing {

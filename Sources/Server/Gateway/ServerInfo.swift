@@ -1,12 +1,12 @@
-import Commands
-import Loops
+import DecreeCommands
+import DecreeLoops
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeScripting
+import DecreeShardState
+import DecreeSharding
 import NIOCore
-import Replica
-import Routing
-import Rows
-import ShardState
-import Sharding
-import Scripting
 import Synchronization
 
 /// Writes the reply to `INFO`.

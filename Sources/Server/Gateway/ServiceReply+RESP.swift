@@ -1,10 +1,9 @@
-import Commands
-import Invariants
+import DecreeCommands
+import DecreeInvariants
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeReplica
 import NIOCore
-import Paxos
-import RESP
-import Replica
-import ShardState
 
 extension ByteBuffer {
     mutating func write(_ answer: ReplyRing.Answer, in form: ReplyForm, as version: ProtocolVersion) {

@@ -1,10 +1,10 @@
-import Commands
-import RESP
-import Replica
-import Routing
-import Rows
-import Scripting
-import ShardState
+import DecreeCommands
+import DecreeRESP
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeScripting
+import DecreeShardState
 
 extension RequestError {
     static func notInTransaction(_ command: String) -> RequestError {

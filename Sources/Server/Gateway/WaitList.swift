@@ -1,10 +1,10 @@
-import Loops
+import DecreeLoops
+import DecreePaxos
+import DecreeRESP
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
 import NIOCore
-import Paxos
-import RESP
-import Replica
-import Routing
-import Rows
 
 /// The reply to `DECREE WAITS` (docs/internals/waiting.md).
 enum WaitList {

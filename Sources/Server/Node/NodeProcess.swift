@@ -1,4 +1,5 @@
-package import ClusterFile
+package import DecreeClusterFile
+package import DecreeStatus
 import Logging
 
 /// One node as a process, from reading its configuration to its end.

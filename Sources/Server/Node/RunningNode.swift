@@ -1,11 +1,13 @@
-package import ClusterFile
+package import DecreeClusterFile
+import DecreeGateway
+import DecreeNodeDirectory
+package import DecreeReplica
+import DecreeScripting
+package import DecreeShardState
+package import DecreeSharding
+import DecreeStatus
 import Foundation
-import Gateway
 package import Logging
-package import Replica
-import Scripting
-package import ShardState
-package import Sharding
 import Synchronization
 
 /// A node whose files and ports are open.

@@ -1,7 +1,8 @@
 // Several modules include the header of `stat`, and the compiler may assign its fields to this one.
 import CDispatch
-import ClusterFile
 import CoreFoundation
+import DecreeClusterFile
+import DecreeNodeDirectory
 import Foundation
 
 /// Keeps the machine's other users from a node's files with passwords or hashes. The shards' files and the copy of the map stay readable.

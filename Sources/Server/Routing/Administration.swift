@@ -1,7 +1,7 @@
-import Paxos
-package import Replica
-package import ShardState
-package import Sharding
+import DecreePaxos
+package import DecreeReplica
+package import DecreeShardState
+package import DecreeSharding
 
 /// A request of an operator to one shard's replica on this node. It uses the names of the cluster file.
 package enum AdministrationRequest: Hashable, Sendable {

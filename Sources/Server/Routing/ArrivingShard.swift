@@ -1,8 +1,7 @@
-import Commands
-import Paxos
-import Replica
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
 
 /// A range of keys that other shards serve until it has moved to its owner (docs/internals/moving-keys.md). This node does not know when that happens.
 final class ArrivingShard: CommandExecutor {

@@ -1,6 +1,6 @@
-import Paxos
-import Replica
-import Rows
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
 
 /// Subscribes to a shard's changed keys at another node's `ChangePublisher`, because this node does not apply the shard's log.
 struct ChangeSubscription {

@@ -1,4 +1,4 @@
-package import Replica
+package import DecreeReplica
 
 /// The last check of a lease for a connection's reads. It covers the requests that had arrived by then. So the connection drops it when more
 /// requests arrive, and after any command that was not a read at once.

@@ -1,8 +1,8 @@
-import Commands
-import Paxos
-import Replica
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeSharding
 
 /// Carries out a flush, or a change of the function libraries, in every shard that serves keys. It is atomic within each shard.
 ///

@@ -1,8 +1,8 @@
-package import Commands
-package import Replica
-package import Rows
-package import ShardState
-package import Sharding
+package import DecreeCommands
+package import DecreeReplica
+package import DecreeRows
+package import DecreeShardState
+package import DecreeSharding
 
 /// Serves a gateway: takes any command for any keys, finds the shard and its leader, retries, and answers once. Confined to one thread, the
 /// gateway's event loop.

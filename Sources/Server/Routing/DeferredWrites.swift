@@ -1,7 +1,7 @@
-import Commands
-import Paxos
-import Replica
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
 
 /// A client's writes that have their place in the log, and whose outcomes come later. They have left their session's window, so that the
 /// writes behind them go on.

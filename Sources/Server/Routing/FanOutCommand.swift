@@ -1,7 +1,7 @@
-import Commands
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// A command for keys of several shards, split into one command for each shard. It also merges their outcomes into one. Each part is atomic
 /// within its shard and independent of the others.

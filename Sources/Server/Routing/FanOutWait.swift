@@ -1,8 +1,8 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// A blocked client's wait for keys of several shards. It waits in the queue of each shard's leader, until one of them answers.
 struct FanOutWait {

@@ -1,4 +1,4 @@
-import Replica
+import DecreeReplica
 
 /// Sends `count` requests, and passes their replies on in order once the last one has come.
 func gather(_ count: Int, send: (Int, @escaping (ServiceReply) -> Void) -> Void, then: @escaping ([ServiceReply]) -> Void) {

@@ -1,8 +1,8 @@
-import Commands
-internal import DequeModule
-import Paxos
-import Replica
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DequeModule
 
 /// Routes commands for keys that move to a new shard (docs/internals/moving-keys.md). It sends commands only to a shard that has said that it serves the keys.
 ///

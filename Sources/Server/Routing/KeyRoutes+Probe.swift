@@ -1,8 +1,7 @@
-import Commands
-import Paxos
-import Replica
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
 
 extension KeyRoutes {
     /// Sends a read along each route that may lead to one of these shards. `completion` gets those of the shards whose routes gave no answer in time.

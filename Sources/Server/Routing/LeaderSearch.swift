@@ -1,5 +1,5 @@
-internal import Paxos
-import ShardState
+import DecreePaxos
+import DecreeShardState
 
 /// Decides which node a shard's client takes for the leader.
 struct LeaderSearch {

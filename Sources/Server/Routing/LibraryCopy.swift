@@ -1,7 +1,7 @@
-import Commands
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// Gives a shard that was added for keys without one the function libraries of another shard.
 ///

@@ -1,7 +1,7 @@
-import Commands
-internal import Paxos
-internal import Replica
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
 
 // These are classes, because waiting elements are read and changed in place many times for each command.
 

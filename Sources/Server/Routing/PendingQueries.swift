@@ -1,8 +1,7 @@
-import Commands
-internal import DequeModule
-internal import Paxos
-internal import Replica
-import ShardState
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DequeModule
 
 /// The queries of one `ShardClient`, from their start to their answer. The client decides where they go, and when they are sent again.
 ///

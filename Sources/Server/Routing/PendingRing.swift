@@ -1,4 +1,4 @@
-internal import DequeModule
+import DequeModule
 
 /// Elements that wait for an answer, under ascending numbers. The lowest unanswered number is known without a search.
 struct PendingRing<Element> {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Decides which answers to a query are no older than the answer to the query before it (docs/internals/pipelines.md, "The order of reads").
 ///

@@ -1,7 +1,7 @@
-import Commands
-import Paxos
-import Replica
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
 
 /// Keeps commands of feature level 4 from a shard that is below it, on a node that has no replica to tell the level. An older leader would
 /// end the stream at such a read, refuse such a write until it times out, or carry out a part of such a transaction.

@@ -1,8 +1,8 @@
-package import Paxos
-package import Replica
-package import Rows
-package import ShardState
-import Sharding
+package import DecreePaxos
+package import DecreeReplica
+package import DecreeRows
+package import DecreeShardState
+import DecreeSharding
 
 /// One shard on a node that has no replica of it. It finds the leader for this node's clients, and tells other nodes that there is nothing here.
 /// Confined to one thread, like a `ShardServer`.

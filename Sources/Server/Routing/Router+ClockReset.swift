@@ -1,7 +1,7 @@
-import Commands
-import Replica
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreeReplica
+import DecreeShardState
+import DecreeSharding
 
 extension Router {
     /// Begins only if all shards answer, and none moves keys. Between shards with different times, a merge or a `RENAME` lets keys expire early.

@@ -1,10 +1,10 @@
-package import Commands
-import Invariants
-package import Paxos
-package import Replica
-package import Rows
-package import ShardState
-package import Sharding
+package import DecreeCommands
+import DecreeInvariants
+package import DecreePaxos
+package import DecreeReplica
+package import DecreeRows
+package import DecreeShardState
+package import DecreeSharding
 
 /// Time for commands that a router holds back.
 package struct RouterClock {

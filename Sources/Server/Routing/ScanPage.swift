@@ -1,9 +1,8 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeSharding
 
 /// Reads one page of `SCAN`. Shards follow each other in the order of their ranges, and a page goes on into the next shard until it is full.
 struct ScanPage {

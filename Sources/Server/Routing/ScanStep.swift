@@ -1,4 +1,4 @@
-import Sharding
+import DecreeSharding
 
 /// The page of a shard at which a scan stands. Removed shards count as empty ones before all others, so that a shard's number in a cursor never
 /// falls. A scan that meets a new map may then repeat keys, and skips none.

@@ -1,8 +1,7 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import Sharding
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeSharding
 
 /// Refusals of commands across shards below feature level 3.
 extension ServiceFailure {

@@ -1,7 +1,6 @@
-import Commands
-internal import Paxos
-internal import Replica
-import ShardState
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
 
 /// One pass over a session's unanswered writes. Each message names the one sent before it, so a leader takes a run in order or not at all.
 /// Each command also names its predecessor, without which no replica applies it.

@@ -1,9 +1,9 @@
-import Commands
-internal import Paxos
-internal import Replica
-import Rows
-import ShardState
-internal import Sharding
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 
 /// One node's client of one shard. It keeps a session, finds the leader, retries, and answers each command exactly once.
 ///

@@ -1,9 +1,9 @@
-import Commands
-package import Paxos
-package import Replica
-package import Rows
-package import ShardState
-import Sharding
+import DecreeCommands
+package import DecreePaxos
+package import DecreeReplica
+package import DecreeRows
+package import DecreeShardState
+import DecreeSharding
 
 /// This node's clients of one shard. Commands that must not wait for each other's room have sessions of their own. Most nodes need only the first.
 package final class ShardClients: ClientPort {

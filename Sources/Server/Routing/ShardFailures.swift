@@ -1,4 +1,4 @@
-internal import Replica
+import DecreeReplica
 
 /// What a `ShardClient` tells its callers when a command has no outcome.
 struct ShardFailures {

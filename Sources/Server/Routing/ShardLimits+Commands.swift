@@ -1,6 +1,6 @@
-import Replica
-import Rows
-import ShardState
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 extension ShardLimits {
     /// The check of the client's node. Nil if the command is within `encodedBytesMax`.

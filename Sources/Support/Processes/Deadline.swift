@@ -1,19 +1,24 @@
 import Glibc
 
-/// A timeout for polling a condition.
+/// The one way in which tools and tests wait for a condition. A wall clock that jumps does not move a deadline.
 package struct Deadline {
-    private let end: ContinuousClock.Instant
+    private let end: ContinuousClock.Instant?
 
-    package init(_ seconds: Double) { end = ContinuousClock.now + .seconds(seconds) }
+    /// Nil waits for ever.
+    package init(_ seconds: Double?) { end = seconds.map { ContinuousClock.now + .seconds($0) } }
 
-    package var isPast: Bool { ContinuousClock.now >= end }
+    package var isPast: Bool { end.map { ContinuousClock.now >= $0 } ?? false }
 
     /// Returns true as soon as the condition holds, and false if it does not hold before the deadline.
-    package func wait(pollMilliseconds: UInt32 = 20, until condition: () throws -> Bool) rethrows -> Bool {
-        while try !condition() {
-            if isPast { return false }
-            usleep(pollMilliseconds * 1000)
-        }
+    package func wait<Failure>(pollMilliseconds: UInt32 = 20, until condition: () throws(Failure) -> Bool) throws(Failure) -> Bool {
+        repeat { if try condition() { return true } } while pause(milliseconds: pollMilliseconds)
+        return false
+    }
+
+    /// Waits before another attempt. Returns false at once if it is too late for one.
+    package func pause(milliseconds: UInt32) -> Bool {
+        guard !isPast else { return false }
+        usleep(milliseconds * 1000)
         return true
     }
 }

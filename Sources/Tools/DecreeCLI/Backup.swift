@@ -1,5 +1,5 @@
 import ArgumentParser
-import Operator
+import DecreeBackup
 
 struct Backup: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,5 +1,6 @@
 import ArgumentParser
-import Operator
+import DecreeClient
+import DecreeOperator
 
 struct Balance: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,8 +1,8 @@
 import ArgumentParser
-import Bench
-import ClusterFile
+import DecreeBench
+import DecreeClient
+import DecreeClusterFile
 import Foundation
-import Operator
 
 struct BenchCommand: ParsableCommand {
     static let configuration = CommandConfiguration(

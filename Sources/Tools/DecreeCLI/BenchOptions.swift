@@ -1,6 +1,6 @@
 import ArgumentParser
-import Bench
-import ClusterFile
+import DecreeBench
+import DecreeClusterFile
 import Foundation
 
 /// The load of a measurement: what is sent, by how many clients, and to which servers.

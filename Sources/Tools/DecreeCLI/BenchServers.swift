@@ -1,8 +1,8 @@
 import ArgumentParser
-import Bench
-import ClusterFile
+import DecreeBench
+import DecreeClient
+import DecreeClusterFile
 import Foundation
-import Operator
 
 struct BenchCompare: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Operator
+import DecreeOperator
 
 struct Certificates: ParsableCommand {
     static let configuration = CommandConfiguration(

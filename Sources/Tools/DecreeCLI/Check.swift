@@ -1,7 +1,7 @@
 import ArgumentParser
-import ClusterFile
-import Node
-import Operator
+import DecreeClient
+import DecreeClusterFile
+import DecreeNode
 
 struct Check: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

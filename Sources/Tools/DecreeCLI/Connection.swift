@@ -1,6 +1,7 @@
 import ArgumentParser
-import ClusterFile
-import Operator
+import DecreeClient
+import DecreeClusterFile
+import DecreeLaunch
 
 /// How a command reaches a running cluster.
 struct Connection: ParsableArguments {

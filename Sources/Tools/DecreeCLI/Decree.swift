@@ -1,7 +1,8 @@
 import ArgumentParser
-import ClusterFile
+import DecreeClusterFile
+import DecreeNode
+import DecreeStatus
 import Foundation
-import Node
 
 @main
 struct Decree: AsyncParsableCommand {

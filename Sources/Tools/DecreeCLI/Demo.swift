@@ -1,7 +1,7 @@
 import ArgumentParser
-import Bench
-import ClusterFile
-import Operator
+import DecreeBench
+import DecreeClusterFile
+import DecreeLaunch
 
 struct Demo: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,6 +1,6 @@
 import ArgumentParser
-import Operator
-import RDB
+import DecreeBackup
+import DecreeRDB
 
 struct Export: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

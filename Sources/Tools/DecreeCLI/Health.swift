@@ -1,6 +1,7 @@
 import ArgumentParser
+import DecreeClient
+import DecreeLaunch
 import Foundation
-import Operator
 
 struct Health: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

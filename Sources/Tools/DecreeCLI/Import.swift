@@ -1,6 +1,7 @@
 import ArgumentParser
-import ClusterFile
-import Operator
+import DecreeClient
+import DecreeClusterFile
+import DecreeImport
 
 struct Import: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

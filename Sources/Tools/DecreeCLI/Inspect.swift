@@ -1,8 +1,9 @@
 import ArgumentParser
-import ClusterFile
+import DecreeClient
+import DecreeClusterFile
+import DecreeInspection
+import DecreeNode
 import Foundation
-import Node
-import Operator
 
 struct Inspect: ParsableCommand {
     static let configuration = CommandConfiguration(

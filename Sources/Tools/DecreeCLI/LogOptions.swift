@@ -1,6 +1,6 @@
 import ArgumentParser
-import ClusterFile
-import Node
+import DecreeClusterFile
+import DecreeStatus
 
 /// The options of a command that may run for long.
 struct LogOptions: ParsableArguments {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Operator
+import DecreeLaunch
 
 /// The options that name a node on this machine.
 struct NodeOptions: ParsableArguments {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClusterFile
+import DecreeClusterFile
 
 /// Converts the values of options with sizes and times. They are written as in the cluster file.
 enum OptionValue {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Operator
+import DecreeOperator
 
 struct Recover: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Operator
+import DecreeOperator
 
 struct Replace: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,8 +1,9 @@
 import ArgumentParser
-import ClusterFile
+import DecreeBackup
+import DecreeClient
+import DecreeClusterFile
+import DecreePaxos
 import Foundation
-import Operator
-import Paxos
 
 struct Restore: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Operator
+import DecreeInspection
 
 struct SQL: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(

@@ -1,7 +1,9 @@
 import ArgumentParser
-import ClusterFile
-import Node
-import Operator
+import DecreeBackup
+import DecreeClusterFile
+import DecreeLaunch
+import DecreeNode
+import DecreeStatus
 
 struct Serve: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,7 +1,7 @@
 import ArgumentParser
-import ClusterFile
+import DecreeClusterFile
+import DecreeLaunch
 import Foundation
-import Operator
 
 /// The options of `decree serve` without a cluster file.
 struct SingleNodeOptions: ParsableArguments {

@@ -1,6 +1,6 @@
 import ArgumentParser
-import Node
-import Operator
+import DecreeClient
+import DecreeStatus
 
 struct Status: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,5 +1,5 @@
 import ArgumentParser
-import ClusterFile
+import DecreeClusterFile
 import Foundation
 
 /// An environment variable that stands in for an option (docs/cli.md, "Variables").

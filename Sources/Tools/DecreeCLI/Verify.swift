@@ -1,6 +1,8 @@
 import ArgumentParser
+import DecreeBackup
+import DecreeClient
+import DecreeInspection
 import Foundation
-import Operator
 
 struct Verify: ParsableCommand {
     static let configuration = CommandConfiguration(

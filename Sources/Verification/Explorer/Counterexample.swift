@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// A shortest sequence of events that breaks a property, as text.
 package struct Counterexample {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// What a replica's disk holds.
 struct DurableLedger: Hashable {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// What the exploration remembers of a replica after each turn, and the properties that can be judged from one replica alone.
 extension Exploration {

@@ -1,5 +1,5 @@
-import Invariants
-import Paxos
+import DecreeInvariants
+import DecreePaxos
 
 /// Carries out a scenario's opening, which leads to the first state.
 extension Exploration {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Explores everything that a scenario allows, breadth first. So the first violation found is at the end of a shortest way to one.
 package final class Exploration {

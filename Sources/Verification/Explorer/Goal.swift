@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Something that a scenario is about. Without goals, a change of the core could leave a scenario with nothing to check, and it would pass.
 enum Goal: String, Sendable {

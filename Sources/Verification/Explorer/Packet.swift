@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// What is on its way from one node to another.
 enum Packet: Hashable {

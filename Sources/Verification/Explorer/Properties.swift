@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// What has to hold of the whole group in every state. The chosen values are counted here, from the votes that were ever durable, and
 /// compared with what the replicas believe.

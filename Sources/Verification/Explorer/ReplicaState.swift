@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// One replica: its core, its disk, what is pending, and what must be remembered of it to judge the whole group.
 struct ReplicaState: Hashable {

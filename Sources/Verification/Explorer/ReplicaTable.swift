@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Every state that one replica was seen in, with its successors. So a state of the whole group is three numbers, and each step of a
 /// replica is carried out once for all the group states in which it may happen.

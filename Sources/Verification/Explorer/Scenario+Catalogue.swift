@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// The scenarios by name. The names must not change: documents, and the tables of which scenario finds which bug, refer to them.
 extension Scenario {

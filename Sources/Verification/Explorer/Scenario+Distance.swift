@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// The scenarios of early learning and read leases (docs/internals/distance.md).
 extension Scenario {

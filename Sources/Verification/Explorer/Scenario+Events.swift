@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 extension Scenario {
     /// The events that are possible at a replica without a message or a read arriving.

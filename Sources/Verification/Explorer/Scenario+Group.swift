@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 extension Scenario {
     var members: [NodeID] { (1...UInt16(Self.nodeCount)).map { NodeID(rawValue: $0) } }

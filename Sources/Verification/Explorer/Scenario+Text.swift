@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 extension Scenario {
     /// How much may happen at each replica after the opening, as text.

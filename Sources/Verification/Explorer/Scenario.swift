@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// A small group, and what may happen to it. The exploration tries everything that is allowed here, in every order.
 package struct Scenario: Sendable {

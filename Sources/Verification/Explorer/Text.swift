@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 extension Event {
     func text(_ vocabulary: Vocabulary) -> String {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// One event at one replica: the core's step, and what its surroundings do with the output.
 struct Turn {

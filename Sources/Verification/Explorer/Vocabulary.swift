@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Numbers for messages, votes and values. These occur again and again, and sets of numbers are small and quick to compare.
 struct Vocabulary {

@@ -1,4 +1,4 @@
-import Randomness
+import DecreeRandomness
 
 /// A disk's contents and the machine's cache over it. Every method does its work or throws and changes nothing.
 struct DiskState {

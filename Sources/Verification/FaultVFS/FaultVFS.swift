@@ -1,5 +1,5 @@
-import CSQLite
-import Randomness
+import DecreeCSQLite
+import DecreeRandomness
 
 /// Virtual time, for SQLite's clock and waits.
 package struct VirtualClock {

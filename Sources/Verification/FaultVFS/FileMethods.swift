@@ -1,4 +1,4 @@
-import CSQLite
+import DecreeCSQLite
 
 /// What SQLite sees of an open file: its method table, followed by our handle.
 struct FaultFile {

@@ -1,4 +1,4 @@
-import CSQLite
+import DecreeCSQLite
 import Glibc
 
 /// A file that SQLite has open. For as long, it keeps the VFS, and what it shares with other connections.

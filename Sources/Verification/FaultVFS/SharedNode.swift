@@ -1,4 +1,4 @@
-import CSQLite
+import DecreeCSQLite
 
 /// What one process's connections to one database share: their locks, and the index of the write-ahead log. It stays for as long as one of them is
 /// open, dead or not, because SQLite keeps pointers into its memory.

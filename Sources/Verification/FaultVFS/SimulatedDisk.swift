@@ -1,4 +1,4 @@
-import Randomness
+import DecreeRandomness
 import Synchronization
 
 /// The disk of one machine, in memory. At a loss of power it forgets what was not synced, and it fails when it is told to. docs/internals/simulated-disk.md says what

@@ -1,6 +1,6 @@
-import CSQLite
+import DecreeCSQLite
+import DecreeSQLite
 import Glibc
-import SQLite
 
 private func system(_ vfs: UnsafeMutablePointer<sqlite3_vfs>?) -> FaultVFS? {
     vfs?.pointee.pAppData.map { Unmanaged<FaultVFS>.fromOpaque($0).takeUnretainedValue() }

@@ -1,5 +1,5 @@
+package import DecreeRandomness
 import Glibc
-package import Randomness
 
 /// One round of a fuzzer: its random numbers, and the input that it is trying. The seed determines the whole round (docs/internals/testing.md, "Fuzzing").
 package struct Fuzzer {

@@ -1,4 +1,4 @@
-import FaultVFS
+import DecreeFaultVFS
 
 /// Repeats one run many times. Each repetition injects one fault, at a different disk call of one node.
 package struct CallSweep: Sendable {

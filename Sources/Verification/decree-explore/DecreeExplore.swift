@@ -1,5 +1,5 @@
 import ArgumentParser
-import Explorer
+import DecreeExplorer
 import Glibc
 
 @main

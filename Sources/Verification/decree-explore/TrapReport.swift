@@ -1,4 +1,4 @@
-import Explorer
+import DecreeExplorer
 import Glibc
 import Synchronization
 

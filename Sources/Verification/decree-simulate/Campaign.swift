@@ -1,5 +1,5 @@
+import DecreeSimulator
 import Glibc
-import Simulator
 
 /// Counts and reports the progress of many runs.
 struct Campaign {

@@ -1,5 +1,5 @@
+import DecreeProcesses
 import Glibc
-import Processes
 
 /// Runs this program in another process with other arguments, so that a run that traps ends only that process.
 struct ChildProcess {

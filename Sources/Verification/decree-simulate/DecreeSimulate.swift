@@ -1,5 +1,5 @@
 import ArgumentParser
-import Simulator
+import DecreeSimulator
 
 @main
 struct Program: ParsableCommand {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Simulator
+import DecreeSimulator
 
 /// Runs a cluster repeatedly, with a fault at each disk call of one node, one call in each run.
 struct EachCall: ParsableCommand {

@@ -1,6 +1,6 @@
 import ArgumentParser
-import Paxos
-import Simulator
+import DecreePaxos
+import DecreeSimulator
 
 /// Everything that determines a run, except its seed.
 struct RunOptions: ParsableArguments {

@@ -1,6 +1,6 @@
 import ArgumentParser
+import DecreeSimulator
 import Glibc
-import Simulator
 
 /// Searches for a smaller run that violates the same property, by leaving out parts that the failure does not need. It reduces the strikes
 /// of faults by delta debugging (Zeller and Hildebrandt, *Simplifying and Isolating Failure-Inducing Input*, 2002).

@@ -1,5 +1,5 @@
+import DecreeSimulator
 import Glibc
-import Simulator
 import Synchronization
 
 /// Prints the replay command when a failed invariant ends the process.

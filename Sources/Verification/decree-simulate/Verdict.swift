@@ -1,5 +1,5 @@
+import DecreeSimulator
 import Glibc
-import Simulator
 
 /// The result of a run in another process.
 struct Verdict {

@@ -1,5 +1,5 @@
+import DecreeProcesses
 import Foundation
-import Processes
 import Testing
 
 /// Runs a `ContainerSpec` without a container engine: as process 1 and as its user, in a root that has this machine's programs.

@@ -1,5 +1,5 @@
+import DecreeRESP
 import Foundation
-import RESP
 
 /// The addresses and names of containers. They reach each other at 10.78.0.x, which changes. Clients and probes use the fixed addresses of
 /// `Namespaces`, which stand for published ports.

@@ -1,5 +1,5 @@
+import DecreeProcesses
 import Foundation
-import Processes
 import Testing
 
 /// Takes three containers through what happens to them in operation. Like a real orchestrator, it only starts, stops and probes them.

@@ -1,6 +1,6 @@
-import Bench
+import DecreeBench
+import DecreeProcesses
 import Foundation
-import Processes
 import Testing
 
 /// A cluster of one shard that remembers its acknowledged writes, and whose last node may be damaged.

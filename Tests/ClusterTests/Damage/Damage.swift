@@ -1,7 +1,7 @@
+import DecreeFuzzing
+import DecreeProcesses
+import DecreeRandomness
 import Foundation
-import Fuzzing
-import Processes
-import Randomness
 import Testing
 
 /// Something that happens to the files of one replica.

@@ -1,6 +1,6 @@
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 import Testing
 
 /// Damages a copy of a specimen, and runs every tool and two starts on it. Each gives the acknowledged data, or fails with the cause and

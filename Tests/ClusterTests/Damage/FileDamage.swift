@@ -1,6 +1,6 @@
+import DecreeProcesses
+import DecreeRandomness
 import Foundation
-import Processes
-import Randomness
 
 /// One damage to one file or directory of a node or a backup.
 struct FileDamage: Sendable, CustomStringConvertible {

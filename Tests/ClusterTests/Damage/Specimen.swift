@@ -1,6 +1,6 @@
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 import Testing
 
 /// The files that a cluster has left, and what it has acknowledged. Shard `a` has compacted its log, so its table is the only copy

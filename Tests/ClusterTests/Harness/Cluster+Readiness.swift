@@ -1,9 +1,14 @@
-import Processes
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 import Testing
 
 extension Cluster {
+    func startServing(seconds: Double = 60, _ location: SourceLocation = #_sourceLocation) throws {
+        try startAll()
+        guard waitUntilServing(seconds: seconds, location) else { throw HarnessFailure(description: "the cluster has not started") }
+    }
+
     /// Waits until each node answers and accepts writes to both shards.
     @discardableResult
     func waitUntilServing(_ nodes: [Node]? = nil, seconds: Double = 30, _ location: SourceLocation = #_sourceLocation) -> Bool {
@@ -69,10 +74,7 @@ extension Cluster {
 
     /// Checks every database of every node with the `sqlite3` shell.
     func expectIntegrity(_ location: SourceLocation = #_sourceLocation) throws {
-        guard let sqlite = Program.path(of: "sqlite3") else {
-            print("no sqlite3 shell: integrity is not checked")
-            return
-        }
+        let sqlite = try #require(Program.path(of: "sqlite3"))
         for node in nodes {
             let files = databases(of: node)
             let replicaCount = status(node)?.shards.count(where: \.hasReplica) ?? 2

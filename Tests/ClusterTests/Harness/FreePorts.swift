@@ -2,21 +2,25 @@ import Foundation
 import Synchronization
 
 enum FreePorts {
-    /// Clusters that run at the same time get different ports, also while their nodes are down.
-    private static let last = Mutex(UInt16.random(in: 10_000..<29_000))
+    /// The kernel assigns higher ports to clients, so a node finds its port free again after it was down. A single node also takes the
+    /// port that is 10,000 above its own.
+    private static let range: Range<UInt16> = 10_000..<20_000
+    private static let last = Mutex(UInt16.random(in: range))
+    /// A process locks one byte of this file for each of its ports, until it ends. So no other test takes the port of a node that is down.
+    private static let claims = open("/tmp/decree-test-ports-\(getuid())", O_CREAT | O_WRONLY | O_CLOEXEC | O_NOFOLLOW, 0o600)
 
-    /// Ports of 127.0.0.1 that are free for TCP and UDP. They lie below the range from which the kernel assigns ports to clients, so that a
-    /// node finds its port free again after it was down.
+    /// Consecutive ports of 127.0.0.1 that are free for TCP and UDP.
     static func pick(_ count: Int) -> [UInt16] {
-        var ports: [UInt16] = []
-        while ports.count < count {
-            let candidate = last.withLock { last in
-                last = last >= 29_999 ? 10_000 : last + 1
-                return last
+        precondition(claims >= 0, "/tmp is writable")
+        return last.withLock { port in
+            var ports: [UInt16] = []
+            while ports.count < count {
+                if range.contains(port + 1) { port += 1 } else { (port, ports) = (range.lowerBound, []) }
+                let isClaimed = lseek(claims, off_t(port), SEEK_SET) >= 0 && lockf(claims, F_TLOCK, 1) == 0
+                ports = isClaimed && [SOCK_STREAM, SOCK_DGRAM].allSatisfy { isFree(port, Int32($0.rawValue)) } ? ports + [port] : []
             }
-            if isFree(candidate, Int32(SOCK_STREAM.rawValue)), isFree(candidate, Int32(SOCK_DGRAM.rawValue)) { ports.append(candidate) }
+            return ports
         }
-        return ports
     }
 
     private static func isFree(_ port: UInt16, _ kind: Int32) -> Bool {

@@ -1,5 +1,6 @@
+import DecreeRESP
+import DecreeRESPWriter
 import Foundation
-import RESP
 
 /// Fetches one document from a node's HTTP port.
 enum HTTPClient {

@@ -1,4 +1,4 @@
-import Processes
+import DecreeProcesses
 import Foundation
 
 /// Three network namespaces, each connected by a veth pair to a bridge in a fourth one. The machine's own network does not change.

@@ -1,5 +1,5 @@
+import DecreeRESP
 import Foundation
-import RESP
 
 /// The fields of `DECREE STATUS` that tests use.
 struct NodeStatus: Decodable {

@@ -1,5 +1,5 @@
+import DecreeProcesses
 import Foundation
-import Processes
 
 /// A step of a test can't be done.
 struct HarnessFailure: Error, CustomStringConvertible {

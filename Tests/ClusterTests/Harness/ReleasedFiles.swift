@@ -1,6 +1,6 @@
-import Processes
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 import Testing
 
 /// Files of a released version, in one archive of `Tests/Released`: directories of stopped and of killed nodes, backups, what they hold, and what

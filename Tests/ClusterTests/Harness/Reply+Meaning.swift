@@ -1,4 +1,4 @@
-import RESP
+import DecreeRESP
 
 extension Reply {
     /// The first word of an error.

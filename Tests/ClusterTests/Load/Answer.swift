@@ -1,5 +1,5 @@
-import Linearizability
-import RESP
+import DecreeLinearizability
+import DecreeRESP
 
 /// What a client learns from a reply.
 enum Answer: Hashable, Sendable {

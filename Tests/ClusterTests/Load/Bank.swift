@@ -1,6 +1,7 @@
-import Fuzzing
-import RESP
-import Randomness
+import DecreeFuzzing
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeRandomness
 import Synchronization
 
 /// Clients move amounts between accounts of three shards. Each also counts its transfers in two shards.

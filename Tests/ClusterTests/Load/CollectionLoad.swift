@@ -1,6 +1,6 @@
-import Processes
-import Randomness
-import RESP
+import DecreeProcesses
+import DecreeRESP
+import DecreeRandomness
 import Synchronization
 import Testing
 

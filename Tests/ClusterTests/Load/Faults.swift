@@ -1,4 +1,4 @@
-import Randomness
+import DecreeRandomness
 import Testing
 
 /// A fault of the chaos test.

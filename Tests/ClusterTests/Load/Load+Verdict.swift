@@ -1,6 +1,6 @@
-import Linearizability
-import Randomness
-import RESP
+import DecreeLinearizability
+import DecreeRESP
+import DecreeRandomness
 import Testing
 
 extension Load {

@@ -1,7 +1,7 @@
-import Processes
-import Linearizability
-import Randomness
-import RESP
+import DecreeLinearizability
+import DecreeProcesses
+import DecreeRESP
+import DecreeRandomness
 import Synchronization
 
 /// Clients of all nodes. Each client is a thread that sends a request, waits for the answer, and records it.

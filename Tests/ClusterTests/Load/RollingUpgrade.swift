@@ -1,5 +1,5 @@
-import Processes
-import RESP
+import DecreeProcesses
+import DecreeRESP
 import Synchronization
 import Testing
 

@@ -1,5 +1,5 @@
-import Linearizability
-import Randomness
+import DecreeLinearizability
+import DecreeRandomness
 
 /// The requests of one client: a few dozen keys in both shards, with different commands for each kind of key. No two writes have the same
 /// value.

@@ -1,6 +1,6 @@
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import Processes
-import RESP
 
 /// Machines as an operator has them: each node with a cluster file of its own, and the command line.
 final class Deployment {

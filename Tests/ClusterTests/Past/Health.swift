@@ -1,4 +1,4 @@
-import RESP
+import DecreeRESP
 
 /// Holds what the nodes say of their health against what clients get.
 struct Health {

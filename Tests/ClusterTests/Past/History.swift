@@ -1,7 +1,7 @@
+import DecreeProcesses
+import DecreeRESP
+import DecreeRandomness
 import Foundation
-import Processes
-import RESP
-import Randomness
 
 /// What happens to a cluster over the years, under writes. Each step ends with a healthy cluster.
 struct History {

@@ -1,7 +1,7 @@
+import DecreeProcesses
+import DecreeRESP
+import DecreeRandomness
 import Foundation
-import Processes
-import RESP
-import Randomness
 import Synchronization
 
 /// Clients that write all the time, and what they were told. Each transaction leaves keys of its own, so the keys show which ones have happened.

@@ -1,4 +1,4 @@
-import Randomness
+import DecreeRandomness
 
 /// The operator's cluster file. Nodes are numbered from 0, and a shard's bounds are indices of `prefixes`.
 struct Layout {

@@ -1,7 +1,7 @@
+import DecreeProcesses
+import DecreeRESP
+import DecreeRandomness
 import Foundation
-import Processes
-import RESP
-import Randomness
 
 /// Gets a cluster's data back in one of the manual's ways, and compares it with what was acknowledged. The clients are stopped afterwards.
 final class Rescue {

@@ -1,5 +1,5 @@
+import DecreeRandomness
 import Foundation
-import Randomness
 
 /// The keys that have the templates' names between these two texts.
 struct KeyFamily: Sendable {

@@ -1,5 +1,5 @@
-import Randomness
-import RESP
+import DecreeRESP
+import DecreeRandomness
 
 /// Commands that a server carries out at one moment: a single one, a transaction, or a script.
 struct CommandGroup: Sendable {

@@ -1,6 +1,6 @@
-import Processes
-import Randomness
-import RESP
+import DecreeProcesses
+import DecreeRESP
+import DecreeRandomness
 
 /// Sends the same random commands to Decree and to Redis, and compares the replies. It has keys of its own, so both servers get each key's
 /// commands in the same order.

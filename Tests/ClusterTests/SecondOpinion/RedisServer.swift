@@ -1,6 +1,6 @@
-import Processes
+import DecreeProcesses
+import DecreeRESP
 import Foundation
-import RESP
 
 /// A `redis-server` on a free port of 127.0.0.1, which stores nothing.
 struct RedisServer: Sendable {

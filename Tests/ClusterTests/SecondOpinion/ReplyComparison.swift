@@ -1,4 +1,4 @@
-import RESP
+import DecreeRESP
 
 /// Decides whether two replies to one command say the same. They have to be equal, except for what the command's traits leave open.
 struct ReplyComparison {

@@ -1,6 +1,6 @@
-import Processes
-import Randomness
-import RESP
+import DecreeProcesses
+import DecreeRESP
+import DecreeRandomness
 import Synchronization
 import Testing
 
@@ -41,8 +41,7 @@ final class SecondOpinionRun: Sendable {
 
     func run() throws {
         let catalog = try CommandCatalog()
-        try cluster.startAll()
-        guard cluster.waitUntilServing(seconds: 60) else { return }
+        try cluster.startServing()
         let redis = try RedisServer(in: cluster.directory)
         defer { redis.stop() }
         let clients = (0..<Self.clientCount).map { number in

@@ -1,8 +1,8 @@
-import Commands
-import Fuzzing
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeFuzzing
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 import Testing
 
 /// From a client's bytes to the table, and from a peer's bytes to the table and to the client.

@@ -1,4 +1,4 @@
-import Fuzzing
+import DecreeFuzzing
 
 /// Makes requests from patterns. Most are valid, with arguments at the ends of their ranges; the others have a changed argument list.
 ///

@@ -1,4 +1,4 @@
-import Fuzzing
+import DecreeFuzzing
 import Testing
 
 @Suite struct DumpFuzzTests {

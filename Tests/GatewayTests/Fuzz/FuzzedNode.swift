@@ -1,14 +1,14 @@
-import Commands
-import Fuzzing
-import Gateway
-import Loops
+import DecreeCommands
+import DecreeFuzzing
+import DecreeGateway
+import DecreeLoops
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import NIOCore
 import NIOEmbedded
-import Replica
-import Routing
-import Rows
-import ShardState
-import Sharding
 
 /// A gateway over a table in memory. Commands and outcomes take their byte forms, as between two nodes.
 final class FuzzedNode {

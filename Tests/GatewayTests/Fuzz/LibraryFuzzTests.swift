@@ -1,6 +1,6 @@
-import Fuzzing
-import Replica
-import ShardState
+import DecreeFuzzing
+import DecreeReplica
+import DecreeShardState
 import Testing
 
 /// The libraries that scripts get: `cjson`, `cmsgpack`, `struct` and `bit`, and the conversion of values to replies.

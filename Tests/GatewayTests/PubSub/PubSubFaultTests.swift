@@ -1,5 +1,5 @@
-import Gateway
-import Randomness
+import DecreeGateway
+import DecreeRandomness
 import Testing
 
 @Suite("Pub/Sub under loss, duplication, reordering, cuts and restarts")

@@ -1,10 +1,11 @@
-import Gateway
+import DecreeGateway
+import DecreePaxos
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeRandomness
+import DecreeShardState
 import NIOCore
 import NIOEmbedded
-import Paxos
-import RESP
-import Randomness
-import ShardState
 
 /// Gateways with their Pub/Sub exchanges, and a faulty network between them, in virtual time. Nodes are numbered from 0.
 final class PubSubNetwork {

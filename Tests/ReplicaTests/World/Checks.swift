@@ -1,6 +1,6 @@
-import Paxos
-import Sharding
-import Simulator
+import DecreeCheckers
+import DecreePaxos
+import DecreeSharding
 
 /// The checks at the end of every run.
 extension World {

@@ -1,9 +1,9 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Simulator
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeVirtualWorld
 
 /// Everything that survives a process: the ledger as of its last sync, and the table as of its last checkpoint.
 struct Disk {

@@ -1,7 +1,7 @@
-import Linearizability
-import Paxos
-import Replica
-import Simulator
+import DecreeCheckers
+import DecreeLinearizability
+import DecreePaxos
+import DecreeReplica
 
 /// The clients' requests, and the answers to them.
 final class History {

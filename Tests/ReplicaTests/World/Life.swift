@@ -1,7 +1,8 @@
-import Paxos
-import Replica
-import Routing
-import Simulator
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeShardState
+import DecreeVirtualWorld
 
 /// One process of a node, from its start to its end, with an event loop that can be paused.
 final class Life: TimingPort {
@@ -29,7 +30,7 @@ final class Life: TimingPort {
             settings: ShardServer.Settings(
                 shard: world.shard, node: machine.node, nodes: world.nodes, cluster: world.cluster, limits: world.limits),
             recovered: recovered, appliedUpTo: machine.disk.table.appliedUpTo, ledger: SimulatedLedger(life: self), table: table,
-            snapshots: NoSnapshots(), procedures: QuickScripts(), network: Line(life: self), timing: self, client: ShardClients.init)
+            snapshots: NoSnapshots(), procedures: QuickScripts(), network: self, timing: self, client: ShardClients.init)
         server.onNotice = { [unowned self] in world.note("\(machine.node) \($0)") }
     }
 
@@ -68,7 +69,7 @@ final class Life: TimingPort {
 
     // MARK: TimingPort
 
-    var now: Instant { machine.local(world.now) }
+    var now: Instant { machine.clock.local(world.now) }
 
     var stamp: Stamp { Stamp(rawValue: UInt64(1_800_000_000_000 + world.now.nanoseconds / 1_000_000 + machine.stampSkew)) }
 
@@ -93,7 +94,7 @@ final class Life: TimingPort {
         wakeNumber += 1
         let number = wakeNumber
         guard instant != .distantFuture else { return }
-        world.agenda.add(at: max(machine.global(instant), world.now + TimeSpan(nanoseconds: 1000))) { [weak self] in
+        world.agenda.add(at: max(machine.clock.trueTime(of: instant), world.now + TimeSpan(nanoseconds: 1000))) { [weak self] in
             self?.perform { [weak self] in self?.wake(number) }
         }
     }
@@ -107,5 +108,22 @@ final class Life: TimingPort {
         windowWakes += 1
         if windowWakes > 500 { world.fail("\(machine.node) wakes \(windowWakes) times in 10 ms: a deadline that does not move") }
         server.woke()
+    }
+}
+
+extension Life: NetworkPort {
+    func flush() {}
+
+    func send(_ envelope: Envelope, shard: ShardID) {
+        world.network.sendDatagram(Link(from: machine.node, to: envelope.to.node)) { [receiver = world.machine(envelope.to.node)] in
+            if let life = receiver.life { life.perform { life.server.received(envelope) } }
+        }
+    }
+
+    func send(_ message: ServiceMessage, to node: NodeID, shard: ShardID) {
+        guard !world.isLost(message, machine.node, node) else { return }
+        world.network.stream(Link(from: machine.node, to: node)) { [sender = machine.node, receiver = world.machine(node)] in
+            if let life = receiver.life { life.perform { life.server.received(message, from: sender) } }
+        }
     }
 }

@@ -1,6 +1,6 @@
-import Paxos
-import Replica
-import Simulator
+import DecreePaxos
+import DecreeReplica
+import DecreeVirtualWorld
 
 /// A machine. Its clock and its disk outlive each process.
 final class Machine {
@@ -9,9 +9,7 @@ final class Machine {
     var disk: Disk
     private(set) var life: Life?
     private var boots: UInt64 = 0
-    /// The clock's error in parts per thousand, within the bound that leases need.
-    private let clockDrift: Int64
-    private let clockOffset: Int64
+    let clock: NodeClock
     /// The error of the wall clock, in milliseconds.
     var stampSkew: Int64
     var ledgerDelay: ClosedRange<Int64> = 100...2_000
@@ -25,20 +23,8 @@ final class Machine {
         self.node = node
         self.world = world
         disk = Disk(incarnation: Incarnation(rawValue: world.random.next() | 1))
-        clockDrift = Int64(world.random.below(17)) - 8
-        clockOffset = Int64(world.random.below(1_000_000_000))
+        clock = NodeClock(rate: 1000 * world.random.number(-8...8), offset: world.random.number(0...999_999_999))
         stampSkew = Int64(world.random.below(4000)) - 2000
-    }
-
-    /// The time that this machine's clock shows at the true time `instant`.
-    func local(_ instant: Instant) -> Instant {
-        Instant(nanoseconds: clockOffset + instant.nanoseconds + instant.nanoseconds / 1000 * clockDrift)
-    }
-
-    /// The true time at which this machine's clock will show `local`.
-    func global(_ local: Instant) -> Instant {
-        if local == .distantFuture { return local }
-        return Instant(nanoseconds: (local.nanoseconds - clockOffset) / (1000 + clockDrift) * 1000 + 1000)
     }
 
     var isUp: Bool { life != nil }
@@ -60,7 +46,7 @@ final class Machine {
         world.note("\(node) crashes")
         life.end()
         self.life = nil
-        world.network.breakConnections(of: node)
+        world.network.breakConnections(of: node, drained: false)
         disk.crash(&world.random)
     }
 

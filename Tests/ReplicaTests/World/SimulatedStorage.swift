@@ -1,9 +1,10 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Simulator
+import DecreeCheckers
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeVirtualWorld
 
 /// Simulates a thread that does one piece of work after the other. Each takes some virtual time.
 private final class Worker {

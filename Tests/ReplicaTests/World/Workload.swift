@@ -1,9 +1,10 @@
-import Commands
-import Linearizability
-import Paxos
-import Replica
-import ShardState
-import Simulator
+import DecreeCheckers
+import DecreeCommands
+import DecreeLinearizability
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeVirtualWorld
 
 /// Clients at every node. Some send one command after the other, others send bursts.
 final class Workload {

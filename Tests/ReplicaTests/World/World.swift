@@ -1,14 +1,16 @@
-import Paxos
-import Replica
-import Sharding
-import Simulator
+import DecreeCheckers
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Three datacenters in one thread under virtual time. Replicas and clients are the production code; the disk and the network are models.
 /// The seed determines everything.
 final class World {
     let seed: UInt64
     var random: SeededRandom
-    var agenda = Agenda()
+    let agenda = Agenda()
     private(set) var digest = Digest()
     private(set) var failures: [String] = []
     private var journal: [String] = []
@@ -17,7 +19,9 @@ final class World {
     let cluster: ClusterSettings
     let shard: ShardDescription
     private(set) var machines: [Machine] = []
-    let network: SimulatedNetwork
+    let network: VirtualNetwork
+    /// Selects messages that a scenario loses on purpose.
+    var isLost: (ServiceMessage, NodeID, NodeID) -> Bool = { _, _, _ in false }
     var truth = ChosenLog()
     let history = History()
     /// Applies to processes that start from now on.
@@ -27,14 +31,13 @@ final class World {
         self.seed = seed
         self.cluster = cluster
         random = SeededRandom(seed: seed)
-        network = SimulatedNetwork()
+        network = VirtualNetwork(nodes: (1...nodeCount).map(NodeID.init), agenda: agenda, random: SeededRandom(seed: seed, .network))
         shard = ShardDescription(
             id: ShardID(rawValue: 1), name: "shard1", keys: KeyRange(lower: [], upper: nil, text: "*"), preferredLeader: preferredLeader)
-        network.world = self
-        machines = (1...nodeCount).map { Machine(node: NodeID(rawValue: $0), world: self) }
+        machines = nodes.map { Machine(node: $0, world: self) }
     }
 
-    var nodes: [NodeID] { machines.map(\.node) }
+    var nodes: [NodeID] { network.nodes }
     var now: Instant { agenda.now }
 
     subscript(_ node: UInt16) -> Machine { machines[Int(node) - 1] }
@@ -43,16 +46,14 @@ final class World {
     /// The machine whose replica believes that it leads.
     var leader: Machine? { machines.first { $0.life?.server.report.role == .leader } }
 
-    func after(_ span: TimeSpan, _ body: @escaping () -> Void) { agenda.add(at: now + span, body) }
+    func after(_ span: TimeSpan, _ body: @escaping () -> Void) { agenda.after(span, body) }
 
-    func run(for span: TimeSpan) { run(until: now + span) }
-
-    func run(until end: Instant) {
-        while failures.isEmpty, let body = agenda.next(until: end) {
-            digest.mix(UInt64(bitPattern: now.nanoseconds))
-            body()
-        }
+    func isolate(_ node: NodeID) {
+        network.cut(Link.between(node, nodes), .everything)
+        network.breakConnections(of: node, drained: false)
     }
+
+    func run(for span: TimeSpan) { _ = run(atMost: span) { false } }
 
     /// Runs until `condition` holds. Returns false if that takes longer than `limit`.
     func run(atMost limit: TimeSpan = .milliseconds(10_000), until condition: () -> Bool) -> Bool {

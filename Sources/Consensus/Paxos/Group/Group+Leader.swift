@@ -1,4 +1,4 @@
-import Invariants
+import DecreeInvariants
 
 /// Phase 2 on the leader's side. Each `index` parameter is a follower's position in `Leadership.followers`.
 extension Group {

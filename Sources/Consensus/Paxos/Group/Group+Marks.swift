@@ -1,4 +1,4 @@
-import Invariants
+import DecreeInvariants
 
 /// Lets followers learn that a slot is chosen before the leader does (docs/internals/distance.md, "Early learning").
 extension Group {

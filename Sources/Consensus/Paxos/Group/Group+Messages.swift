@@ -1,4 +1,4 @@
-import Invariants
+import DecreeInvariants
 
 /// Sends messages, decides which received ones count, and runs the `Handshake`.
 extension Group {

@@ -1,4 +1,4 @@
-import Invariants
+import DecreeInvariants
 
 /// Replaces the table when the slots that this replica lacks are compacted (docs/internals/snapshots.md). Meanwhile this
 /// replica votes as usual, applies nothing, and does not become a candidate.

@@ -1,4 +1,4 @@
-import Hashing
+import DecreeHashing
 
 /// What the driver may ask of a group at any time.
 extension Group {

@@ -1,4 +1,4 @@
-import Invariants
+import DecreeInvariants
 
 /// Moves entries from the log to the ledger and the table.
 extension Group {

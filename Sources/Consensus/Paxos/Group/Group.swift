@@ -1,4 +1,4 @@
-import Invariants
+import DecreeInvariants
 
 /// One replica of one group: Multi-Paxos as a pure state machine.
 ///

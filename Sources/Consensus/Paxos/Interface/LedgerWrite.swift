@@ -1,4 +1,4 @@
-import Invariants
+import DecreeInvariants
 
 /// A change that a replica must not forget. The ledger commits it in one transaction with one sync.
 package struct LedgerWrite: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Invariants
+import DecreeInvariants
 
 /// The acceptor's state: its promise, and what it has accepted under the newest ballot. It accepts entries in slot order, so the log of a
 /// ballot has no gap, and one number acknowledges all of it.

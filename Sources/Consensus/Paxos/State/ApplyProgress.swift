@@ -1,4 +1,4 @@
-import Invariants
+import DecreeInvariants
 
 /// How far the table has applied the log.
 struct ApplyProgress: Hashable, Sendable {

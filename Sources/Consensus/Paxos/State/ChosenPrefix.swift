@@ -1,4 +1,4 @@
-import Invariants
+import DecreeInvariants
 
 /// The prefix of the log that is known to be chosen, and the configurations and settings that it contains. Slots above it are *open*.
 struct ChosenPrefix: Hashable, Sendable {

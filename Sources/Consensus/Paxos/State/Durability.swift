@@ -1,4 +1,4 @@
-import Invariants
+import DecreeInvariants
 
 /// A claim whose write has been synced. Only `Durability` makes one, and only for a receipt. `prepare`, `promise` and `accepted` can't be
 /// sent without it.

@@ -1,5 +1,5 @@
-internal import DequeModule
-import Invariants
+import DecreeInvariants
+import DequeModule
 
 /// The part of the log that is held in memory: every entry not yet applied, and a bounded tail of applied ones.
 struct Log: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Invariants
+import DecreeInvariants
 
 /// What a new leader proposes first: the values that phase 1 reported (Paxos Made Simple, §3), no-operations in the gaps between them, and
 /// an entry of its own.

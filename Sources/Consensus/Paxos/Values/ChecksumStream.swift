@@ -1,5 +1,5 @@
-import Hashing
-import Invariants
+import DecreeHashing
+import DecreeInvariants
 
 /// The `Checksum` of bytes that come in pieces. It equals that of all bytes at once if the length of every piece but the last is a multiple of eight.
 package struct ChecksumStream: Hashable, Sendable {

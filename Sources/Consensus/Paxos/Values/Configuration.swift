@@ -1,4 +1,4 @@
-import Invariants
+import DecreeInvariants
 
 /// The members of a group, and which of them vote. A configuration is itself an entry of the log. The one chosen at slot *c* governs the
 /// slots from *c + α* on, until the next one does (Lamport, Paxos Made Simple §3; Reconfiguring a State Machine §2.3).

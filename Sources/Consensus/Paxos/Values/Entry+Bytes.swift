@@ -1,4 +1,4 @@
-import Hashing
+import DecreeHashing
 
 /// The byte form of an entry's content, the same in a ledger row and in a message. It consists of a kind and a payload. The kinds are 0
 /// no-operation (empty), 1 command (as proposed), 2 configuration (number u64, then per member: node u16, incarnation u64, voter u8), and 3

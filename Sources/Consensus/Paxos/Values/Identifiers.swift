@@ -1,4 +1,4 @@
-import Invariants
+import DecreeInvariants
 
 /// Identifiers and units that every layer shares. All are plain numbers, so that the core's state stays a value.
 
@@ -152,3 +152,6 @@ package struct Stamp: RawRepresentable, Hashable, Comparable, Sendable {
 
     package static func < (left: Stamp, right: Stamp) -> Bool { left.rawValue < right.rawValue }
 }
+
+/// Sixteen digits, the format of incarnations.
+package func hexadecimal(_ number: UInt64) -> String { Incarnation(rawValue: number).description }

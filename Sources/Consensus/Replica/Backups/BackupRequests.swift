@@ -1,7 +1,7 @@
-import Commands
-import Paxos
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 
 /// What a backup asks of one replica: a snapshot, the end of the log, and the entries between them (docs/internals/backups.md).
 final class BackupRequests {

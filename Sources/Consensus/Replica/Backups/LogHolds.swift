@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// The slots from which backups have lately asked for a log. A backup never says that it has ended, so each hold runs out.
 package struct LogHolds: Sendable {

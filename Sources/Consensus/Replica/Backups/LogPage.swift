@@ -1,5 +1,5 @@
-package import Paxos
-package import Rows
+package import DecreePaxos
+package import DecreeRows
 
 /// Chosen entries of a shard, as `DECREE LOG READ` gives them.
 package struct LogPage: Hashable, Sendable {

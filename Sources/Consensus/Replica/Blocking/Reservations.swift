@@ -1,6 +1,6 @@
-internal import DequeModule
-import Paxos
-import Rows
+import DecreePaxos
+import DecreeRows
+import DequeModule
 
 /// The elements that are reserved for woken clients, until the table applies their commands.
 struct Reservations {

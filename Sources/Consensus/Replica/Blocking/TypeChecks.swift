@@ -1,7 +1,7 @@
-import Commands
-internal import DequeModule
-import Paxos
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeShardState
+import DequeModule
 
 /// Checks whether a client that has just blocked has a key of another type. That is an error for it, and not for one that has waited.
 ///

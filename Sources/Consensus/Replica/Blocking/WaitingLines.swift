@@ -1,7 +1,7 @@
-import Commands
-internal import DequeModule
-import Paxos
-import Rows
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DequeModule
 
 /// A client's request to be woken, as its leader has it.
 final class Waiter {

@@ -1,8 +1,8 @@
-import Commands
-internal import DequeModule
-import Paxos
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DequeModule
 
 /// Tries the scripts of this node's clients as reads, while its replica holds a read lease (docs/internals/distance.md, "Reads below the horizon").
 ///

@@ -1,7 +1,7 @@
-import Commands
-internal import DequeModule
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRows
+import DecreeShardState
+import DequeModule
 
 /// The commands that a leader has taken and its table has not applied, in the log's order (docs/internals/scripts.md). A command is staged
 /// only once a script needs one of its keys. Confined to the table's thread.

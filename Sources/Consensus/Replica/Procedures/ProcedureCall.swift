@@ -1,7 +1,7 @@
-import Commands
-internal import Paxos
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 
 /// A procedure that a leader has taken, with the sources of its scripts.
 final class ProcedureCall: Sendable {

@@ -1,7 +1,7 @@
-import Commands
-internal import Paxos
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 import Synchronization
 
 /// Runs the next procedures of a leader's queue on the table's thread, each behind the commands that come before it in the log.

@@ -1,7 +1,7 @@
-package import Commands
-package import Rows
-package import ShardState
-package import Sharding
+package import DecreeCommands
+package import DecreeRows
+package import DecreeShardState
+package import DecreeSharding
 
 /// Carries out a shard's procedures.
 package protocol ProcedurePort: AnyObject {

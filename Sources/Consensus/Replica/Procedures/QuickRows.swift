@@ -1,7 +1,7 @@
-package import Commands
-import Paxos
-package import Rows
-package import ShardState
+package import DecreeCommands
+import DecreePaxos
+package import DecreeRows
+package import DecreeShardState
 
 /// A long command or a transaction across shards writes these keys.
 struct KeysLocked: Error {

@@ -1,6 +1,5 @@
-import Commands
-import Rows
-import ShardState
+import DecreeRows
+import DecreeShardState
 import Synchronization
 
 /// Tries procedures as reads of the applied rows, on the table's thread.

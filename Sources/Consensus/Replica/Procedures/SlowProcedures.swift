@@ -1,7 +1,7 @@
-import Commands
-internal import Paxos
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 
 /// Runs the slow scripts of the leader's `WaitQueue` on the shard's own thread, one after the other (docs/internals/scripts.md). It also ends
 /// the waits of scripts that are overdue.

@@ -1,6 +1,5 @@
-import Commands
-import Rows
-import ShardState
+import DecreeRows
+import DecreeShardState
 
 /// Too much work for the table's thread, or a question that only the table as a whole can answer.
 struct NeedsOwnThread: Error {}

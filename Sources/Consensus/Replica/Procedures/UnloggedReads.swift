@@ -1,8 +1,8 @@
-import Commands
-internal import DequeModule
-internal import Paxos
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DequeModule
 
 /// The procedures that this leader has answered without an entry, for as long as their node may lack the answers.
 ///

@@ -1,7 +1,7 @@
-import Commands
-import Paxos
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 
 /// Refuses the reads at once that open writes concern, unless the table has applied those meanwhile.
 final class GuardedTable: BriefTable {

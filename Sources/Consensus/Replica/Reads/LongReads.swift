@@ -1,7 +1,7 @@
-import Commands
-internal import DequeModule
-import Paxos
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeShardState
+import DequeModule
 
 /// The reads that another thread answers, in their order. Each keeps back the answers to the later reads of its connection, since a node takes
 /// the order of answers for the order in which the table has read.

@@ -1,7 +1,7 @@
-internal import DequeModule
-import Paxos
-import Rows
-import ShardState
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DequeModule
 import Synchronization
 
 /// The entries of one ballot that another replica may have shown, while this one does not know them to be chosen

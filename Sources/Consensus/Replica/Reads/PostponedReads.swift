@@ -1,4 +1,4 @@
-import ShardState
+import DecreeShardState
 
 /// The reads that the table can't answer until the log has reached their time. The later reads of their lines join them, or they would show an
 /// earlier state.

@@ -1,6 +1,6 @@
-import Paxos
-import Rows
-import ShardState
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 
 /// What a linearizable read has to see if it arrives at one moment (docs/internals/distance.md).
 struct ReadHorizon: Sendable {

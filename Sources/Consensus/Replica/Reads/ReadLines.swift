@@ -1,6 +1,6 @@
-internal import DequeModule
-import Paxos
-import ShardState
+import DecreePaxos
+import DecreeShardState
+import DequeModule
 
 /// The reads that wait until the table has been given a slot. One connection's reads keep their order, and other reads pass them.
 struct ReadLines {

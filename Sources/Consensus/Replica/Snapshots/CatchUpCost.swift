@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// Decides how a peer that lacks a part of the log catches up more cheaply: by the log, or by a snapshot of the table.
 package struct CatchUpCost: Hashable {

@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// The table hashes that the replicas report for one slot, and the hash that a quorum has agreed on.
 ///

@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// Compares a snapshot's rows with those that the other replicas had at its slot, before any node gets the snapshot. A wrong table must not
 /// spread.

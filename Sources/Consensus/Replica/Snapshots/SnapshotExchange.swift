@@ -1,6 +1,6 @@
-internal import DequeModule
-import Paxos
-import ShardState
+import DecreePaxos
+import DecreeShardState
+import DequeModule
 
 /// Everything that one shard on one node does with snapshots: it fetches one, serves others, and makes and reads them for backups. Confined
 /// to its shard's thread.

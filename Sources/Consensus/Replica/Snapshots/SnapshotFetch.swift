@@ -1,5 +1,5 @@
-package import Paxos
-package import ShardState
+package import DecreePaxos
+package import DecreeShardState
 
 /// The receiving side of a snapshot transfer. It pulls: it sends new requests only as earlier pieces are stored, so the disk sets the pace.
 ///

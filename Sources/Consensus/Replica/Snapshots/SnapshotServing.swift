@@ -1,6 +1,6 @@
-internal import DequeModule
-package import Paxos
-package import ShardState
+package import DecreePaxos
+package import DecreeShardState
+import DequeModule
 
 /// The sending side of snapshot transfers. It reads pieces from disk as peers request them, a few at a time. A slow peer sends few
 /// requests, and costs nothing.

@@ -1,6 +1,6 @@
-internal import DequeModule
-internal import Paxos
-import ShardState
+import DecreePaxos
+import DecreeShardState
+import DequeModule
 
 /// Compares the tables of a shard's replicas. Each replica sends its hashes to the leader, which logs the hash of a quorum.
 final class TableHashExchange {

@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// The table hashes that a leader receives from the replicas, slot by slot. A table that differs from a quorum's is corrupt.
 package struct TableHashVotes: Hashable {

@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// How many pieces of a transfer may be requested and not yet stored. The window doubles as long as that makes the transfer faster. So it
 /// adapts to the link, with its delay and bandwidth, and to the disk.

@@ -1,5 +1,4 @@
-import Paxos
-import ShardState
+import DecreePaxos
 
 /// How many bytes, keys and elements one step of a transfer copies.
 struct BatchSizes {

@@ -1,5 +1,5 @@
-internal import DequeModule
-import Rows
+import DecreeRows
+import DequeModule
 
 /// The collections of a transfer that are too large for one step: how far each has been copied, and which copied elements have changed since.
 struct CopiedCollections {

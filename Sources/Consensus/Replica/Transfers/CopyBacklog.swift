@@ -1,6 +1,6 @@
-internal import DequeModule
-import Rows
-import ShardState
+import DecreeRows
+import DecreeShardState
+import DequeModule
 
 /// The keys and elements that one attempt of a transfer has yet to read, and the order in which it reads them. Does no I/O.
 struct CopyBacklog {

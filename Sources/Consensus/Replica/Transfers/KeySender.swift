@@ -1,9 +1,9 @@
-package import Commands
-import Invariants
-package import Paxos
-package import Rows
-package import ShardState
-package import Sharding
+package import DecreeCommands
+import DecreeInvariants
+package import DecreePaxos
+package import DecreeRows
+package import DecreeShardState
+package import DecreeSharding
 
 /// Moves keys of this shard to another one while both serve (docs/internals/moving-keys.md). It runs on this shard's leader. The next
 /// leader begins a new attempt.

@@ -1,8 +1,8 @@
-import Commands
-package import Paxos
-import Rows
-package import ShardState
-import Sharding
+import DecreeCommands
+package import DecreePaxos
+import DecreeRows
+package import DecreeShardState
+import DecreeSharding
 
 /// All shards that get keys from this one, on the node that leads it.
 final class KeySenders {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// A hand-over that waits for long commands or transactions. One long command is no reason to hold other writes back, but a row of them
 /// would never end.

@@ -1,5 +1,5 @@
-internal import DequeModule
-import ShardState
+import DecreeShardState
+import DequeModule
 
 /// The rows that a split has read, and that its receiver does not have yet.
 struct Outbox {

@@ -1,6 +1,6 @@
-import Paxos
-package import ShardState
-package import Sharding
+import DecreePaxos
+package import DecreeShardState
+package import DecreeSharding
 
 /// Has a shard's leader write the shard's range into the log, where the log lacks it (docs/internals/moving-keys.md, "A shard's range").
 final class RangeClaim {

@@ -1,5 +1,4 @@
-import Commands
-import ShardState
+import DecreeShardState
 
 /// Ends a transfer's pass over a shard's rows at the last row that existed when the pass began. Clients may add rows faster than the pass
 /// advances. It needs none of those: they have other keys, or are copied as changes.

@@ -1,7 +1,7 @@
-import Commands
-import Paxos
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 
 /// Reads the rows of a transfer's backlog from this node's table into the outbox, and slows writers down that outrun it.
 final class RowReader {

@@ -1,5 +1,5 @@
-import Paxos
-import ShardState
+import DecreePaxos
+import DecreeShardState
 
 /// How many bytes and elements one write of a split's receiver takes. A single larger part goes alone.
 ///

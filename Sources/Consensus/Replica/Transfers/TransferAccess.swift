@@ -1,5 +1,4 @@
-import Commands
-package import ShardState
+package import DecreeShardState
 
 /// How a `KeySender` reaches both shards.
 package struct TransferAccess {

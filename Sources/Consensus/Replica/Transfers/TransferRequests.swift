@@ -1,6 +1,6 @@
-import Commands
-import Paxos
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeShardState
 
 /// Sends the requests of a `KeySender` to both shards, and runs its timer. Replies to a cancelled attempt are dropped.
 final class TransferRequests {

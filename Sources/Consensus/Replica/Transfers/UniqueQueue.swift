@@ -1,4 +1,4 @@
-internal import DequeModule
+import DequeModule
 
 /// Elements in the order of their arrival. One that waits already is not added again.
 struct UniqueQueue<Element: Hashable> {

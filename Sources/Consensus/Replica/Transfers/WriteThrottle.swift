@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Slows a shard's writers down while they change moving keys faster than these are copied. Otherwise the copy would never end.
 ///

@@ -1,6 +1,6 @@
-package import Commands
-package import Rows
-package import ShardState
+package import DecreeCommands
+package import DecreeRows
+package import DecreeShardState
 
 /// Runs a command, a transaction or a script whose keys lie in several shards, at the client's node.
 package protocol CrossShardPort: AnyObject {

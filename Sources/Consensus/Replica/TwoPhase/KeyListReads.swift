@@ -1,5 +1,5 @@
-import Commands
-import ShardState
+import DecreeCommands
+import DecreeShardState
 
 /// Makes linearizable reads of all keys wait for the transactions across shards that were prepared when they came. Such a transaction may have
 /// been acknowledged. Later ones are not waited for: a busy shard always has some.

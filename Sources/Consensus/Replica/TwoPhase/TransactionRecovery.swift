@@ -1,8 +1,7 @@
-import Commands
-package import Paxos
-import Rows
-package import ShardState
-import Sharding
+import DecreeCommands
+package import DecreePaxos
+package import DecreeShardState
+import DecreeSharding
 
 /// A transaction that has had a part in a shard for longer than its coordinator should need.
 package struct OverdueTransaction: Hashable, Sendable {

@@ -1,7 +1,7 @@
-import Commands
-internal import Paxos
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 
 /// A command that a leader has taken, and that its table has not been given.
 struct Proposal {

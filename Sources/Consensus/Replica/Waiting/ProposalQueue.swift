@@ -1,8 +1,8 @@
-internal import DequeModule
-import Invariants
-internal import Paxos
-import Rows
-import ShardState
+import DecreeInvariants
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DequeModule
 
 /// The commands that a leader has taken and its table has not been given, in the log's order. Those that must wait are in `waiting` meanwhile.
 final class ProposalQueue {

@@ -1,5 +1,5 @@
-package import Paxos
-package import Rows
+package import DecreePaxos
+package import DecreeRows
 
 /// A command that waits, as `DECREE WAITS` lists it (docs/internals/waiting.md).
 package struct Wait: Hashable, Sendable {

@@ -1,8 +1,7 @@
-import Commands
-import Invariants
-internal import Paxos
-import Rows
-import ShardState
+import DecreeInvariants
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
 
 /// The commands that a leader has taken and must not propose yet (docs/internals/waiting.md).
 ///

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// A number within a value, at any bit. Its highest bit comes first.
 struct BitField: Hashable, Sendable {

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Returns the numbers in bit fields. A `BITFIELD` that writes nothing also becomes this.
 struct ReadBits: ReadOperation {

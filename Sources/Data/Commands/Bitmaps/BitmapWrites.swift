@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Carries out operations on bit fields in order, and returns their results. The value first grows to hold all fields that are written.
 struct ChangeBits: WriteOperation {

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// Bits of a value. Bit 0 is the highest bit of the first byte. Each `range` is not empty, and lies within the value.
 extension StringValue {

@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// Asks the leader to answer once a blocked client can be served. The leader queues the request, and evaluates it whenever a key changes.
 ///

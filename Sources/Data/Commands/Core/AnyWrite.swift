@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// Any write, as a value that is cheap to copy and to match.
 ///

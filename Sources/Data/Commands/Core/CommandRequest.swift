@@ -1,5 +1,5 @@
-package import RESP
-package import Rows
+package import DecreeRESP
+package import DecreeRows
 
 /// Parses requests that concern keys. Connections, transactions and scripts all go through it. It changes nothing, so any thread may use it.
 package final class CommandParser: Sendable {

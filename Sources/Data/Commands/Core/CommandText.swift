@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// Redis commands, to be shown as `redis-cli` reads them. In a literal, spaces separate words and `;` separates commands. An interpolation
 /// adds whole words.

@@ -1,5 +1,5 @@
-package import RESP
-package import Rows
+package import DecreeRESP
+package import DecreeRows
 
 /// A command that concerns keys: its description, and how its requests are parsed.
 package final class DataCommand: Sendable {

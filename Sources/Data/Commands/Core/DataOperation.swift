@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// What one or several related commands do with keys. The type has the operands, and says in one file how they are parsed, which keys they
 /// name, how they are encoded, and what the client is told. `Catalog` lists all such types.

@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// Represents the keys of a pattern, as in `SORT … GET prefix*`, by a few keys that can be routed. A shard that has these has all.
 ///

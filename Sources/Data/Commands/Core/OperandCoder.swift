@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// Visits the operands of an operation: to encode them, to decode them, to measure them, or to find the keys among them.
 ///

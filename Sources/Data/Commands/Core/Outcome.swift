@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// The result of a command.
 package enum Outcome: Hashable, Sendable {

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// A list of strings in its byte form. A million arrays would take a good part of a second to copy or to free.
 struct PackedStrings: RandomAccessCollection, Equatable, Sendable {

@@ -1,5 +1,5 @@
-package import RESP
-package import Rows
+package import DecreeRESP
+package import DecreeRows
 
 /// The keys that a request uses, as its client names them. ACLs and `COMMAND GETKEYS` go by these, before the request is carried out.
 package struct RequestKeys {

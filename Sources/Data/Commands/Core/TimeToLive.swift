@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// The TTL that a command gives to a key or to a field.
 package enum TimeToLive: Hashable, Sendable {

@@ -1,6 +1,6 @@
-import RDB
-import RESP
-package import Rows
+import DecreeRDB
+import DecreeRESP
+package import DecreeRows
 
 /// Returns a string, or a collection's type and its `FlatCollection`. The client's node makes the payload of that.
 struct Dump: ReadOperation {

@@ -1,5 +1,5 @@
-import RDB
-import Rows
+import DecreeRDB
+import DecreeRows
 
 /// A whole collection as numbers and strings, which is how the log and outcomes hold it.
 ///

@@ -1,5 +1,5 @@
-package import RDB
-package import Rows
+package import DecreeRDB
+package import DecreeRows
 
 /// Writes keys of a table into an RDB file. Only the groups of a stream are in memory as a whole.
 package struct KeyExport {

@@ -1,5 +1,5 @@
-import RDB
-import Rows
+import DecreeRDB
+import DecreeRows
 
 /// Stores a valid `FlatCollection` in steps. `progress.count` of its elements are in the draft.
 struct RestoreSteps {

@@ -1,6 +1,5 @@
-import Hashing
-import RESP
-import Rows
+import DecreeHashing
+import DecreeRESP
 
 /// The cursor of `HSCAN`, `SSCAN` and `ZSCAN`, as a client has it (docs/internals/collections.md).
 ///

@@ -1,5 +1,5 @@
-import Randomness
-import Rows
+import DecreeRandomness
+import DecreeRows
 
 /// Draws members, each equally likely, at a cost that does not grow with their number. The same seed draws the same ones on every replica.
 ///

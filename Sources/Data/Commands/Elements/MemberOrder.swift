@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// The order in which the members of a small hash or set were added (docs/internals/collections.md, "Small collections").
 ///

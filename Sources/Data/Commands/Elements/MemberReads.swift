@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Returns the number of elements, as clients count them.
 struct Count: ReadOperation {

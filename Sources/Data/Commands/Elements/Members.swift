@@ -1,6 +1,6 @@
-import Hashing
-import RESP
-import Rows
+import DecreeHashing
+import DecreeRESP
+import DecreeRows
 
 /// The subkeys of the fields of a hash, and of the members of a set or a sorted set. They are ordered by their hashes, so a scan's cursor is a
 /// number, and a random member is found without counting.

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Returns something for each name: the value of a field, the score of a member, or for a set 1 if it has the member and otherwise 0.
 struct GetMembers: ReadOperation {

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// A collection while a command changes it. Its elements change at once. Its key's row, and a sorted set's boundaries, follow with `finish`.
 struct OpenCollection {

@@ -1,5 +1,5 @@
-import RESP
-package import Rows
+import DecreeRESP
+package import DecreeRows
 
 /// What a pop has taken, and from which of its keys.
 struct Popped {

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// How sets and sorted sets are combined. The numbers are part of the log's format. A source is nil if its key does not exist.
 enum SetOperation: Int64, Hashable, Sendable {

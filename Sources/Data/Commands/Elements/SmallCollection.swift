@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// A collection that Redis keeps as a listpack or an intset. Redis promises no order for it, but applications rely on the one that it has.
 ///

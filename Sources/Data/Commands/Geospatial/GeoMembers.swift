@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// The score of a member is the number of its `GeoCell`, so these commands need no operations of their own.
 extension SortedSetAdd {

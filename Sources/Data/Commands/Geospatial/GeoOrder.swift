@@ -1,5 +1,5 @@
+import DecreeRows
 import Glibc
-import Rows
 
 /// The order of an unsorted search in Redis: by the nine cells that Redis would read, and by score within each. The search itself reads other
 /// cells, since those of Redis do not always cover the area.

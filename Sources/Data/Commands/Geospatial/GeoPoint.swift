@@ -1,6 +1,6 @@
+import DecreeRESP
+import DecreeRows
 import Glibc
-import RESP
-import Rows
 
 /// A point on earth, in degrees. Sorted sets keep it as the number of a cell, some 0.6 m wide, like Redis.
 struct GeoPoint: Hashable {

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// Which members of a sorted set a search finds, and in which order.
 struct GeoQuery: Equatable, Sendable {

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Returns three values for each match: the member, and the bits of its score and of its distance in metres.
 struct GeoSearch: ReadOperation {

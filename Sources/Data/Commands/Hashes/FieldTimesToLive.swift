@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 // What Redis answers for a field instead of a time or a success.
 private let noSuchField: Int64 = -2

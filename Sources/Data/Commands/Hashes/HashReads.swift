@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Returns all fields, all values, or both, alternating.
 struct HashAll: ReadOperation {

@@ -1,5 +1,5 @@
-import RESP
-package import Rows
+import DecreeRESP
+package import DecreeRows
 
 /// A hash has an element for each field, with its value. A field with a TTL has two more: one holds its expiry time, and one orders the fields
 /// by that time. The earliest time is the first detail of the hash, so that the leader finds due fields like due keys (see `RowContent.row`).

@@ -1,5 +1,5 @@
-import RESP
-package import Rows
+import DecreeRESP
+package import DecreeRows
 
 /// Sets fields, and removes their TTLs. Returns how many are new.
 package struct HashSet: WriteOperation {

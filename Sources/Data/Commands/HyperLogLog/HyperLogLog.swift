@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// Estimates how many different elements it has seen, to within 1 %, in at most 12 KiB. The value of a key has Redis's form, so `DUMP` and `GET` can
 /// carry it there and back.

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// Returns 1 if it has created the key or changed a register. Otherwise it writes nothing, and returns 0.
 struct HyperLogLogAdd: ComputedWrite {

@@ -1,5 +1,5 @@
-import RESP
-package import Rows
+import DecreeRESP
+package import DecreeRows
 
 /// Changes the TTL of a key (docs/internals/expiry.md). Returns 1 if anything has changed.
 package struct Expire: WriteOperation {

@@ -1,5 +1,5 @@
-import RESP
-package import Rows
+import DecreeRESP
+package import DecreeRows
 
 /// Counts the keys that exist. A key named twice counts twice.
 package struct CountExisting: ReadOperation, SplitsByShard {

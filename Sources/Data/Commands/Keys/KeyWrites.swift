@@ -1,5 +1,5 @@
-import RESP
-package import Rows
+import DecreeRESP
+package import DecreeRows
 
 /// Deletes keys. Returns how many existed.
 package struct DeleteKeys: WriteOperation, SplitsByShard {

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// The commands that have no operation of their own.
 extension DataCommand {

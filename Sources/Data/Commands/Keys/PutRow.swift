@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// Makes a key what a command across shards has made of it. No client sends this: the coordinator has run the command on rows that it has
 /// read, and the shard has checked that they are unchanged (docs/internals/transactions.md, "Transactions across shards").

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Replaces the element at an index.
 struct ListSet: WriteOperation {

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Adds elements at one end. Returns the new length.
 struct ListPush: WriteOperation {

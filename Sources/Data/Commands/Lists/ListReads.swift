@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Returns the elements from one index to another.
 struct ListRange: ReadOperation {

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// The numbers are part of the log's format.
 enum ListEnd: Int64, Sendable {

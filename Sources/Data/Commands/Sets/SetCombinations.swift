@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Returns the union, intersection or difference of sets, or only its size.
 struct SetCombine: ReadOperation {

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// A set has an element without a value for each member.
 extension OpenCollection {

@@ -1,5 +1,5 @@
-import Hashing
-import Rows
+import DecreeHashing
+import DecreeRows
 
 /// Orders the members of a sorted set by score, and finds their ranks.
 ///

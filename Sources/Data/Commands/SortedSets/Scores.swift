@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 extension Score {
     /// Nil for NaN and for text that is not a number.

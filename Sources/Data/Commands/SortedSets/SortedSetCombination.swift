@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// The union, intersection or difference of sorted sets and sets.
 struct SortedSetCombination: Equatable, Sendable {

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// Builds a sorted set in steps: its members in phase 1, their entries in phase 2, and the boundaries of `RankIndex` in phase 3. The last two
 /// need no look-ups. The elements are the same as after adding one member at a time.

@@ -1,5 +1,5 @@
-import RESP
-package import Rows
+import DecreeRESP
+package import DecreeRows
 
 /// Adds members, or changes their scores. Returns how many are new, unless the options say otherwise.
 package struct SortedSetAdd: WriteOperation {

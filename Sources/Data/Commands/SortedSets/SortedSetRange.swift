@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Some members of a sorted set, in their order: by rank, by score or by name. By default, all.
 struct SortedSetRange: Equatable, Sendable {

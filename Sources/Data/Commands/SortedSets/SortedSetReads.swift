@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Returns the rank and the score, or no items.
 struct SortedSetRank: ReadOperation {

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 struct ScoredMember: Equatable, Sendable {
     var member: Bytes

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Returns the elements of a list, a set or a sorted set in another order.
 struct Sort: ReadOperation {

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// An element of a `SORT` with its weight, which is a text or a number. The elements break ties, so that every replica gets the same order.
 struct SortEntry {

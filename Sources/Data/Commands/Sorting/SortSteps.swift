@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// `SORT … STORE` in bounded memory. Phase 1 writes the elements into the draft, under subkeys that sort them. Phase 2 takes them out in that
 /// order, and pushes the results.

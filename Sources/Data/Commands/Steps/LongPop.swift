@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// A pop of many elements first reads all of them, and only then removes any. So it changes nothing if its answer is too large.
 ///

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// A write with a list of items, which has the same effect as shorter ones with a part of the items each.
 protocol SlicedWrite: WriteOperation {

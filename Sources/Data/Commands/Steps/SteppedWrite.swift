@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// A write that is only written as steps. Where it has to happen at once, its step has no limit.
 protocol SteppedWrite: WriteOperation {}

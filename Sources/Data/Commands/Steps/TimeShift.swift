@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// Moves all stored times back by the same span, in steps: when keys and fields expire, and when the consumers of streams were last active.
 /// Stream IDs stay, since clients hold them. Keys keep their versions.

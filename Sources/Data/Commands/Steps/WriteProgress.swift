@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// How far a write has come that takes several steps (docs/internals/long-commands.md). It is stored between two steps. Each operation
 /// says what the fields mean for it.

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Transfers pending entries to a consumer. Returns those that it has transferred.
 struct GroupClaim: WriteOperation {

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 extension DataCommand {
     fileprivate static func xgroup(

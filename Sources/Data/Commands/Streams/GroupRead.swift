@@ -1,5 +1,5 @@
-import RESP
-package import Rows
+import DecreeRESP
+package import DecreeRows
 
 /// Delivers entries to a consumer of a group. Returns them by stream, as `StreamRead` does.
 package struct GroupRead: WriteOperation {

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// A consumer group while a command changes it.
 struct OpenGroup {

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Removes entries by their IDs, with regard to the consumer groups. Returns an `Effect` for each ID.
 struct StreamDelete: SteppedWrite {

@@ -1,6 +1,6 @@
-import RDB
-import RESP
-import Rows
+import DecreeRDB
+import DecreeRESP
+import DecreeRows
 
 /// Returns what `XINFO` shows.
 struct StreamDescribe: ReadOperation {

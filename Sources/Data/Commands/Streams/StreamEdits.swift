@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Adds an entry, and returns its ID.
 struct StreamAdd: SteppedWrite {

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 extension StreamID {
     static let invalid: RequestError = RequestError("ERR Invalid stream ID specified as stream command argument")

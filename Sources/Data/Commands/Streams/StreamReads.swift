@@ -1,5 +1,5 @@
-import RESP
-package import Rows
+import DecreeRESP
+package import DecreeRows
 
 /// Returns the entries in a range of IDs.
 struct StreamRange: ReadOperation {

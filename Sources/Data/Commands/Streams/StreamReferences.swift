@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// What the removal of entries does about the consumer groups that still refer to them.
 struct StreamReferences {

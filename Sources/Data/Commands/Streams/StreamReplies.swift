@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 extension Outcome {
     /// An absent array within nested outcomes.

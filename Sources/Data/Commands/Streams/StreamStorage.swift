@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// The details in a stream's row.
 struct StreamState {

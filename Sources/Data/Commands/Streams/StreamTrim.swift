@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Removes the oldest entries. Returns how many.
 struct StreamTrim: SteppedWrite {

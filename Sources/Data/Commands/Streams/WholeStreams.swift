@@ -1,5 +1,5 @@
-import RDB
-import Rows
+import DecreeRDB
+import DecreeRows
 
 extension ReadableRows {
     /// `countMax` limits the entries, and the pending entries of each consumer. Nil if they are too large for an answer.

@@ -1,5 +1,5 @@
-import RESP
-package import Rows
+import DecreeRESP
+package import DecreeRows
 
 /// Adds to an integer, and returns the sum. A key that does not exist counts as 0.
 package struct Increment: WriteOperation {

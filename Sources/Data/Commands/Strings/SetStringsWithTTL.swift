@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// Whether a write depends on the existence of its keys or fields. The numbers are part of the log's format.
 enum ExistenceCondition: UInt8 {

@@ -1,5 +1,5 @@
-import RESP
-package import Rows
+import DecreeRESP
+package import DecreeRows
 
 /// Returns the value of each key. A collection counts as absent.
 package struct GetStrings: ReadOperation, SplitsByShard {

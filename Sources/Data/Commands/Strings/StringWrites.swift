@@ -1,5 +1,5 @@
-import RESP
-package import Rows
+import DecreeRESP
+package import DecreeRows
 
 /// Sets all pairs at one slot, or none.
 package struct SetStrings: WriteOperation {

@@ -1,6 +1,6 @@
-import Hashing
-import RESP
-import Rows
+import DecreeHashing
+import DecreeRESP
+import DecreeRows
 
 /// A condition on a string that `SET` and `DELEX` take. `IFEQ` is not among them: it has operations of a lower feature level.
 struct ValueComparison: Equatable {

@@ -1,4 +1,4 @@
-import RESP
+import DecreeRESP
 
 /// A part of a value, as `GETRANGE`, `BITCOUNT` and `BITPOS` name it. Both positions are included, and negative ones count from the end.
 struct ValueRange: Hashable, Sendable {

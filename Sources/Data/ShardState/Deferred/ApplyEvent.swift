@@ -1,5 +1,5 @@
-package import Commands
-package import Rows
+package import DecreeCommands
+package import DecreeRows
 
 /// What a state machine tells its owner in the middle of an entry, while the rows are as the event has left them.
 package enum ApplyEvent {

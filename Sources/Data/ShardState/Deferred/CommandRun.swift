@@ -1,5 +1,5 @@
-import Commands
-import Rows
+import DecreeCommands
+import DecreeRows
 
 /// One turn of a command: as much of it as `room` allows.
 struct CommandRun {

@@ -1,6 +1,6 @@
-import Commands
-import Hashing
-import Rows
+import DecreeCommands
+import DecreeHashing
+import DecreeRows
 
 /// A command that has its place in the log's order and is not finished (docs/internals/long-commands.md).
 struct DeferredCommand: Sendable {

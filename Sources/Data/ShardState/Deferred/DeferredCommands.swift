@@ -1,6 +1,6 @@
-import Commands
-import Hashing
-package import Rows
+import DecreeCommands
+import DecreeHashing
+package import DecreeRows
 
 /// A shard's long commands, and those that wait for them (docs/internals/long-commands.md). They are replicated state beside its rows.
 ///

@@ -1,6 +1,6 @@
-import Commands
-import Hashing
-import Rows
+import DecreeCommands
+import DecreeHashing
+import DecreeRows
 
 /// The outcomes of deferred commands that have finished lately, for nodes that have missed them. Their sessions only keep that they were
 /// deferred, so that later commands need not wait.

@@ -1,5 +1,5 @@
-import Commands
-package import Rows
+import DecreeCommands
+package import DecreeRows
 
 /// What commands read and write. Two commands may change places unless their footprints overlap.
 package struct Footprint: Hashable, Sendable {

@@ -1,5 +1,5 @@
-import Commands
-package import Rows
+import DecreeCommands
+package import DecreeRows
 
 /// The keys by which a read and an entry that is not applied yet may get in each other's way (docs/internals/distance.md, "Reads below the horizon").
 package enum KeyScope: Sendable {

@@ -1,5 +1,5 @@
-package import Commands
-package import Rows
+package import DecreeCommands
+package import DecreeRows
 
 /// The outcomes that a session keeps for retries. It keeps each one until the client has its answer.
 ///

@@ -1,5 +1,5 @@
-import Commands
-import Rows
+import DecreeCommands
+import DecreeRows
 
 /// One open session.
 package struct Session: Hashable, Sendable {

@@ -1,5 +1,5 @@
-package import Commands
-package import Rows
+package import DecreeCommands
+package import DecreeRows
 
 /// Every open session of a shard. This is replicated state: it is the same on every replica at the same slot.
 ///

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// The keys from `lower` on that are below `upper`. Without `upper` there is no end.
 package struct KeyBounds: Hashable, Sendable {

@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// Keys that move from one shard to another while both serve (docs/internals/moving-keys.md). Both shards have a record of it.
 ///

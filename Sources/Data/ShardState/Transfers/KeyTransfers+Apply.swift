@@ -1,5 +1,5 @@
-import Commands
-import Rows
+import DecreeCommands
+import DecreeRows
 
 extension KeyTransfers {
     /// Applies `command` to the transfers and to `rows`. `StateMachine` applies a `.libraries` command of the current attempt itself, so

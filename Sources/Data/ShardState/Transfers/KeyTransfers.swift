@@ -1,6 +1,6 @@
-import Commands
-import Invariants
-import Rows
+import DecreeCommands
+import DecreeInvariants
+import DecreeRows
 
 /// All transfers of a shard's keys. They are replicated state beside its rows.
 ///

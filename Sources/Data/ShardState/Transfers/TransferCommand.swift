@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// What the shard that has keys, and the one that gets them, write into their logs while the keys move.
 package enum TransferCommand: Hashable, Sendable {

@@ -1,5 +1,5 @@
-package import Commands
-package import Rows
+package import DecreeCommands
+package import DecreeRows
 
 /// Elements that a coordinator may need later. It does not know their sizes, so the shard may give fewer than it asks for.
 package struct ElementPage: Hashable, Sendable {

@@ -1,5 +1,5 @@
-import Invariants
-import Rows
+import DecreeInvariants
+import DecreeRows
 
 /// The locks of a shard's transactions, so that a command's check costs as much as its own keys, however many transactions are open.
 struct LockCounts: Sendable {

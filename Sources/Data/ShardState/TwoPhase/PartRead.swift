@@ -1,6 +1,6 @@
-package import Commands
-import Hashing
-package import Rows
+package import DecreeCommands
+import DecreeHashing
+package import DecreeRows
 
 /// A coordinator's read of one shard. It never waits: if a key is locked, its answer is `conflict`.
 ///

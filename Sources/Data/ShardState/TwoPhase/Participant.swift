@@ -1,6 +1,6 @@
-import Commands
-import Invariants
-import Rows
+import DecreeCommands
+import DecreeInvariants
+import DecreeRows
 
 /// Carries out one `TwoPhaseCommand` in a shard (docs/internals/transactions.md, "Transactions across shards").
 struct Participant {

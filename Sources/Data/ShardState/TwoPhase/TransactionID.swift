@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// Names one attempt of a transaction across shards (docs/internals/transactions.md, "Transactions across shards").
 package struct TransactionID: Hashable, Comparable, Sendable {

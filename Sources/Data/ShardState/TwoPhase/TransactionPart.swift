@@ -1,5 +1,5 @@
-import Commands
-package import Rows
+import DecreeCommands
+package import DecreeRows
 
 /// What a leader and an operator have to know of a transaction that has a part in a shard.
 package struct OpenTransaction: Hashable, Sendable {

@@ -1,6 +1,5 @@
-import Commands
-import Invariants
-import Rows
+import DecreeCommands
+import DecreeInvariants
 
 /// A shard's parts of transactions across shards, and their locks. They are replicated state beside its rows.
 package struct TransactionParts: Sendable {

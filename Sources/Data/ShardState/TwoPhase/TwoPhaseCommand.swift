@@ -1,5 +1,5 @@
-import Commands
-import Rows
+import DecreeCommands
+import DecreeRows
 
 /// What a transaction across shards writes into the log of a participant (docs/internals/transactions.md, "Transactions across shards").
 package enum TwoPhaseCommand: Hashable, Sendable {

@@ -1,4 +1,4 @@
-package import Commands
+package import DecreeCommands
 
 /// A participant's answer to `lock`, `prepare` or `ask`.
 package enum Vote: Hashable, Sendable {

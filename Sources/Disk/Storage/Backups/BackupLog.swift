@@ -1,7 +1,7 @@
-package import Paxos
-import Replica
-import Rows
-import SQLite
+package import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeSQLite
 
 /// Chosen entries of one shard without a gap, in a plain SQLite file or in `LogSegments`. A file is open only during a call, and only a
 /// page of entries is in memory.
@@ -63,7 +63,7 @@ package final class BackupLog {
         let connection: Connection = try connect()
         try stored(path) { () throws(SQLiteError) in
             try connection.execute(isDurable ? "PRAGMA synchronous = FULL" : "PRAGMA synchronous = OFF; PRAGMA journal_mode = MEMORY")
-            let transaction: SQLite.Transaction = try connection.begin()
+            let transaction: DecreeSQLite.Transaction = try connection.begin()
             try connection.execute(Self.schema)
             let statement: Statement = try connection.prepare(LogRow.write)
             for row in entries { try LogRow.write(row, at: Int64(clamping: row.slot.rawValue), with: statement) }

@@ -1,7 +1,7 @@
-package import Paxos
-import Rows
-import SQLite
-package import ShardState
+package import DecreePaxos
+import DecreeRows
+import DecreeSQLite
+package import DecreeShardState
 
 /// A backup's copy of a table, which no other program has open. It goes on through the state machine, as a replica's table does. The file is
 /// open only during a call, so that a backup of many shards has one of them in memory at a time.

@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// When the entries of a followed log were written. That is their stamp, unless the follower has seen it lie in the future. Stamps never go
 /// back, so one leader whose clock was ahead spoils those of all its successors.

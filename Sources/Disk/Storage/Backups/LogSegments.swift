@@ -1,8 +1,8 @@
-import Hashing
-import Invariants
-import Paxos
-import Replica
-import Rows
+import DecreeHashing
+import DecreeInvariants
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
 
 /// The files `PREFIX.SLOT.log` of a followed log. They only grow, so a copy has a valid beginning of each, whenever it was taken.
 ///

@@ -1,5 +1,5 @@
-import Invariants
-import Paxos
+import DecreeInvariants
+import DecreePaxos
 
 /// What a restore takes from a stopped replica: the sound end of its log, and the oldest sound table that this log continues.
 package struct ReplicaCopy {

@@ -1,5 +1,5 @@
-package import Paxos
-import SQLite
+package import DecreePaxos
+import DecreeSQLite
 
 /// What `decree restore --salvage` takes from a damaged replica: the sound rows of its newest table, and the sound entries that follow.
 /// It needs no ledger. The replica's files stay as they are.

@@ -1,8 +1,8 @@
-import Commands
-package import Paxos
-import Rows
-import SQLite
-import ShardState
+import DecreeCommands
+package import DecreePaxos
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
 
 /// The text that `ACL SETUSER` has made, where a table's file holds it.
 package enum StoredUsers {

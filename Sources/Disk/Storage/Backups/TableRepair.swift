@@ -1,5 +1,5 @@
-import Rows
-import SQLite
+import DecreeRows
+import DecreeSQLite
 
 /// Makes a sound table of the copy of a damaged one, by deleting what does not match its checksum.
 enum TableRepair {

@@ -1,5 +1,5 @@
-package import Paxos
-import SQLite
+package import DecreePaxos
+import DecreeSQLite
 
 /// A temporary SQLite file with the view `writes`, which `decree sql` fills from the logs.
 package struct WritesFile {

@@ -1,5 +1,5 @@
-import Paxos
-import SQLite
+import DecreePaxos
+import DecreeSQLite
 
 /// The ledger's `identity` row: the ledger's owner. It is written once; each start only increments its boot.
 struct Identity: Hashable {

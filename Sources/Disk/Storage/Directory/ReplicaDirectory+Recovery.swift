@@ -1,5 +1,5 @@
-package import Paxos
-import SQLite
+package import DecreePaxos
+import DecreeSQLite
 
 extension ReplicaDirectory {
     /// How often, in slots, a replica reports the hash of its table. The hash needs a read of every session.

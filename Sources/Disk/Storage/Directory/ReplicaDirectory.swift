@@ -1,5 +1,5 @@
-package import Paxos
-package import ShardState
+package import DecreePaxos
+package import DecreeShardState
 
 /// The directory of one replica, `DIR/shard/`. It holds a ledger, and a table whose file name contains its generation.
 package struct ReplicaDirectory: Hashable, Sendable {

@@ -1,4 +1,4 @@
-package import Paxos
+package import DecreePaxos
 
 /// The cluster, node and shard that a replica's directory belongs to.
 package struct ReplicaOwner: Hashable, Sendable {

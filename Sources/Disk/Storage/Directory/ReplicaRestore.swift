@@ -1,5 +1,5 @@
-package import Paxos
-import ShardState
+package import DecreePaxos
+import DecreeShardState
 
 /// Creates a replica's directory from a backup, while the node is stopped.
 ///

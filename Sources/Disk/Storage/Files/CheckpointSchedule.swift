@@ -1,4 +1,4 @@
-import SQLite
+import DecreeSQLite
 
 /// Limits the write-ahead log. Each time the log has grown by a number of frames, the connection that writes does a passive checkpoint.
 ///

@@ -1,4 +1,4 @@
-import SQLite
+import DecreeSQLite
 
 /// Opens a database file: creates it if there is none, checks it, and upgrades its schema to this version's.
 enum Database {

@@ -1,4 +1,4 @@
-import Migrations
+import DecreeMigrations
 
 /// The two kinds of database files, and their settings in SQLite. docs/internals/files.md gives the reasons.
 enum DatabaseKind {

@@ -1,4 +1,4 @@
-import SQLite
+import DecreeSQLite
 
 /// The bytes of a file that has seen all migrations and nothing else. A process makes them once, in memory, and a new ledger or table is a copy.
 /// SQLite would take eight syncs to make an empty file, and most of a new replica's CPU time to make its schema.

@@ -1,4 +1,4 @@
-import SQLite
+import DecreeSQLite
 
 /// Detects that an open database file or its write-ahead log was deleted or replaced. Later writes would go into a file without a
 /// name. They would be lost with the process, without any error.

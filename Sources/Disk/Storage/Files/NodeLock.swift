@@ -1,5 +1,5 @@
+import DecreeSQLite
 import Glibc
-import SQLite
 
 /// Keeps other processes out of a node's directory. It holds a lock on the file `LOCK` there for as long as this value lives, or until
 /// it is released.

@@ -1,8 +1,8 @@
-import Commands
-import Hashing
-import Migrations
-import Paxos
-import SQLite
+import DecreeCommands
+import DecreeHashing
+import DecreeMigrations
+import DecreePaxos
+import DecreeSQLite
 
 /// Checks which numbered scripts of `migrations/` a file has seen, and applies the rest.
 enum Schema {
@@ -125,6 +125,3 @@ extension Migration {
         return checksums.contains(own) || checksums.contains { $0.count == own.count && zip(own, $0).count(where: !=) == 1 }
     }
 }
-
-/// Sixteen digits, the format of incarnations.
-package func hexadecimal(_ number: UInt64) -> String { Incarnation(rawValue: number).description }

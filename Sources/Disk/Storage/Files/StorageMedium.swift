@@ -1,4 +1,4 @@
-import SQLite
+import DecreeSQLite
 
 /// Where the databases are stored: in the operating system's files, or in a simulation of them.
 package struct StorageMedium: Sendable {

@@ -1,5 +1,5 @@
-import Paxos
-import SQLite
+import DecreePaxos
+import DecreeSQLite
 
 /// The ledger's single `acceptor` row: what a replica has to remember besides its log.
 struct Acceptor: Hashable {

@@ -1,5 +1,5 @@
-import Paxos
-import SQLite
+import DecreePaxos
+import DecreeSQLite
 
 /// The configurations and settings that a group has chosen up to some slot. A ledger and a snapshot store them in the same tables.
 struct GroupRecord: Hashable, Sendable {

@@ -1,6 +1,6 @@
-import Hashing
-import Paxos
-import SQLite
+import DecreeHashing
+import DecreePaxos
+import DecreeSQLite
 
 /// The checksums of the ledger's single rows, and one over all members' rows. They are part of the disk format and must never change.
 enum LedgerChecksum {

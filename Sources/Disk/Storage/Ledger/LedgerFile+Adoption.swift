@@ -1,5 +1,5 @@
-import Paxos
-import SQLite
+import DecreePaxos
+import DecreeSQLite
 
 /// What the ledger has to record about a snapshot before the snapshot's file becomes the table.
 struct Adoption: Sendable {

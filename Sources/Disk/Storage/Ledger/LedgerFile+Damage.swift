@@ -1,6 +1,6 @@
-import Paxos
-import Replica
-import SQLite
+import DecreePaxos
+import DecreeReplica
+import DecreeSQLite
 
 /// Damage to chosen rows, which a disk has changed or lost. Peers have these rows too, and no candidate asks what this replica accepted there. So it
 /// compacts its log past them. A damaged row that is not known to be chosen is another matter: the replica has forgotten what it accepted.

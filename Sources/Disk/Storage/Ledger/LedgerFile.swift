@@ -1,6 +1,6 @@
-import Invariants
-import Paxos
-import SQLite
+import DecreeInvariants
+import DecreePaxos
+import DecreeSQLite
 
 /// A replica's open ledger, with the one connection that writes it.
 struct LedgerFile: ~Copyable {

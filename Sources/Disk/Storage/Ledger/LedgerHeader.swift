@@ -1,5 +1,4 @@
-import Paxos
-import SQLite
+import DecreeSQLite
 
 /// All that a ledger holds besides its log, checked against its checksums. A start and every tool read it through this type.
 struct LedgerHeader: Sendable {

@@ -1,8 +1,8 @@
+package import DecreeMeasurements
+package import DecreePaxos
+package import DecreeReplica
+import DecreeSQLite
 import DequeModule
-package import Measurements
-package import Paxos
-package import Replica
-import SQLite
 import Synchronization
 
 /// A replica's ledger on its own executor. Each write is one transaction and one sync. The caller does the group commit: it gathers the changes of

@@ -1,5 +1,5 @@
-import Paxos
-import SQLite
+import DecreePaxos
+import DecreeSQLite
 
 /// Decides which rows may leave the log, and measures the log's size.
 struct LogCompaction {

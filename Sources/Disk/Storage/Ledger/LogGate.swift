@@ -1,4 +1,4 @@
-import SQLite
+import DecreeSQLite
 
 /// Limits how far a write-ahead log grows while a reader stays in a transaction. SQLite can't restart the log while a connection reads from it, and would
 /// append for ever. With too many frames in the log, nothing more is written until SQLite can restart it.

@@ -1,6 +1,6 @@
-import Invariants
-import Paxos
-import SQLite
+import DecreeInvariants
+import DecreePaxos
+import DecreeSQLite
 
 /// One row of the ledger's `log_rows`, and how it is checked.
 enum LogRow {

@@ -1,5 +1,5 @@
-import Paxos
-import SQLite
+import DecreePaxos
+import DecreeSQLite
 
 /// What a scan finds at a slot's row id.
 enum LogFinding {

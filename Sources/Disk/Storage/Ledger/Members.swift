@@ -1,5 +1,5 @@
-import Paxos
-import SQLite
+import DecreePaxos
+import DecreeSQLite
 
 /// The members of the group, in the ledger's tables `genesis` and `configurations`.
 enum Members {

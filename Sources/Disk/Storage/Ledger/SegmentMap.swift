@@ -1,7 +1,7 @@
-import Hashing
-import Invariants
-import Paxos
-import SQLite
+import DecreeHashing
+import DecreeInvariants
+import DecreePaxos
+import DecreeSQLite
 
 /// Maps slots to places: the ledger's `log_places` and `log_segments`. A place is a row's position in the file, its row id.
 ///

@@ -1,6 +1,6 @@
-import Hashing
-import Paxos
-import SQLite
+import DecreeHashing
+import DecreePaxos
+import DecreeSQLite
 
 /// The rows of `starts`: this replica's starts, which peers may remember.
 enum StoredStarts {

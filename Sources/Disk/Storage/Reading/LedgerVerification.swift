@@ -1,5 +1,5 @@
-import Paxos
-import SQLite
+import DecreePaxos
+import DecreeSQLite
 
 /// Reads a whole ledger and reports all damage, where opening it would stop at the first. It changes nothing. The replica's node must be stopped and
 /// unable to start meanwhile: the caller holds the node's `LOCK`.

@@ -1,4 +1,4 @@
-import SQLite
+import DecreeSQLite
 
 /// Reads a file without leaving a trace.
 ///

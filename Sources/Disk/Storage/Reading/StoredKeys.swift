@@ -1,7 +1,7 @@
-import Commands
-import Paxos
-import Rows
-package import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+package import DecreeShardState
 
 /// Which keys a replica's files or a backup hold. It reads through SQLite only, so the replica may be open.
 package struct StoredKeys: Sendable {

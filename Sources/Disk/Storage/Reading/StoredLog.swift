@@ -1,5 +1,5 @@
-package import Paxos
-import SQLite
+package import DecreePaxos
+import DecreeSQLite
 
 /// Reads the log of a ledger from outside, whether its node runs or not. It checks each row, and where the row lies.
 package struct StoredLog: Sendable {

@@ -1,5 +1,5 @@
-package import Paxos
-import SQLite
+package import DecreePaxos
+import DecreeSQLite
 
 /// A replica's files as every tool reads them, whether its node runs or not. It checks what it reads, and writes nothing there.
 package struct StoredReplica: Sendable {

@@ -1,7 +1,7 @@
-package import Paxos
-import Rows
-import SQLite
-package import ShardState
+package import DecreePaxos
+import DecreeRows
+import DecreeSQLite
+package import DecreeShardState
 
 /// Reads the file of a table, a snapshot or a backup from outside. Its node may run. The fields are as of one moment, and match their
 /// checksums. Only `checkRows` reads the whole file.

@@ -1,7 +1,7 @@
-import Paxos
-package import Rows
-import SQLite
-package import ShardState
+import DecreePaxos
+package import DecreeRows
+import DecreeSQLite
+package import DecreeShardState
 
 /// The keys of a backup's file, as a cluster that is restored from it would have them. The file stays unchanged.
 package final class BackupRows {

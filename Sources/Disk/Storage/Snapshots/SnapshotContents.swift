@@ -1,6 +1,6 @@
-import Paxos
-import SQLite
-import ShardState
+import DecreePaxos
+import DecreeSQLite
+import DecreeShardState
 
 /// The contents of a snapshot's file, which was read whole and found sound.
 struct SnapshotContents: Sendable {

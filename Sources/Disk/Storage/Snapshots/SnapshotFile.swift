@@ -1,6 +1,6 @@
-import Invariants
-import Paxos
-import SQLite
+import DecreeInvariants
+import DecreePaxos
+import DecreeSQLite
 
 /// Changes a table's file that no replica uses: to finish a snapshot of a table, or to make a table of a snapshot.
 enum SnapshotFile {

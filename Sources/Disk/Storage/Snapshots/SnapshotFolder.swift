@@ -1,6 +1,6 @@
-import Paxos
-import Replica
-import ShardState
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
 
 /// The directory `DIR/shard/snapshots/`. It holds whole snapshots, each as `SLOT.sqlite` with its size and hash in `SLOT.hash`, and files that are to
 /// become snapshots.

@@ -1,5 +1,5 @@
-import Paxos
-import Replica
+import DecreePaxos
+import DecreeReplica
 
 /// The contents of `SLOT.hash`: the slot and the file's size in decimal, the file's hash in hexadecimal, and `agreed` once a quorum had the same
 /// rows.

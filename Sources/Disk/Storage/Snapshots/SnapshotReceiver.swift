@@ -1,7 +1,7 @@
-import Hashing
-import Paxos
-import Replica
-import ShardState
+import DecreeHashing
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
 
 /// Receives a peer's snapshot piece by piece, into `incoming-SLOT.part`. One line in `incoming-SLOT.line` says what the whole snapshot is, and how
 /// much of it is durable. A transfer that breaks continues from there, even after a restart.

@@ -1,4 +1,4 @@
-import Replica
+import DecreeReplica
 import Synchronization
 
 /// The snapshots on one node's disk: the copies that are under way, and the kept files that may be deleted. All replicas of the node share it.

@@ -1,6 +1,6 @@
-package import Paxos
-import Replica
-import SQLite
+package import DecreePaxos
+import DecreeReplica
+import DecreeSQLite
 
 /// Makes a received snapshot the table, in four steps. The store verifies the snapshot. It makes it this replica's, under the next generation's name.
 /// The ledger names it in one synced transaction. Only then does the new table replace the old one.

@@ -1,6 +1,6 @@
-import Paxos
-import Replica
-package import ShardState
+import DecreePaxos
+import DecreeReplica
+package import DecreeShardState
 
 /// Stores the pieces of a peer's snapshot. A transfer begins once the whole snapshot fits, and is abandoned if clients' writes need the space.
 extension SnapshotStore {

@@ -1,5 +1,5 @@
-import Paxos
-import Replica
+import DecreePaxos
+import DecreeReplica
 
 /// Decides which of the kept snapshots may be deleted, and deletes those that nobody can use any more.
 extension SnapshotStore {

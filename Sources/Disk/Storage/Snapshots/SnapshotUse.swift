@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// What this process has done with a kept snapshot. Reviews count the time.
 struct SnapshotUse: Sendable {

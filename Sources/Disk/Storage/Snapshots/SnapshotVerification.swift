@@ -1,5 +1,5 @@
-import Paxos
-import Replica
+import DecreePaxos
+import DecreeReplica
 
 /// Checks the snapshots that a replica keeps: their bytes against their hash, and their contents. It changes nothing.
 package enum SnapshotVerification {

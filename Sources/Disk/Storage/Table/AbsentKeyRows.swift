@@ -1,5 +1,5 @@
-import SQLite
-import ShardState
+import DecreeSQLite
+import DecreeShardState
 
 /// The table's `absent_keys`.
 enum AbsentKeyRows {

@@ -1,10 +1,10 @@
-import Commands
-import Invariants
-import Paxos
-import Replica
-import Rows
-import SQLite
-import ShardState
+import DecreeCommands
+import DecreeInvariants
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
 
 /// What a batch writes into a table's file: rows, sessions and the applied slot, atomically.
 struct TableBatch: Sendable {

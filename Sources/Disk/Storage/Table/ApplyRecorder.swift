@@ -1,8 +1,8 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// Turns what happens to deferred commands within an entry into `AppliedCommand`s. Confined to the table's thread.
 final class ApplyRecorder {

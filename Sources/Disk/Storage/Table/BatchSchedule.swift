@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// When a table writes its next batch, and how much it may hold in memory until then. A plain value: `AppliedTable` counts here what it applies.
 ///

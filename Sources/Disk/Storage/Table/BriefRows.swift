@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// A table's rows for one read on the event loop. A look-up throws `NotBrief` if it needs the file, if the read has used up its budget, or if the
 /// row expires between the log's time and the read's. So an answer is the same at both times, and is never `expiryPending`.

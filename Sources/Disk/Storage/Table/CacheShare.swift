@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 import Synchronization
 
 /// The memory that the caches of a node's tables share. So a node needs no more of it after a shard has been split.

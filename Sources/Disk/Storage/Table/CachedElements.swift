@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// The current elements of one collection in some ranges of subkeys. Within such a range, an element that is not here does not exist.
 final class CachedElements {

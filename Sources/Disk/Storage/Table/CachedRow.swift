@@ -1,5 +1,5 @@
-import Replica
-import Rows
+import DecreeReplica
+import DecreeRows
 
 /// A key and its row in one allocation. The key's bytes follow the header, and a short value follows them.
 final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {

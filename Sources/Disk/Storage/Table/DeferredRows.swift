@@ -1,6 +1,5 @@
-import Rows
-import SQLite
-import ShardState
+import DecreeSQLite
+import DecreeShardState
 
 /// The table's `deferred`.
 enum DeferredRows {

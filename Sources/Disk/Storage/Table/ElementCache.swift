@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// The ranges of elements that were read lately. The cache is write-through, so a cache hit needs no other look-up.
 ///

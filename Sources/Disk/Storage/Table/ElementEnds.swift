@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// Where the elements of a collection begin and end. Popped elements stay in the file and in memory for a while, and without these bounds a queue
 /// would skip over all of them for each pop.

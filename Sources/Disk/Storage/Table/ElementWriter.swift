@@ -1,5 +1,5 @@
-import Rows
-import SQLite
+import DecreeRows
+import DecreeSQLite
 
 /// Writes changes into a table's `element_rows` and `long_values`, inside a transaction of the caller.
 struct ElementWriter: ~Copyable {

@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 import Synchronization
 
 /// What has expired in all tables of a node. A table adds to it before the write is answered.

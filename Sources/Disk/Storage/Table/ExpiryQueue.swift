@@ -1,5 +1,5 @@
+import DecreeReplica
 import HeapModule
-import Replica
 
 /// A row that expires.
 struct ExpiringRow: Comparable, Sendable {

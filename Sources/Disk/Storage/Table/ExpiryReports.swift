@@ -1,6 +1,6 @@
-import Replica
-import Rows
-import ShardState
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// Decides what a table tells its replica about expiry and time.
 struct ExpiryReports {

@@ -1,6 +1,5 @@
+import DecreeHashing
 import Glibc
-import Hashing
-import Paxos
 import Synchronization
 
 /// A key with its hash. The hash is computed once for all maps in which the key is looked up.

@@ -1,6 +1,6 @@
-import Rows
-import SQLite
-import ShardState
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
 
 /// The table's `function_libraries`. There are few, and they seldom change, so all are written at each change.
 enum LibraryRows {

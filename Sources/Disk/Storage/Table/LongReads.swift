@@ -1,10 +1,9 @@
-import Commands
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeSQLite
+import DecreeShardState
 import DequeModule
-import Paxos
-import Replica
-import Rows
-import SQLite
-import ShardState
 import Synchronization
 
 /// A table's rows as they were at one moment, for another thread: a copy of what is in memory, over a read transaction of its own.

@@ -1,5 +1,5 @@
-import Paxos
-import Replica
+import DecreePaxos
+import DecreeReplica
 
 /// A table that is being opened and does not serve yet. It has both halves, the file and what was applied over it, on the thread that opens it.
 struct OpenTable: ~Copyable {

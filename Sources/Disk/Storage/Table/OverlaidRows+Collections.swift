@@ -1,7 +1,7 @@
-import Commands
-import Replica
-import Rows
-import SQLite
+import DecreeCommands
+import DecreeReplica
+import DecreeRows
+import DecreeSQLite
 
 /// Collections: their rows are like those of strings, and their elements are in the same layers over the file.
 extension OverlaidRows {

@@ -1,7 +1,6 @@
-import Commands
-import Replica
-import Rows
-import SQLite
+import DecreeCommands
+import DecreeReplica
+import DecreeRows
 
 /// Which rows expire next. Only a leader asks.
 extension OverlaidRows {

@@ -1,10 +1,10 @@
-import Commands
-import Hashing
-import Invariants
-import Replica
-import Rows
-import SQLite
-import ShardState
+import DecreeCommands
+import DecreeHashing
+import DecreeInvariants
+import DecreeReplica
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
 
 /// A table's rows with everything applied: changes in memory, over the rows of the file (ADR 11).
 ///

@@ -1,6 +1,6 @@
-import Rows
-import SQLite
-import ShardState
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
 
 /// The table's `transaction_parts`, `transaction_locks` and `transaction_floor`.
 enum PartRows {

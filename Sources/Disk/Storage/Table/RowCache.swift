@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// The current rows of the keys that were used lately. The cache is write-through, so a cache hit needs no other look-up. A hit reads one bucket
 /// and one allocation: waiting for memory is the largest part of a pipelined read.

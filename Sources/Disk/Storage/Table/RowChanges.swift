@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 import Synchronization
 
 /// A row that is held in memory.

@@ -1,8 +1,7 @@
-import Hashing
-import Paxos
-import Rows
-import SQLite
-package import ShardState
+import DecreeHashing
+import DecreeRows
+import DecreeSQLite
+package import DecreeShardState
 
 /// The checksums of the table's rows. Their sum, modulo 2^64, is the table's hash. A write only has to subtract the row's old checksum and add the
 /// new one. The order of the rows does not matter, and a scan of all rows finds the same sum. Part of the disk format: it must never change.

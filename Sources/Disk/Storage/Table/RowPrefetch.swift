@@ -1,7 +1,6 @@
+import DecreePaxos
+import DecreeRows
 import Glibc
-import Paxos
-import Rows
-import SQLite
 import Synchronization
 
 /// Looks keys up side by side while they wait for the table's thread, so that the operating system has their pages by then. One thread would

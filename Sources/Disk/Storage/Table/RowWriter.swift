@@ -1,5 +1,5 @@
-import Rows
-import SQLite
+import DecreeRows
+import DecreeSQLite
 
 /// Writes changes into a table's `key_values` and its elements, inside a transaction of the caller.
 struct RowWriter: ~Copyable {

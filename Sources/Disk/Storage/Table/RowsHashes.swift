@@ -1,6 +1,6 @@
+import DecreeInvariants
+import DecreePaxos
 import DequeModule
-import Invariants
-import Paxos
 
 /// The hash of a table's rows after each of the last slots. A snapshot may be made at any slot, and peers compare the hash there.
 struct RowsHashes: Sendable {

@@ -1,5 +1,5 @@
-import SQLite
-import ShardState
+import DecreeSQLite
+import DecreeShardState
 
 /// The table's `sessions`. They are written in the same transaction as the rows that their commands changed.
 struct SessionRows: ~Copyable {

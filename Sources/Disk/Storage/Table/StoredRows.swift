@@ -1,6 +1,6 @@
-import Paxos
-import Rows
-import SQLite
+import DecreePaxos
+import DecreeRows
+import DecreeSQLite
 
 /// What a write needs to know of the row that it replaces.
 struct StoredRow: Hashable, Sendable {

@@ -1,5 +1,5 @@
-import Paxos
-import SQLite
+import DecreePaxos
+import DecreeSQLite
 
 /// A snapshot that is being copied. The source is the table's own connection, so that commits can happen between two steps.
 struct TableBackup: ~Copyable {

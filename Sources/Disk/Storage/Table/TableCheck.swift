@@ -1,6 +1,6 @@
-import Rows
-import SQLite
-import ShardState
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
 
 /// Checks a table by reading all of it.
 enum TableCheck {

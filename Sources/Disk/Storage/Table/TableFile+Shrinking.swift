@@ -1,4 +1,4 @@
-import SQLite
+import DecreeSQLite
 
 /// Returns free pages to the file system, a few at a time, between two batches.
 extension TableFile {

@@ -1,8 +1,8 @@
-import Invariants
-import Paxos
-import Rows
-import SQLite
-import ShardState
+import DecreeInvariants
+import DecreePaxos
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
 
 /// A table's open file, with the one connection that writes it and makes its checkpoints.
 struct TableFile: ~Copyable {

@@ -1,6 +1,3 @@
-import Paxos
-import SQLite
-
 /// The files of a replica's tables in its directory, by their names. Each generation has one file, with SQLite's companion files next to it.
 struct TableFiles: Sendable {
     private let directory: String

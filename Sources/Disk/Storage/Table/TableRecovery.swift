@@ -1,6 +1,6 @@
-import Paxos
-import Replica
-import SQLite
+import DecreePaxos
+import DecreeReplica
+import DecreeSQLite
 
 /// Opens or rebuilds a replica's table at a start. Unless there is damage, it reads the end of the log and what SQLite reads to open a file, and
 /// never all rows.

@@ -1,4 +1,4 @@
-import SQLite
+import DecreeSQLite
 
 /// Some keys of a table's file, each with the bytes that it represents. The work is bounded, whatever the size of the table.
 package enum TableSample {

@@ -1,5 +1,5 @@
-import Rows
-import SQLite
+import DecreeRows
+import DecreeSQLite
 
 /// Reads all rows of a table again and again, a few at a time. So it finds what the disk has changed before a client needs it.
 struct TableScrub: ~Copyable {

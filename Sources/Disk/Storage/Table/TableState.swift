@@ -1,7 +1,7 @@
-import Hashing
-import Paxos
-import Rows
-import SQLite
+import DecreeHashing
+import DecreePaxos
+import DecreeRows
+import DecreeSQLite
 
 /// The table's `state` row: the table's owner, and which slot it has reached.
 struct TableState: Hashable {

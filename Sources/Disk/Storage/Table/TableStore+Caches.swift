@@ -1,4 +1,4 @@
-import SQLite
+import DecreeSQLite
 
 /// Keeps a table's caches within its share of the node's memory.
 extension TableStore {

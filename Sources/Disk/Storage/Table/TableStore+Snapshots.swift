@@ -1,6 +1,4 @@
-import Paxos
-import Replica
-import SQLite
+import DecreePaxos
 
 /// The table's part in making and installing snapshots, on its own executor.
 extension TableStore {

@@ -1,9 +1,9 @@
-package import Commands
-package import Paxos
-package import Replica
-package import Rows
-import SQLite
-package import ShardState
+package import DecreeCommands
+package import DecreePaxos
+package import DecreeReplica
+package import DecreeRows
+import DecreeSQLite
+package import DecreeShardState
 import Synchronization
 
 /// A replica's table on its own executor. It applies chosen entries in memory, over the file, and answers reads. `TableWriter` writes the file on

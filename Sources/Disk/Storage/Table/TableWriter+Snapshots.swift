@@ -1,8 +1,7 @@
-import Paxos
-import Replica
-import Rows
-import SQLite
-import ShardState
+import DecreeReplica
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
 
 /// The part of a table's writer in snapshots. It copies the file, and replaces it with another one.
 extension TableWriter {

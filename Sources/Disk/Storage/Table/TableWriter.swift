@@ -1,6 +1,6 @@
-import Paxos
-import Replica
-import SQLite
+import DecreePaxos
+import DecreeReplica
+import DecreeSQLite
 import Synchronization
 
 /// Writes a table's batches into its file, on its own executor. Between batches it makes checkpoints, and copies, shrinks and scrubs the file.

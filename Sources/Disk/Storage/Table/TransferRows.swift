@@ -1,6 +1,6 @@
-import Rows
-import SQLite
-import ShardState
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
 
 /// The table's `key_transfers`. There are few, and all are written at each change.
 enum TransferRows {

@@ -1,7 +1,7 @@
+import DecreeHashing
+import DecreePaxos
+import DecreeRows
 import DequeModule
-import Hashing
-import Paxos
-import Rows
 
 /// What the `UnhashedRows` were at recent slots. Their checksums are computed only if a peer asks for the hash at such a slot.
 struct UnhashedHistory: Sendable {

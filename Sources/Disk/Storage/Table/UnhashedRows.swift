@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// The rows whose checksums are put off. A checksum reads the whole value, and a long string may change in each slot
 /// (docs/internals/table.md, "Long strings").

@@ -1,6 +1,5 @@
-import Commands
-import Replica
-import ShardState
+import DecreeReplica
+import DecreeShardState
 import Synchronization
 
 /// Answers a table's `LongReads` on an executor of their own, one after the other.

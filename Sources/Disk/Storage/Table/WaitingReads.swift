@@ -1,7 +1,7 @@
-import Commands
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// The reads that wait behind a long one, in their order. The table takes them in turns with its other work.
 struct WaitingReads {

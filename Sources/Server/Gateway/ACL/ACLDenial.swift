@@ -1,4 +1,4 @@
-import RESP
+import DecreeRESP
 
 /// The command, key or channel of a request that its user may not use.
 package enum ACLDenial: Hashable, Sendable {

@@ -1,6 +1,6 @@
-import Commands
-import RESP
-import Rows
+import DecreeCommands
+import DecreeRESP
+import DecreeRows
 
 /// An ACL selector: which commands a user may use, with which keys and channels.
 struct ACLSelector: Hashable, Sendable {

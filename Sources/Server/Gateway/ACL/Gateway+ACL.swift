@@ -1,11 +1,10 @@
-import Commands
-import Loops
+import DecreeCommands
+import DecreeLoops
+import DecreePaxos
+import DecreeRESP
+import DecreeRows
+import DecreeSharding
 import NIOCore
-import Paxos
-import RESP
-import Rows
-import Scripting
-import Sharding
 import Synchronization
 
 extension Gateway {

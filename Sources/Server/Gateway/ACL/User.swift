@@ -1,6 +1,6 @@
 import Crypto
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 
 /// An ACL user. It is immutable: a change of the rules makes a new one.
 package final class User: Sendable {

@@ -1,5 +1,5 @@
-package import RESP
-package import Routing
+package import DecreeRESP
+package import DecreeRouting
 
 /// What `ACL SETUSER` and `ACL DELUSER` have made of the users in the files. The cluster's map holds it.
 package struct UserChanges: Codable, Hashable, Sendable {

@@ -1,5 +1,5 @@
+import DecreeRESP
 import NIOCore
-import RESP
 
 /// The requests that a connection has taken and that wait. They keep their arguments, since a change of the users checks them again.
 struct WaitingRequests {

@@ -1,9 +1,9 @@
-import Commands
+import DecreeCommands
+import DecreeReplica
+package import DecreeRows
+import DecreeScripting
+import DecreeShardState
 import NIOCore
-import Replica
-package import Rows
-import Scripting
-import ShardState
 import Synchronization
 
 /// Keyspace notifications and invalidations. Every node learns of every change, and notifies its own clients.

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// Which clients track which keys. It is indexed both ways, so that a client that leaves takes its entries along.
 struct KeyReaders {

@@ -1,5 +1,5 @@
-import Rows
-import ShardState
+import DecreeRows
+import DecreeShardState
 
 /// Which changes of keys are published, as `notify-keyspace-events` says it: `K` and `E` choose the channels, and the other letters the events.
 struct KeyspaceEvents: Hashable {

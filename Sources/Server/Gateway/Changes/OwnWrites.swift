@@ -1,5 +1,5 @@
-import Rows
-import ShardState
+import DecreeRows
+import DecreeShardState
 
 /// The writes of clients with `CLIENT TRACKING … NOLOOP` whose changes have not come yet.
 ///

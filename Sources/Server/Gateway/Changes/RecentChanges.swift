@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// The keys that have changed lately. Which keys a script reads is known only with its reply, and by then they may have changed.
 struct RecentChanges {

@@ -1,6 +1,6 @@
-import Commands
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRows
+import DecreeShardState
 import Synchronization
 
 /// A command of a client that tracks keys, while its reply is owed. It decides which invalidations follow the reply.

@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// The keys that clients cache (`CLIENT TRACKING`), and for which they need invalidations. Clients are named by their ids.
 struct Tracking {

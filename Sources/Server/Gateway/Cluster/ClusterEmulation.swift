@@ -1,8 +1,7 @@
-import Commands
+import DecreeCommands
+import DecreeRESP
+import DecreeSharding
 import NIOCore
-import Paxos
-import RESP
-import Sharding
 import Synchronization
 
 /// What `cluster-mode: emulated` changes for one connection. Its primary is the node that the Sentinels name to its host.

@@ -1,6 +1,6 @@
-import Hashing
-import RESP
-import Sharding
+import DecreeHashing
+import DecreeRESP
+import DecreeSharding
 
 /// A client's topology in the terms of Redis Cluster: one shard with all slots.
 ///

@@ -1,7 +1,7 @@
-import Commands
+import DecreeCommands
+import DecreeRESP
+import DecreeRouting
 import NIOCore
-import RESP
-import Routing
 import Synchronization
 
 /// `AUTH` and `ACL`.

@@ -1,7 +1,7 @@
-import Commands
-import Loops
+import DecreeCommands
+import DecreeLoops
+import DecreeRESP
 import NIOCore
-import RESP
 
 /// `CLIENT`: commands about the connections of this node.
 enum ClientCommands {

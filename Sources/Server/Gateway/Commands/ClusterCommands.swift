@@ -1,7 +1,7 @@
-import Commands
-import Hashing
-import RESP
-import Sharding
+import DecreeCommands
+import DecreeHashing
+import DecreeRESP
+import DecreeSharding
 
 /// `CLUSTER` and `ASKING`, for clients that know only Redis Cluster. They need `cluster-mode: emulated`.
 enum ClusterCommands {

@@ -1,10 +1,10 @@
-import Commands
-import Loops
-import Paxos
-import RESP
-import Routing
-import Rows
-import Sharding
+import DecreeCommands
+import DecreeLoops
+import DecreePaxos
+import DecreeRESP
+import DecreeRouting
+import DecreeRows
+import DecreeSharding
 import Synchronization
 
 /// `CONFIG`. The settings of the cluster file must be the same on all nodes, so they can only be read here.

@@ -1,9 +1,9 @@
-import Commands
-import RESP
-import Routing
-import Rows
-import Scripting
-import Sharding
+import DecreeCommands
+import DecreeRESP
+import DecreeRouting
+import DecreeRows
+import DecreeScripting
+import DecreeSharding
 
 /// Commands about the connection itself.
 enum ConnectionCommands {

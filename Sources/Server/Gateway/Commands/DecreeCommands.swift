@@ -1,9 +1,9 @@
-import Commands
-import Paxos
-import RESP
-import Replica
-import Routing
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeRESP
+import DecreeReplica
+import DecreeRouting
+import DecreeShardState
 
 /// `DECREE`: the administration of shards and of the cluster's map.
 enum DecreeCommands {

@@ -1,8 +1,8 @@
-import Commands
-import Loops
-import RESP
-import Routing
-import ShardState
+import DecreeCommands
+import DecreeLoops
+import DecreeRESP
+import DecreeRouting
+import DecreeShardState
 import Synchronization
 
 /// `LATENCY` and `MEMORY`, as far as they concern the node.

@@ -1,10 +1,10 @@
-import Commands
-import RDB
-import RESP
-import Routing
-import Rows
-import Scripting
-import ShardState
+import DecreeCommands
+import DecreeRDB
+import DecreeRESP
+import DecreeRouting
+import DecreeRows
+import DecreeScripting
+import DecreeShardState
 
 /// `FCALL` and `FUNCTION`. The cluster stores the function libraries.
 enum FunctionCommands {

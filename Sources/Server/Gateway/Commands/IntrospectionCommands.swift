@@ -1,6 +1,6 @@
-import Commands
-import RESP
-import Rows
+import DecreeCommands
+import DecreeRESP
+import DecreeRows
 
 /// `COMMAND`: describes the command table.
 enum IntrospectionCommands {

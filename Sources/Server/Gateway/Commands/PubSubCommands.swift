@@ -1,8 +1,8 @@
-import Commands
-import RESP
-import Rows
-import Scripting
-import ShardState
+import DecreeCommands
+import DecreeRESP
+import DecreeRows
+import DecreeScripting
+import DecreeShardState
 import Synchronization
 
 /// Publishing, subscribing, and `PUBSUB`.

@@ -1,11 +1,11 @@
-import Commands
-import Hashing
+import DecreeCommands
+import DecreeHashing
+import DecreeRESP
+import DecreeRows
+import DecreeScripting
+import DecreeShardState
+import DecreeSharding
 import NIOCore
-import RESP
-import Rows
-import Scripting
-import ShardState
-import Sharding
 
 /// `EVAL` and `SCRIPT`.
 enum ScriptCommands {

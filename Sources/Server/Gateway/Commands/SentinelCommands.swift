@@ -1,9 +1,9 @@
-import Commands
+import DecreeCommands
+import DecreeRESP
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import NIOCore
-import RESP
-import Rows
-import ShardState
-import Sharding
 
 /// `SENTINEL`: the questions by which clients find a living node. The primary has the name of the cluster.
 enum SentinelCommands {

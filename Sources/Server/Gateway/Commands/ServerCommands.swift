@@ -1,6 +1,6 @@
-import Commands
-import RESP
-import Scripting
+import DecreeCommands
+import DecreeRESP
+import DecreeScripting
 import Synchronization
 
 /// Commands about the node, as clients of Redis expect them.

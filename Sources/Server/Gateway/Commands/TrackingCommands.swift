@@ -1,5 +1,5 @@
-import Commands
-import RESP
+import DecreeCommands
+import DecreeRESP
 
 /// The subcommands of `CLIENT` for client-side caching.
 enum TrackingCommands {

@@ -1,5 +1,5 @@
-import Commands
-import RESP
+import DecreeCommands
+import DecreeRESP
 
 /// `MULTI` and its relatives. `TransactionQueue` takes the commands between `MULTI` and `EXEC`.
 enum TransactionCommands {

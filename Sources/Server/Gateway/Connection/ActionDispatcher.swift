@@ -1,11 +1,11 @@
-import Commands
+import DecreeCommands
+import DecreeRESP
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeScripting
+import DecreeShardState
 import NIOCore
-import RESP
-import Replica
-import Routing
-import Rows
-import Scripting
-import ShardState
 
 /// Starts the actions of one client: decides which earlier commands each has to wait for, reserves its reply, and sends it on.
 ///

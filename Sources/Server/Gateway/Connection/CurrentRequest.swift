@@ -1,5 +1,5 @@
+import DecreeRESP
 import NIOCore
-import RESP
 
 /// What admission control and the slow log need to know about the request that a connection has taken last.
 struct CurrentRequest {

@@ -1,10 +1,10 @@
-import Commands
+import DecreeCommands
+import DecreeRESP
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
 import NIOCore
-import RESP
-import Replica
-import Routing
-import Rows
-import ShardState
 
 /// Answers a connection's short reads from the table of a shard that this node leads, whichever event loop has the shard
 /// (docs/internals/reads.md). Such a read needs no action and no slot: its reply goes straight to the output.

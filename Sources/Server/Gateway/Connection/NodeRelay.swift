@@ -1,8 +1,8 @@
+import DecreeRESP
+import DecreeSharding
+import DecreeSockets
 import NIOCore
 import NIOPosix
-import RESP
-import Sharding
-import Sockets
 import Synchronization
 
 /// `DECREE RELAY`: copies bytes between a client and another node's client port. It is the handler of the connection to that node.

@@ -1,7 +1,8 @@
-import Commands
+import DecreeCommands
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeReplica
 import NIOCore
-import RESP
-import Replica
 
 /// Encodes a connection's replies into its output, in the order of their requests. A command counts in `Admission` from the reservation
 /// of its reply until its answer.

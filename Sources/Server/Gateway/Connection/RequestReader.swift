@@ -1,6 +1,6 @@
-import Commands
+import DecreeCommands
+import DecreeRESP
 import NIOCore
-import RESP
 
 /// Buffers a connection's input, and turns its requests into actions.
 ///

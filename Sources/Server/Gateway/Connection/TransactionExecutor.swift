@@ -1,10 +1,10 @@
-import Commands
-import RESP
-import Replica
-import Routing
-import Rows
-import Scripting
-import ShardState
+import DecreeCommands
+import DecreeRESP
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeScripting
+import DecreeShardState
 
 /// Runs `WATCH` and `EXEC` for one connection. Queued requests that need the connection, such as `SELECT`, run after the commit.
 ///

@@ -1,9 +1,9 @@
-import Loops
+import DecreeLoops
+import DecreeRESP
+import DecreeRouting
+import DecreeScripting
+package import DecreeShardState
 import NIOCore
-import RESP
-import Routing
-import Scripting
-package import ShardState
 import Synchronization
 
 /// Subscriptions, and messages from clients to clients.

@@ -1,5 +1,5 @@
-import Rows
-package import ShardState
+import DecreeRows
+package import DecreeShardState
 
 /// A hint from one node to the others. It travels as a message on a shard channel that is no UTF-8, which a node of an earlier release ignores.
 package enum NodeNotice: String {

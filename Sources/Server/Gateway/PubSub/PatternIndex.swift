@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// The patterns that have subscribers, by their literal prefixes or suffixes. So a channel is compared only with those that begin or end as
 /// it does.

@@ -1,5 +1,5 @@
+import DecreeRows
 import NIOCore
-import Rows
 
 /// What a client can subscribe to. The numbers are part of the wire format.
 enum SubscriptionKind: UInt8, Hashable, Sendable {

@@ -1,6 +1,6 @@
-import Rows
-import Scripting
-import ShardState
+import DecreeRows
+import DecreeScripting
+import DecreeShardState
 
 /// A channel, a shard channel or a pattern.
 struct Topic: Hashable, Sendable {

@@ -1,6 +1,6 @@
-import Hashing
-import Rows
-import ShardState
+import DecreeHashing
+import DecreeRows
+import DecreeShardState
 
 /// The payload of `FUNCTION DUMP` and `FUNCTION RESTORE`: `DF1`, count of libraries, each with its length, and the SHA-1 of everything before.
 enum LibraryDump {

@@ -1,5 +1,5 @@
-import Rows
-import ShardState
+import DecreeRows
+import DecreeShardState
 
 /// Remembers which scripts have kept to the shard of their keys. Only those may have later commands of their pipeline sent behind them: a script
 /// that needs another shard runs again, and would come after those.

@@ -1,9 +1,9 @@
-import Commands
-import RESP
-import Rows
-package import Scripting
-import ShardState
-package import Sharding
+import DecreeCommands
+import DecreeRESP
+import DecreeRows
+package import DecreeScripting
+import DecreeShardState
+package import DecreeSharding
 import Synchronization
 
 /// Gives scripts the command table, and checks their calls against the ACLs.

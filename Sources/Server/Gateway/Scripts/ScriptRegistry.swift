@@ -1,7 +1,7 @@
+package import DecreePaxos
+import DecreeScripting
+import DecreeShardState
 import NIOCore
-package import Paxos
-import Scripting
-import ShardState
 import Synchronization
 
 /// An event loop's access to the node's scripts. It keeps the script caches of the other nodes up to date.

@@ -1,6 +1,6 @@
-import Hashing
-import Paxos
-import Sharding
+import DecreeHashing
+import DecreePaxos
+import DecreeSharding
 
 /// The cluster as one client is shown it: a primary, and the other nodes as its replicas.
 struct ClientTopology {

@@ -1,6 +1,6 @@
+import DecreePaxos
+import DecreeSharding
 import NIOCore
-import Paxos
-import Sharding
 
 /// Decides which nodes serve, from this node's observations and the reports of its peers.
 struct NodeHealth {

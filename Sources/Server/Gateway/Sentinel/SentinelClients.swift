@@ -1,10 +1,8 @@
-import Commands
-import Loops
+import DecreeCommands
+import DecreeLoops
+import DecreeRESP
+import DecreeRows
 import NIOCore
-import RESP
-import Rows
-import ShardState
-import Sharding
 import Synchronization
 
 /// Connects the node's `SentinelState` to its peers and clients.

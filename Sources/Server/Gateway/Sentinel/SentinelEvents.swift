@@ -1,9 +1,7 @@
-import Commands
-import Paxos
-import RESP
-import Rows
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreeRESP
+import DecreeRows
+import DecreeSharding
 
 /// The messages that one change causes. They differ between hosts, so they do not go through the node's subscriptions.
 struct SentinelEvents: Sendable {

@@ -1,5 +1,5 @@
+import DecreePaxos
 import NIOCore
-import Paxos
 
 /// The node that all Sentinels name to one host. Every node serves all keys, so a short disagreement costs only a reconnection, and no consensus is needed.
 struct PrimaryAssignment: Hashable, Sendable {

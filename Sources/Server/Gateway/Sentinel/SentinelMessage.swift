@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// What Sentinels tell each other: words with spaces between them. A node of an earlier release takes each word for a host.
 ///

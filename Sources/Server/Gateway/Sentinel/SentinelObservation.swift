@@ -1,6 +1,6 @@
+package import DecreePaxos
+package import DecreeSharding
 package import NIOCore
-package import Paxos
-package import Sharding
 
 /// What a node finds out by itself about its peers and shards.
 package struct SentinelObservation: Sendable {

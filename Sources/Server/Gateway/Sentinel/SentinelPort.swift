@@ -1,6 +1,6 @@
-import Commands
-import RESP
-import Sharding
+import DecreeCommands
+import DecreeRESP
+import DecreeSharding
 
 /// What differs at the port where a node is only a Sentinel.
 enum SentinelPort {

@@ -1,5 +1,5 @@
-import RESP
-import Sharding
+import DecreeRESP
+import DecreeSharding
 import Synchronization
 
 /// The role that `ROLE` and `INFO` report to one connection.

@@ -1,6 +1,6 @@
+import DecreePaxos
+import DecreeSharding
 import NIOCore
-import Paxos
-import Sharding
 
 /// What a node knows as a Sentinel: who serves, and which primary each host has. Does no I/O (docs/internals/sentinel.md).
 struct SentinelState {

@@ -1,5 +1,5 @@
-import Paxos
-import Sharding
+import DecreePaxos
+import DecreeSharding
 
 /// Which nodes can serve clients, as one node sees it.
 struct SentinelView: Hashable, Sendable {

@@ -1,7 +1,7 @@
+import DecreeRESP
+import DecreeRows
+import DecreeShardState
 import NIOCore
-import RESP
-import Rows
-import ShardState
 
 /// A message to clients that is not the reply to a request.
 enum Push {

@@ -1,7 +1,8 @@
-import Loops
+import DecreeLoops
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeRows
 import NIOCore
-import RESP
-import Rows
 import Synchronization
 
 extension Gateway {

@@ -1,4 +1,4 @@
-import RESP
+import DecreeRESP
 
 /// A reply to which other event loops have yet to add their parts.
 final class GatheredReply {

@@ -1,9 +1,8 @@
-import Commands
-package import Loops
+import DecreeCommands
+package import DecreeLoops
+import DecreeShardState
+package import DecreeSharding
 import NIOCore
-import RESP
-import ShardState
-package import Sharding
 import Synchronization
 
 /// What the gateways of a node's event loops have in common. An ordinary read or write takes none of these locks.

@@ -1,6 +1,6 @@
+import DecreeRESP
+import DecreeReplica
 import NIOCore
-import RESP
-import Replica
 import Synchronization
 
 /// What a reply's slot keeps of its command, to measure it.

@@ -1,5 +1,5 @@
-package import Measurements
-import Replica
+package import DecreeMeasurements
+import DecreeReplica
 
 /// What a command does, as far as its duration depends on it.
 package enum CommandKind: Int, Hashable, Sendable, CaseIterable {

@@ -1,5 +1,5 @@
-import Commands
-import RESP
+import DecreeCommands
+import DecreeRESP
 
 /// How often each command was answered, how long that took, and with which errors: the sections `Commandstats` and `Errorstats` of `INFO`.
 struct CommandTotals {

@@ -1,5 +1,5 @@
-import RESP
-import Rows
+import DecreeRESP
+import DecreeRows
 import Synchronization
 
 /// `MONITOR`: shows each command of this node's clients as it comes.

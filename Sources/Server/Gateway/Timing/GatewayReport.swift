@@ -1,5 +1,5 @@
-import Loops
-package import Routing
+import DecreeLoops
+package import DecreeRouting
 
 /// The numbers of a node's gateways at one moment. `INFO` shows the same ones.
 package struct GatewayReport: Sendable {

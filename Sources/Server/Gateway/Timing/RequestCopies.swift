@@ -1,4 +1,4 @@
-import RESP
+import DecreeRESP
 
 /// The beginnings of a client's requests, kept until they are answered: the slow log shows a slow one with its arguments. The buffer is used
 /// again and again, so that a copy allocates nothing.

@@ -1,5 +1,5 @@
+import DecreeRESP
 import DequeModule
-import RESP
 
 /// The latest commands that took long, for `SLOWLOG`.
 struct SlowLog {

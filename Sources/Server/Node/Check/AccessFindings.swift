@@ -1,7 +1,8 @@
-import ClusterFile
-import Encryption
+import DecreeClusterFile
+import DecreeEncryption
+import DecreeSharding
+import DecreeStatus
 import Foundation
-import Sharding
 
 /// What `decree check` finds in the users' file and the certificates, beyond whether a node can read its own.
 struct AccessFindings {

@@ -1,8 +1,9 @@
-import ClusterFile
+import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeSharding
+import DecreeStorage
 import Glibc
-import Paxos
-import Sharding
-import Storage
 
 /// Checks a node's directory: its owner, whether the node could start there, and the disk's free space.
 struct DirectoryFindings {

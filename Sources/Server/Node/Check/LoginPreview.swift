@@ -1,6 +1,6 @@
-package import ClusterFile
-import Gateway
-package import Sharding
+package import DecreeClusterFile
+import DecreeGateway
+package import DecreeSharding
 
 /// Which clients a node would let in, by its files and the changes of `ACL SETUSER`.
 package struct LoginPreview {

@@ -1,5 +1,5 @@
-package import ClusterFile
-package import Sharding
+package import DecreeClusterFile
+package import DecreeSharding
 
 /// The configuration with which a node starts: its cluster file, together with its copy of the map.
 package struct NodePreview {

@@ -1,7 +1,7 @@
+package import DecreeSharding
+import DecreeSockets
 import Glibc
 import NIOCore
-package import Sharding
-import Sockets
 
 /// Checks whether a server could bind a port now. The check binds it briefly, and never listens.
 package enum PortCheck {

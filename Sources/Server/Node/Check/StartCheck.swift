@@ -1,6 +1,6 @@
-import ClusterFile
-import Gateway
-import Sharding
+package import DecreeClusterFile
+import DecreeGateway
+import DecreeSharding
 
 /// `decree check`: whether a cluster file is valid, and whether a node would start with it on this machine. It uses the node's own code, and changes nothing.
 package struct StartCheck {

@@ -1,5 +1,7 @@
-import Paxos
-import Sharding
+import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeSharding
 
 /// The replicas that an outdated cluster file has given to an empty directory.
 ///

@@ -1,6 +1,6 @@
-package import ClusterFile
-package import Paxos
-package import Sharding
+package import DecreeClusterFile
+package import DecreePaxos
+package import DecreeSharding
 
 /// What a node does with a map that it has found or got.
 package enum MapUpdate {

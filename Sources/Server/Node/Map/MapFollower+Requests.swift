@@ -1,15 +1,12 @@
-import ClusterFile
+import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeSharding
+import DecreeStatus
+import DecreeStorage
 import NIOCore
-import Replica
-import Routing
-import Rows
-import Sharding
-import Storage
-
-/// The effect that a cluster file would have on a node: the reply to `DECREE MAP CHECK`.
-package enum FileEffect: String {
-    case same, live, restart
-}
 
 extension MapFollower {
     func reply(to request: NodeRequest) async -> AdministrationReply {

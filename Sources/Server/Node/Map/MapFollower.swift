@@ -1,8 +1,10 @@
-import ClusterFile
+import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeSharding
+import DecreeStatus
+import DecreeTransport
 import Logging
-import Paxos
-import Sharding
-import Transport
 
 /// Applies the map's changes to a running node, and answers operators' requests about the map. `run` handles one event at a time.
 /// `MapUpdate` and `MapAdoption` decide what to do with a map. This actor owns the files, the ports and the process.

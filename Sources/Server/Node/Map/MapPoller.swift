@@ -1,6 +1,7 @@
-package import Paxos
-package import Replica
-package import ShardState
+package import DecreeClusterFile
+package import DecreePaxos
+package import DecreeReplica
+package import DecreeShardState
 
 /// Looks for the map once a second, and writes a first map into an empty table. It does no I/O: `MapTable.watch` and the simulator carry
 /// out its steps.

@@ -1,6 +1,6 @@
-import ClusterFile
-import Replica
-import ShardState
+import DecreeClusterFile
+import DecreeReplica
+import DecreeShardState
 
 /// One read of the map, which takes up to three queries. The caller executes `command` and passes the reply on, until the read is done.
 struct MapRead {

@@ -1,8 +1,8 @@
-import ClusterFile
-import Commands
-import Replica
-import Rows
-import ShardState
+import DecreeClusterFile
+import DecreeCommands
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// The keys of the map's group, and the commands that read and write them.
 enum MapRows {

@@ -1,11 +1,11 @@
-import ClusterFile
-import Commands
-import Paxos
-import RESP
-import Replica
-import Rows
-import ShardState
-import Storage
+import DecreeClusterFile
+import DecreeCommands
+import DecreePaxos
+import DecreeRESP
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
 
 /// Reads and writes the rows of the map's group, from any node.
 struct MapTable: Sendable {

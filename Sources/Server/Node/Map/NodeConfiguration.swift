@@ -1,5 +1,6 @@
-import ClusterFile
-import Sharding
+import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreeSharding
 
 /// A node's effective configuration: its copy of the map, later edits of its cluster file, and that file's `tls` and users.
 struct NodeConfiguration: Sendable {

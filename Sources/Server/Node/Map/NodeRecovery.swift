@@ -1,7 +1,8 @@
-package import ClusterFile
+package import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreeSharding
+import DecreeStorage
 import Foundation
-import Sharding
-import Storage
 
 /// Turns a stopped node's directory into that of a cluster without the other nodes (docs/internals/backups.md, "Going back").
 ///
@@ -16,7 +17,7 @@ package struct NodeRecovery {
     static let formerPrefix: String = "before-recovery."
     /// The lost nodes may have had later epochs, and would not believe an earlier one that says that they are removed.
     private static let epochsSkipped: Int = 1000
-    private static let (unfinished, decided): (String, String) = ("recovery.part", "recovery.ready")
+    private static let (unfinished, decided): (String, String) = ("recovery.part", ReplicaPaths.decidedRecovery)
 
     init(configurationPath: String, nodeName: String, directory: String) throws(ExitFailure) {
         configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
@@ -53,13 +54,10 @@ package struct NodeRecovery {
         return rows
     }
 
-    /// Whether the directory may have replicas from both before and after a recovery.
-    package static func isUnfinished(in directory: String) -> Bool { FileManager.default.fileExists(atPath: "\(directory)/\(decided)") }
-
     /// Exchanges the directories if a recovery has been decided, and returns where the former ones are.
     static func finish(in directory: String) throws(ExitFailure) -> String? {
         let ready: String = "\(directory)/\(decided)"
-        guard isUnfinished(in: directory) else { return nil }
+        guard ReplicaPaths.hasUnfinishedRecovery(directory) else { return nil }
         let lock: NodeLock
         do { lock = try NodeLock(directory: directory) } catch { throw ExitFailure(error) }
         defer { lock.release() }

@@ -1,8 +1,9 @@
-import Paxos
-import Replica
-import Routing
+import DecreeClusterFile
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeTransport
 import Synchronization
-import Transport
 
 /// The queue of a node's `MapFollower`. May be used on any thread.
 final class NodeRequests: Sendable {

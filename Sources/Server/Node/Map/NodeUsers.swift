@@ -1,14 +1,16 @@
-import ClusterFile
+import DecreeClusterFile
+import DecreeGateway
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeRESP
+import DecreeReplica
+import DecreeRouting
+import DecreeSharding
+import DecreeStatus
+import DecreeStorage
 import Foundation
-import Gateway
 import Logging
 import NIOCore
-import Paxos
-import RESP
-import Replica
-import Routing
-import Sharding
-import Storage
 
 /// A node's users: those of its files, with the changes that the map holds. The node keeps a copy of these, so that it starts with them.
 actor NodeUsers {

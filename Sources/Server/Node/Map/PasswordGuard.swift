@@ -1,5 +1,5 @@
-package import Gateway
-package import Sharding
+package import DecreeGateway
+package import DecreeSharding
 
 /// Keeps a node that has begun as a single one from losing its password while it runs, by `ACL LOAD` or by a change of its files.
 package struct PasswordGuard: Sendable {

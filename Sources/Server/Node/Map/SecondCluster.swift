@@ -1,9 +1,10 @@
-import ClusterFile
+import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeSharding
+import DecreeStorage
+import DecreeTransport
 import Foundation
-import Paxos
-import Sharding
-import Storage
-import Transport
 
 /// A node whose cluster file is from before its cluster grew, and whose directory is new or as old, is a cluster of its own. It finds that out
 /// when one of the later nodes dials it (docs/internals/bootstrap.md, "A second cluster").

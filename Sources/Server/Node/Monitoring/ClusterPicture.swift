@@ -1,3 +1,5 @@
+import DecreeStatus
+
 /// The status page's model, served as `/cluster.json`: datacenters are columns, and shards are rows.
 struct ClusterPicture: Codable, Hashable, Sendable {
     struct Node: Codable, Hashable, Sendable {
@@ -74,23 +76,8 @@ extension ClusterPicture {
                 name: name, keys: row.keys(of: name), leader: replicas.first(where: \.isLeader)?.node, size: row.size(of: name).map(\.text),
                 reads: row.readsLine(of: name), replicas: replicas)
         }
-        let rates = status.nodes.compactMap { node in traffic[node.name].map { (datacenter: node.datacenter, rate: $0.recent) } }
+        let rates = status.nodes.compactMap { node in traffic[node.name].map { (node.datacenter, $0.recent.p99Milliseconds) } }
         totals = status.totals
         findings = (ClusterDiagnosis(status).findings(downSince: downSince) + [ClusterFinding.slowness(rates)].compactMap { $0 }).worstFirst
-    }
-}
-
-extension ClusterStatus {
-    /// Returns the status of a single shard. With a thousand shards, searching all of them for each cell would take seconds.
-    package func row(_ ordinal: Int) -> ClusterStatus {
-        var row = self
-        let name = newestShards[ordinal].name
-        for index in row.nodes.indices {
-            guard let shards = nodes[index].status?.shards else { continue }
-            // A node that is behind the map has other shards.
-            let isAtOrdinal = shards.indices.contains(ordinal) && shards[ordinal].name == name
-            row.nodes[index].status?.shards = isAtOrdinal ? [shards[ordinal]] : shards.filter { $0.name == name }
-        }
-        return row
     }
 }

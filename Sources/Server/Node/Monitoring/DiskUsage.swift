@@ -1,5 +1,5 @@
+import DecreeStorage
 import Dispatch
-import Storage
 import Synchronization
 
 /// Caches the sizes of a node's files. A disk that hangs blocks only the scanning thread, and callers get the last result.

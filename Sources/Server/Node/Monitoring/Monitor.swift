@@ -1,11 +1,12 @@
-import Encryption
+import DecreeEncryption
+import DecreeGateway
+import DecreeHTTP
+import DecreeMeasurements
+import DecreeSharding
+import DecreeStatus
+import DecreeStatusPage
 import Foundation
-import Gateway
-import HTTP
-import Measurements
 import NIOCore
-import Sharding
-import StatusPage
 
 /// Answers the requests to a node's HTTP port. It is confined to that port's event loop, and asks the node's loops for their reports.
 final class Monitor {

@@ -1,9 +1,9 @@
-import Encryption
-import Gateway
-import HTTP
+import DecreeEncryption
+import DecreeGateway
+import DecreeHTTP
+import DecreeSharding
 import Logging
 import NIOCore
-import Sharding
 import Synchronization
 
 /// A node's HTTP port. If the port can't be opened, the node still serves its clients.

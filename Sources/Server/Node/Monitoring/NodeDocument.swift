@@ -1,5 +1,6 @@
+import DecreeHTTP
+import DecreeStatus
 import Foundation
-import HTTP
 
 /// `/node.json`: a node's data for the status pages of the other nodes.
 struct NodeDocument: Codable, Hashable, Sendable {

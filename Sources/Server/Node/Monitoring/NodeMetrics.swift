@@ -1,11 +1,12 @@
-import Gateway
-import Measurements
-import Paxos
-import Replica
-import Routing
-import Sharding
-import Storage
-import Transport
+import DecreeGateway
+import DecreeMeasurements
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeSharding
+import DecreeStatus
+import DecreeStorage
+import DecreeTransport
 
 /// The text of `/metrics`. It uses the same sources as `decree status` and `INFO`.
 struct NodeMetrics {

@@ -1,5 +1,6 @@
-import Paxos
-package import Sharding
+import DecreePaxos
+package import DecreeSharding
+package import DecreeStatus
 
 /// Whether a node serves every key, for `/ready`. Its status can show that it reaches a shard, but not that it serves none of that shard's keys:
 /// another node's replica may answer, or the keys may be in another shard. So a read decides wherever the status leaves a doubt.

@@ -1,3 +1,5 @@
+package import DecreeStatus
+
 /// Decides `/in-service`. An orchestrator takes that one answer for two questions: whether to send clients to this node, and whether it may
 /// stop the next one.
 ///

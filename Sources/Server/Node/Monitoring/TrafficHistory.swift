@@ -1,5 +1,5 @@
-import Gateway
-import Measurements
+import DecreeGateway
+import DecreeMeasurements
 
 /// The rate and latency of this node's commands in the last ten minutes.
 struct TrafficHistory {

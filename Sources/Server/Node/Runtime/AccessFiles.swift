@@ -1,11 +1,11 @@
 // Several modules include the headers of `timespec` and `stat`, and the compiler may assign their fields to this one.
 import CDispatch
-import ClusterFile
 import CoreFoundation
-import Encryption
+import DecreeClusterFile
+import DecreeEncryption
+import DecreeGateway
+import DecreeSharding
 import Foundation
-import Gateway
-import Sharding
 
 /// The node's TLS certificates and ACL users. The node reloads them when their files change.
 struct AccessFiles: Sendable {

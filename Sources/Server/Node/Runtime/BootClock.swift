@@ -1,7 +1,7 @@
 // Several modules include the headers of `timespec` and `stat`, and the compiler may assign their fields to this one.
 import CDispatch
+import DecreePaxos
 import Glibc
-import Paxos
 
 /// The clock for leases. It keeps running while the machine is suspended, and all processes share it.
 enum BootClock {

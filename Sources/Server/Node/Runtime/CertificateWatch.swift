@@ -1,4 +1,5 @@
-import Encryption
+import DecreeEncryption
+import DecreeStatus
 import Foundation
 import Logging
 
@@ -28,27 +29,5 @@ struct CertificateWatch: Sendable {
             }
             logged = findings.map(\.text)
         } while (try? await Task.sleep(for: .seconds(1))) != nil
-    }
-}
-
-extension StatusDocument.Certificate {
-    private static let warnedDays: Int64 = 30
-
-    init(_ expiry: CertificateExpiry) {
-        func seconds(until date: Date) -> Int64 { Int64(date.timeIntervalSinceNow.rounded(.down)) }
-        self.init(expiresInSeconds: seconds(until: expiry.own), authorityExpiresInSeconds: expiry.authority.map(seconds))
-    }
-
-    func findings(of node: String) -> [ClusterFinding] {
-        let all: [(seconds: Int64?, name: String, advice: String)] = [
-            (expiresInSeconds, "\(node)'s certificate", "Make new ones with decree certificates, or with your own authority."),
-            (authorityExpiresInSeconds, "the certificate of \(node)'s authority", "See \"A new authority\" in docs/security.md."),
-        ]
-        return all.compactMap { seconds, name, advice in
-            guard let seconds, seconds < Self.warnedDays * 86_400 else { return nil }
-            let text: String =
-                seconds < 0 ? "has expired, so peers and clients refuse new connections" : "expires in \(seconds / 86_400) days"
-            return ClusterFinding(weight: seconds < 0 ? .failure : .warning, text: "\(name) \(text).", advice: advice)
-        }
     }
 }

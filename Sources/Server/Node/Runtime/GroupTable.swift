@@ -1,8 +1,8 @@
-package import Gateway
-package import Paxos
-import Replica
-import Routing
-package import ShardState
+package import DecreeGateway
+package import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+package import DecreeShardState
 
 /// The executor, server and remote shard of each group on one event loop, by the ordinals of `NodeGroups`. `ShardHost` changes the table.
 /// Confined to that loop.

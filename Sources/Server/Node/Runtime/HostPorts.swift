@@ -1,8 +1,8 @@
-package import Paxos
-package import Replica
-package import Routing
-package import Sharding
-package import Storage
+package import DecreePaxos
+package import DecreeReplica
+package import DecreeRouting
+package import DecreeSharding
+package import DecreeStorage
 
 /// What a `ShardHost` needs from its process: timers, files and the parts of a server. `LoopReplicas` implements it for a real node, and the
 /// simulator for a simulated one. Ordinals are those of `NodeGroups`. Completions run on the host's event loop.

@@ -1,7 +1,8 @@
+import DecreeSharding
+import DecreeStatus
 package import Dispatch
 import Glibc
 import Logging
-import Sharding
 import Synchronization
 
 /// Writes lines to a reader that may be slow, stuck or gone. Callers never block, and a closed pipe does not end the process.

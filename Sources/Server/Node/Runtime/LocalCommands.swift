@@ -1,7 +1,7 @@
+import DecreeReplica
+import DecreeRouting
+import DecreeShardState
 import NIOCore
-import Replica
-import Routing
-import ShardState
 
 /// Commands from the node's own process. They take the same path as clients' commands. Confined to one event loop.
 final class LocalCommands {

@@ -1,5 +1,5 @@
+import DecreePaxos
 import NIOCore
-import Paxos
 
 /// Multiplexes the deadlines of one loop's shards onto one timer. Deadlines that are close together fire in the same event loop iteration. Confined to the
 /// event loop.

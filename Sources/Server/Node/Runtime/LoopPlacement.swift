@@ -1,7 +1,7 @@
+package import DecreePaxos
+package import DecreeSharding
 import Foundation
 import NIOCore
-package import Paxos
-package import Sharding
 
 /// How many event loops a node has, and which of them owns each shard.
 package struct LoopPlacement: Sendable {

@@ -1,13 +1,14 @@
+import DecreeLoops
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeScripting
+import DecreeSharding
+import DecreeStatus
+import DecreeStorage
+import DecreeTransport
 import Logging
-import Loops
 import NIOCore
-import Paxos
-import Replica
-import Routing
-import Scripting
-import Sharding
-import Storage
-import Transport
 
 /// Connects one event loop's `ShardHost` to the node's files, timers, network and log. Confined to that loop.
 final class LoopReplicas {
@@ -45,7 +46,7 @@ final class LoopReplicas {
         var limits: ShardLimits = ShardLimits()
         limits.logTailSlots = parts.groups.cluster.settings.logSlots
         let host: ShardHost = ShardHost(
-            node: parts.node.id, table: shards.table, groupSettings: Paxos.Settings(), limits: limits, port: self, otherLoops: shards)
+            node: parts.node.id, table: shards.table, groupSettings: DecreePaxos.Settings(), limits: limits, port: self, otherLoops: shards)
         shards.host = host
         return host
     }

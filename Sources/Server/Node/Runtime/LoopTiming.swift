@@ -1,6 +1,6 @@
-import Paxos
-import Randomness
-import Replica
+import DecreePaxos
+import DecreeRandomness
+import DecreeReplica
 
 /// The clocks of this machine, which any thread may read.
 protocol MachineClocks: Clocks {}

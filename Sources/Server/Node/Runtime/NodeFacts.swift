@@ -1,4 +1,4 @@
-import Gateway
+import DecreeGateway
 import Synchronization
 
 /// What some parts of a node learn, and its status and its HTTP port need. May be used on any thread.

@@ -1,5 +1,6 @@
-package import Paxos
-package import Sharding
+import DecreeNodeDirectory
+package import DecreePaxos
+package import DecreeSharding
 
 /// The shards and the map, in the order in which this process learnt of them. A group keeps its ordinal and its event loop, since leases and storage
 /// completions refer to them. A router has its own ordinals, in key order.

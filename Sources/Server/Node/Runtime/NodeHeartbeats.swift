@@ -1,5 +1,5 @@
-import Paxos
-import Replica
+import DecreePaxos
+import DecreeReplica
 
 /// Sends and receives the heartbeats that cover all quiescent groups of a node. Confined to the transport's event loop.
 final class NodeHeartbeats {

@@ -1,3 +1,4 @@
+import DecreeStatus
 import Logging
 
 /// Writes one line to standard error for each event. The caller never waits for the reader of the log.

@@ -1,8 +1,8 @@
-import Encryption
+import DecreeEncryption
+import DecreeReplica
+import DecreeScripting
+import DecreeSharding
 import Logging
-import Replica
-import Scripting
-import Sharding
 
 /// The state that exists before a node's event loops start, and that they all share.
 struct NodeParts: Sendable {

@@ -1,13 +1,14 @@
-import Gateway
+import DecreeGateway
+import DecreeLoops
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeScripting
+import DecreeSharding
+import DecreeStatus
+import DecreeTransport
 import Logging
-import Loops
 import NIOCore
-import Paxos
-import Replica
-import Routing
-import Scripting
-import Sharding
-import Transport
 
 /// A node's parts on one event loop: some shards, a router and a gateway. The first loop also has the transport and the client port, and does the node-wide
 /// work. Confined to its loop.

@@ -1,14 +1,15 @@
-import ClusterFile
-import Commands
-import Gateway
+import DecreeClusterFile
+import DecreeCommands
+import DecreeGateway
+import DecreeLoops
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeSharding
+import DecreeStatus
 import Logging
-import Loops
 import NIOCore
 import NIOPosix
-import Paxos
-import Replica
-import ShardState
-import Sharding
 import Synchronization
 
 /// Starts, changes and stops a node's runtime from outside its event loops.

@@ -1,11 +1,10 @@
-import Gateway
-import Loops
-import Paxos
-import Replica
-import Routing
-import ShardState
-import Sharding
-import Transport
+import DecreeGateway
+import DecreeLoops
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeShardState
+import DecreeTransport
 
 /// One event loop's shards, local and remote, by their ordinals in `NodeGroups`. It dispatches their work: peer messages, storage completions and timers. It
 /// delivers pending completions before any other work, because they do not always wake the event loop. Confined to that loop.

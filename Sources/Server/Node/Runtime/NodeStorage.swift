@@ -1,12 +1,14 @@
-package import ClusterFile
+import DecreeClusterFile
+import DecreeMeasurements
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
+import DecreeStatus
+import DecreeStorage
 import Dispatch
 import Foundation
 import Logging
-import Measurements
-import Paxos
-import Replica
-package import Sharding
-package import Storage
 import Synchronization
 
 /// A node's open directory: its lock and its replicas. A replica's key is its ordinal in `NodeGroups`.
@@ -321,21 +323,5 @@ final class NodeStorage: Sendable {
         let isReplica = { (name: String) in FileManager.default.fileExists(atPath: "\(directory)/\(name)/ledger.sqlite") }
         guard let other = names.sorted().first(where: { !known.contains($0) && isReplica($0) }) else { return }
         throw StorageError(.foreign, "\(directory) holds a replica of shard '\(other)', which the cluster file does not have")
-    }
-}
-
-extension ReplicaOwner {
-    package init(_ cluster: ClusterDescription, _ node: NodeDescription, _ shard: ShardDescription) {
-        self.init(cluster: cluster.name, nodeName: node.name, node: node.id, shardName: shard.name, shard: shard.id)
-    }
-}
-
-extension ExitFailure {
-    package init(_ error: StorageError) {
-        switch error.kind {
-        case .foreign: self = .configuration(error.description)
-        case .inUse, .busy: self = .unavailable(error.description)
-        case .newerVersion, .damaged, .full, .inputOutput, .other: self = .inputOutput(error.description)
-        }
     }
 }

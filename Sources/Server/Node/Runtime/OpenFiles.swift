@@ -1,5 +1,5 @@
+import DecreeSharding
 import Glibc
-import Sharding
 
 /// How many files and connections this process may have open at once, and how many of them are for clients.
 package struct OpenFiles: Hashable, Sendable {

@@ -1,10 +1,10 @@
-import Loops
+import DecreeLoops
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeStorage
+import DecreeTransport
 import NIOCore
-import Paxos
-import Replica
-import ShardState
-import Storage
-import Transport
 
 extension NodeShards: OtherLoopsPort {
     func makeProxy(_ ordinal: Int) -> any CommandExecutor { ShardOnOtherLoop(ordinal, from: self) }

@@ -1,4 +1,4 @@
-import ClusterFile
+import DecreeClusterFile
 
 /// What a node that has a process to itself can ask of that process.
 package struct ProcessControl: Sendable {

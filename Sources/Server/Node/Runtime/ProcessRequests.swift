@@ -1,5 +1,5 @@
+import DecreeProcesses
 import Foundation
-import Processes
 
 /// The requests to a node's process: stop (SIGTERM, SIGINT and optionally the end of standard input), or restart with a new cluster file. Requests are queued
 /// until `next` is called.

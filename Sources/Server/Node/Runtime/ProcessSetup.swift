@@ -1,7 +1,7 @@
-package import ClusterFile
+package import DecreeClusterFile
+import DecreeProcesses
+import DecreeSQLite
 import Foundation
-import Processes
-import SQLite
 
 /// Guards a server against the state that its process inherits.
 package enum ProcessSetup {

@@ -1,6 +1,6 @@
-import Loops
+import DecreeLoops
+import DecreeReplica
 import NIOCore
-import Replica
 
 /// Notifies the service manager of the shards that the node leads. It coalesces changes, since an election may affect many shards. Confined to the node's first
 /// event loop.

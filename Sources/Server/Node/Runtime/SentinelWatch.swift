@@ -1,11 +1,11 @@
-import Gateway
+import DecreeGateway
+import DecreeLoops
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
+import DecreeTransport
 import Logging
-import Loops
 import NIOCore
-import Paxos
-import Replica
-import Sharding
-import Transport
 
 /// Keeps what the node says as a Sentinel up to date. Confined to the transport's event loop.
 final class SentinelWatch {

@@ -1,7 +1,7 @@
 // Several modules include the headers of `timespec` and `stat`, and the compiler may assign their fields to this one.
 import CDispatch
+import DecreeSharding
 import Glibc
-import Sharding
 
 /// The service manager that started this process, such as systemd. It is notified of readiness and status (sd_notify(3)).
 package struct ServiceManager: Hashable, Sendable {

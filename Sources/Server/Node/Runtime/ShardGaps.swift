@@ -1,9 +1,9 @@
-import Loops
+import DecreeLoops
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeSharding
 import NIOCore
-import Paxos
-import Replica
-import Routing
-import Sharding
 
 /// Counts the shards that do not answer this node. As for `Readiness`, a read decides, and only where there is a doubt: reads would keep idle shards awake.
 /// Confined to the transport's event loop.

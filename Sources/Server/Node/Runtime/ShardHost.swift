@@ -1,16 +1,16 @@
-import Gateway
-package import Paxos
-package import Replica
-package import Routing
-package import Sharding
-import Storage
+import DecreeGateway
+package import DecreePaxos
+package import DecreeReplica
+package import DecreeRouting
+package import DecreeSharding
+import DecreeStorage
 
 /// Decides which executor serves each group on one event loop, and adds and removes replicas while the node runs. It does no I/O, so the
 /// simulator runs it too. Confined to that loop.
 package final class ShardHost {
     private let node: NodeID
     private let table: GroupTable
-    private let groupSettings: Paxos.Settings
+    private let groupSettings: DecreePaxos.Settings
     private let limits: ShardLimits
     private let port: any HostPort
     /// Nil if this loop owns all groups.
@@ -24,7 +24,7 @@ package final class ShardHost {
 
     /// The caller has opened the files of the replicas that `opensAtStart` names.
     package init(
-        node: NodeID, table: GroupTable, groupSettings: Paxos.Settings, limits: ShardLimits, port: any HostPort,
+        node: NodeID, table: GroupTable, groupSettings: DecreePaxos.Settings, limits: ShardLimits, port: any HostPort,
         otherLoops: (any OtherLoopsPort)?
     ) {
         self.node = node

@@ -1,5 +1,5 @@
+import DecreeStorage
 import Dispatch
-import Storage
 import Synchronization
 
 /// A node's thread pools for file I/O. Their size is bounded, whatever the number of shards.

@@ -1,6 +1,6 @@
-import ClusterFile
-import Gateway
-import Sharding
+import DecreeClusterFile
+import DecreeGateway
+import DecreeSharding
 
 /// The lines that define the users, in the cluster file or in a file of their own.
 struct UsersText {

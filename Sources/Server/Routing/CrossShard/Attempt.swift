@@ -1,9 +1,8 @@
-import Commands
-import Invariants
-import Paxos
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeInvariants
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
 
 /// Why an attempt has not finished its command. Unless it is `final`, nothing has happened.
 enum Setback {

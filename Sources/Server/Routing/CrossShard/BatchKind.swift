@@ -1,7 +1,6 @@
-import Commands
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeReplica
+import DecreeShardState
 
 /// Commands of one kind can go across shards together, as one transaction.
 enum BatchKind {

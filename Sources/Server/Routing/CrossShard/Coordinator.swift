@@ -1,9 +1,9 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 
 /// What one event loop's transactions across shards have come to.
 package struct TransactionCounts: Hashable, Sendable {

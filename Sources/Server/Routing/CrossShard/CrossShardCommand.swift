@@ -1,8 +1,8 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// Carries out one command across shards, in as many attempts as it takes. It hopes that no other command is in its way, and after a conflict
 /// it locks first.

@@ -1,9 +1,9 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Sharding
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 
 /// The shards as one attempt of a command reads them. It remembers what it has found, so that the prepares or a last read can check it.
 ///

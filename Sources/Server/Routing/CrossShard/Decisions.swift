@@ -1,8 +1,8 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// Tells the participants of a coordinator's commits, after their clients have been answered. If any of this gets lost, their leaders recover.
 final class Decisions {

@@ -1,8 +1,8 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// Reads several shards as of one instant, without an entry in any log: it reads all, and then checks that none has changed.
 struct InstantRead {

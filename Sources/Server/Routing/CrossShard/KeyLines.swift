@@ -1,10 +1,9 @@
-import Commands
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 import DequeModule
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Sharding
 
 /// Orders a coordinator's writes by their keys, so that they do not conflict with each other. Those that have waited for the same keys go together,
 /// as one transaction.

@@ -1,4 +1,4 @@
-package import Rows
+package import DecreeRows
 
 /// The stretches of one collection that a coordinator has read ahead. Within them it knows every element, and every absent one.
 package struct KnownElements {

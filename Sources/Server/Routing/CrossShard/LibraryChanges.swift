@@ -1,8 +1,8 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// Carries out changes of the function libraries under a lock on the cluster's lowest key. So racing changes reach all shards in one order.
 ///

@@ -1,10 +1,10 @@
-import Commands
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 import DequeModule
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Sharding
 
 /// Carries out neighbouring reads, or neighbouring writes, of one pipeline, so that none overtakes another in a shard that both use
 /// (docs/internals/pipelines.md, "Pipelines across shards").

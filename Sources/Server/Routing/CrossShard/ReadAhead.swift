@@ -1,7 +1,7 @@
-import Commands
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// Spares a command across shards a round trip for each element that it looks up. The more often it has to ask for one, the more of the
 /// neighbours come along.

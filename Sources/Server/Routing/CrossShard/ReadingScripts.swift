@@ -1,4 +1,4 @@
-import Rows
+import DecreeRows
 
 /// Remembers which scripts have only read lately. It is a guess: a script that writes after all may meet a conflict, and runs again.
 struct ReadingScripts {

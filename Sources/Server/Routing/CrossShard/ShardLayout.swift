@@ -1,7 +1,7 @@
-import Replica
-import Rows
-import ShardState
-import Sharding
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 
 /// Which shard serves which keys, as one attempt of a transaction believes. While keys move, that may be another shard than the map
 /// names. A shard that does not have the keys refuses, and the next attempt asks again.

@@ -1,7 +1,7 @@
-import Commands
-import Paxos
-import Replica
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
 
 /// A coordinator's way to the shards, by their names. It never follows keys to another shard: a recovery has to ask where the prepare went.
 final class ShardLinks {

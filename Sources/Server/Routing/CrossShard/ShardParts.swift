@@ -1,7 +1,7 @@
-import Commands
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
 
 /// A transaction that is cut into one part for each shard, since no shard's commands need another shard's keys.
 struct ShardParts {

@@ -1,6 +1,5 @@
-import Paxos
-import Replica
-import Rows
+import DecreePaxos
+import DecreeReplica
 
 /// Waits until the shards of a write answer, before the write enters the lines of its keys.
 final class ShardProbe: CoordinatedTask {

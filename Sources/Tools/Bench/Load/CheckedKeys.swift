@@ -1,4 +1,4 @@
-package import Randomness
+package import DecreeRandomness
 
 /// What each key of a checked load may hold: at least what was acknowledged last, at most what was attempted last.
 ///

@@ -1,4 +1,4 @@
-import RESP
+import DecreeRESP
 import Glibc
 
 /// A server that answers each command with the same bytes, or as a test specifies. It serves to measure the load generator itself.

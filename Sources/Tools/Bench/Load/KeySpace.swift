@@ -1,4 +1,4 @@
-package import Randomness
+package import DecreeRandomness
 
 /// Which keys there are: a prefix (which decides the shard, where the server has shards) and a number, filled up with zeros.
 package struct KeySpace: Sendable {

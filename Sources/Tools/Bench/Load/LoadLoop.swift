@@ -1,4 +1,5 @@
-import RESP
+import DecreeRESP
+import DecreeRESPWriter
 import DequeModule
 import Glibc
 

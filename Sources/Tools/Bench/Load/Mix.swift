@@ -1,4 +1,4 @@
-import Randomness
+import DecreeRandomness
 
 /// What share of the operations reads.
 package struct Mix: Hashable, Sendable, CustomStringConvertible {

@@ -1,4 +1,4 @@
-import Randomness
+import DecreeRandomness
 
 /// Decides what comes next, and with which bytes.
 struct OperationSource {

@@ -1,4 +1,4 @@
-import CEpoll
+import DecreeCEpoll
 import Glibc
 
 /// Waits for events on many sockets, with epoll.

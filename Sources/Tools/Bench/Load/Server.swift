@@ -1,4 +1,5 @@
-import RESP
+import DecreeRESP
+import DecreeRESPWriter
 
 /// A `BlockingClient` that speaks the dialect of a benchmarked system.
 package struct Server {

@@ -1,5 +1,5 @@
+import DecreeRandomness
 import Glibc
-import Randomness
 
 /// Zipf-distributed numbers below `count`: few of them are drawn often. This is YCSB's method (Gray et al., "Quickly generating
 /// billion-record synthetic databases", 1994), with YCSB's skew of 0.99.

@@ -1,4 +1,4 @@
-import Randomness
+import DecreeRandomness
 
 /// One scenario of the recovery benchmark on one cluster.
 struct RecoveryRun {

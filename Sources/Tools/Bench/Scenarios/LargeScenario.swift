@@ -1,6 +1,7 @@
+import DecreeProcesses
+import DecreeRESP
+import DecreeRESPWriter
 import Foundation
-import Processes
-import RESP
 
 /// Runs each command whose work grows with its keys, while another client of the same node and shard writes other keys.
 struct LargeScenario {

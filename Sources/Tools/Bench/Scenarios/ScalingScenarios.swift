@@ -1,5 +1,5 @@
+import DecreeProcesses
 import Foundation
-import Processes
 
 /// Scenarios with more clients, keys, shards, event loops or nodes.
 struct ScalingScenarios {

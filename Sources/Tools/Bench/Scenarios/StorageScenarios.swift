@@ -1,6 +1,6 @@
+import DecreeProcesses
+import DecreeRandomness
 import Foundation
-import Processes
-import Randomness
 
 /// Scenarios that watch the nodes' files.
 struct StorageScenarios {

@@ -1,5 +1,5 @@
+import DecreeProcesses
 import Foundation
-import Processes
 
 /// The servers of one system on this machine. They are started here, and ended by their process ids.
 final class Cluster {

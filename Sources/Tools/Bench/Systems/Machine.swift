@@ -1,5 +1,5 @@
+import DecreeProcesses
 import Foundation
-import Processes
 
 /// Describes the hardware and the programs that a report's figures depend on.
 struct Machine {

@@ -1,5 +1,5 @@
+import DecreeProcesses
 import Foundation
-import Processes
 
 /// A primary that syncs each write before it answers, and its replicas: Redis, or a server with the same kind of replication.
 struct RedisDriver: SystemDriver {

@@ -1,4 +1,4 @@
-import CEpoll
+import DecreeCEpoll
 import DequeModule
 import Foundation
 import Synchronization

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Processes
+import DecreeProcesses
 
 /// The systems that a benchmark compares.
 struct Systems: ParsableArguments {

@@ -1,5 +1,5 @@
+import DecreeProcesses
 import Foundation
-import Processes
 
 /// What a benchmark needs to start servers on this machine.
 package struct Testbed {

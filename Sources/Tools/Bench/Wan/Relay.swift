@@ -1,5 +1,5 @@
+import DecreeRandomness
 import Glibc
-import Randomness
 import Synchronization
 
 /// Connects servers on one machine as if they were far apart: datagrams and the bytes of connections arrive after a delay.

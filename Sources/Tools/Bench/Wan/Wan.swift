@@ -1,5 +1,5 @@
 import ArgumentParser
-import Processes
+import DecreeProcesses
 
 /// Measures Decree with nodes and clients in three datacenters that are far apart.
 package struct Wan: ParsableArguments {

@@ -1,5 +1,6 @@
+package import DecreeRESP
+import DecreeRESPWriter
 import Foundation
-package import RESP
 
 /// What a load needs to know of a reply, in any protocol.
 package enum Response: Hashable {

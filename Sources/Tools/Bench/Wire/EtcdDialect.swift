@@ -1,5 +1,5 @@
+import DecreeRESP
 import Foundation
-import RESP
 
 /// etcd's HTTP/JSON gateway. Each request is a POST, and a connection handles one at a time.
 package struct EtcdDialect {

@@ -1,4 +1,4 @@
-import RESP
+import DecreeRESP
 
 /// RESP2, which Redis, Valkey, Kvrocks and Decree speak.
 package struct RedisDialect {

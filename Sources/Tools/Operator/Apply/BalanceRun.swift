@@ -1,8 +1,9 @@
-package import ClusterFile
+package import DecreeClient
+package import DecreeClusterFile
+import DecreeRESP
+import DecreeSharding
+import DecreeStatus
 import Foundation
-import Node
-import RESP
-import Sharding
 
 /// `decree balance`: prints the advice of `ClusterBalance`, or writes it into the cluster file and carries it out.
 package struct BalanceRun {

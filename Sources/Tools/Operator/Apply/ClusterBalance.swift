@@ -1,5 +1,5 @@
-package import Node
-package import Sharding
+package import DecreeSharding
+package import DecreeStatus
 
 /// `decree balance`: suggests edits of the cluster file that even out the nodes' load. It depends only on the file and the nodes' status, and changes nothing.
 package struct ClusterBalance: Hashable, Sendable {

@@ -1,8 +1,10 @@
-package import ClusterFile
+package import DecreeClient
+package import DecreeClusterFile
+import DecreeProcesses
+import DecreeRESP
+import DecreeSharding
+import DecreeStatus
 import Foundation
-import Node
-import RESP
-import Sharding
 
 /// `decree apply`: writes the cluster file into the map, splits and merges shards, and brings their replicas to the nodes that the file names, while the cluster serves.
 package struct ClusterChange {
@@ -13,7 +15,7 @@ package struct ClusterChange {
     private let waitSeconds: Int
     private var changes: ShardChanges
 
-    private static let interval: UInt32 = 300_000
+    private static let pollMilliseconds: UInt32 = 300
     private static let electionSecondsMax: Int = 10
 
     /// `access` needs an endpoint only if no node has the address in the file yet. `waitSeconds` is the timeout for a move without progress. With `epoch`, the map has to be
@@ -60,7 +62,7 @@ package struct ClusterChange {
         try callOffSplits()
         try map.run()
         try map.wait { missingMajority(map.status(), among: cluster) }
-        var deadline = time(nil) + waitSeconds
+        var deadline = Deadline(Double(waitSeconds))
         while true {
             let status = map.status().withMap
             guard status.newestMap?.epoch ?? 0 <= map.next.epoch else { throw ClusterMap.conflict }
@@ -76,12 +78,11 @@ package struct ClusterChange {
                 }
                 return
             }
-            if round.hasProgress { deadline = time(nil) + waitSeconds }
-            guard time(nil) < deadline else {
+            if round.hasProgress { deadline = Deadline(Double(waitSeconds)) }
+            guard deadline.pause(milliseconds: Self.pollMilliseconds) else {
                 let names = round.shards.joined(separator: ", ")
                 throw .unavailable("nothing has moved for \(waitSeconds) s: \(names); look with decree status, and run this again")
             }
-            usleep(Self.interval)
         }
     }
 
@@ -110,16 +111,15 @@ package struct ClusterChange {
 
     /// A change may need an earlier move to be over. Only a leader says that, so an election would look like a move that has not begun.
     private func statusAfterElections() throws(ExitFailure) -> ClusterStatus {
-        let deadline: Int = time(nil) + min(waitSeconds, Self.electionSecondsMax)
+        let deadline = Deadline(Double(min(waitSeconds, Self.electionSecondsMax)))
         while true {
             let status: ClusterStatus = map.status().withMap
             let awaited: [KeyMove] = removals.awaitedMoves(status) + cluster.shards.compactMap { awaitedSplit(before: $0, status) }
             let unknown: [KeyMove] = awaited.filter { move in !move.isReported && map.running.shards.contains { $0.name == move.shard } }
-            if unknown.isEmpty || time(nil) >= deadline {
+            if unknown.isEmpty || !deadline.pause(milliseconds: Self.pollMilliseconds) {
                 guard let move = unknown.first(where: { $0.leader == nil }) else { return status }
                 throw .unavailable("\(move.source) has no leader to say that its keys have moved: look with decree status")
             }
-            usleep(Self.interval)
         }
     }
 
@@ -203,15 +203,13 @@ package struct ClusterChange {
 
     /// Comes before the map is written, since nodes with the new map look for the keys only in their source.
     private func callOffSplits() throws(ExitFailure) {
-        var final: String?
-        try map.wait {
+        try map.wait { () throws(ExitFailure) in
             let status: ClusterStatus = map.status()
             guard let (shard, error) = removals.callOffSplits(status, ask: commands(status)) else { return nil }
             let text: String = "the split of \(shard) can't be called off: \(error.reason)"
-            if error.description.hasPrefix("ERR") { final = text }
-            return final == nil ? text : nil
+            if error.code == .err { throw .configuration(text) }
+            return text
         }
-        if let final { throw .configuration(final) }
     }
 
     /// A shard for keys that had none gets nothing from a split.

@@ -1,6 +1,6 @@
-package import ClusterFile
-import Paxos
-package import Sharding
+package import DecreeClusterFile
+import DecreePaxos
+package import DecreeSharding
 
 /// Adds to an operator's cluster file what only the running cluster knows (`ClusterRows.remembered`).
 package enum FileMemory {

@@ -1,6 +1,6 @@
-package import Node
-import Paxos
-package import Sharding
+import DecreePaxos
+package import DecreeSharding
+package import DecreeStatus
 
 /// The shards to which a cluster file gives other nodes. A group that has not begun takes the map's nodes as its first members. It would
 /// never begin with an empty replica beside restored ones, or with a replica on another node. The map therefore has to wait for it.

@@ -1,6 +1,5 @@
-import ClusterFile
-package import Node
-package import Sharding
+package import DecreeSharding
+package import DecreeStatus
 
 /// A pending transfer of keys: to a shard whose entry in the cluster file has `from:`, or from one that has `into:`.
 package struct KeyMove: Hashable, Sendable {
@@ -45,19 +44,5 @@ package struct KeyMove: Hashable, Sendable {
     package var description: String {
         (isMerge ? "\(source): gives its keys, \(keys), to \(receiver)" : "\(receiver): gets its keys, \(keys), from \(source)")
             + "; both serve meanwhile"
-    }
-}
-
-extension ClusterStatus {
-    static let keysAreMoving = ExitFailure.unavailable(
-        "keys are moving from one shard to another, and copies of both would not fit together: run this again once decree apply is through")
-
-    /// Names the splits and merges that have ended. Throws while keys are moving.
-    func endedKeyMoves() throws(ExitFailure) -> Set<String> {
-        let moves: [(source: String, move: StatusDocument.KeyMove)] = nodes.flatMap { $0.status?.shards ?? [] }.flatMap { shard in
-            (shard.keyMoves ?? []).map { (shard.name, $0) }
-        }
-        guard moves.allSatisfy(\.move.isOver) else { throw Self.keysAreMoving }
-        return Set(moves.map { "\($0.source) \($0.move.isMerge == true ? "into" : "to") \($0.move.shard)" })
     }
 }

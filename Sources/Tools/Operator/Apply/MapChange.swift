@@ -1,9 +1,11 @@
-import ClusterFile
+import DecreeClient
+import DecreeClusterFile
+import DecreePaxos
+import DecreeProcesses
+import DecreeRESP
+import DecreeSharding
+import DecreeStatus
 import Foundation
-import Node
-import Paxos
-import RESP
-import Sharding
 
 /// The first part of `decree apply`: writes the cluster file into the map, and waits until the running nodes have adopted it.
 struct MapChange {
@@ -153,12 +155,8 @@ struct MapChange {
         for node in status.nodes { _ = try sendTake(node.name, [json], status) }
     }
 
-    func wait(while obstacle: () -> String?) throws(ExitFailure) {
-        let deadline = time(nil) + waitSeconds
-        while let obstacle = obstacle() {
-            guard time(nil) < deadline else { throw .unavailable(obstacle) }
-            usleep(100_000)
-        }
+    func wait(while obstacle: () throws(ExitFailure) -> String?) throws(ExitFailure) {
+        try Deadline(Double(waitSeconds)).require(no: obstacle)
     }
 
     private func names(_ effect: FileEffect) -> [String] { file.cluster.nodes.map(\.name).filter { effects[$0] == effect } }
@@ -167,7 +165,7 @@ struct MapChange {
     private func sendTake(_ node: String, _ arguments: [String], _ status: ClusterStatus) throws(ExitFailure) -> Reply? {
         guard status.answers(node) else { return nil }
         do throws(QueryError) { return try status.ask(node, ["MAP", "TAKE"] + arguments, access, seconds: Self.timeoutSeconds) } catch {
-            guard error.isAnswer, !error.description.hasPrefix("BUSY") else { return nil }
+            guard error.isAnswer, error.code != .busy else { return nil }
             throw .unavailable("\(node) has not taken up \(path): \(error.reason)")
         }
     }
@@ -235,7 +233,7 @@ struct MapChange {
     private static func askMap(
         _ arguments: [String], _ access: NodeAccess, seconds: Int, status gather: () -> ClusterStatus
     ) throws(ExitFailure) -> (node: String, reply: Reply) {
-        let deadline = time(nil) + seconds
+        let deadline = Deadline(Double(seconds))
         var reason = "the cluster has no map yet: all nodes have to run this release, and to reach each other once; \(endpointAdvice)"
         repeat {
             let status = gather()
@@ -246,17 +244,9 @@ struct MapChange {
                     reason = "\(node): \(error)"
                 }
             }
-            usleep(100_000)
-        } while time(nil) <= deadline
+        } while deadline.pause(milliseconds: 100)
         throw .unavailable(reason)
     }
-}
-
-extension QueryError {
-    /// A retry would get the same answer.
-    fileprivate var isFinal: Bool { isAnswer && !description.hasPrefix("BUSY") && !description.hasPrefix("UNAVAILABLE") }
-
-    var reason: String { String(description.trimmingPrefix("ERR ")) }
 }
 
 extension ClusterStatus {

@@ -1,6 +1,6 @@
-package import ClusterFile
-import Paxos
-package import Sharding
+package import DecreeClusterFile
+import DecreePaxos
+package import DecreeSharding
 
 /// `decree balance --drain`: gives each replica of some nodes another node, and leaves all other replicas where they are.
 package struct NodeDrain {

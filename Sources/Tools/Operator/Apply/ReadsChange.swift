@@ -1,5 +1,5 @@
-import Paxos
-package import Sharding
+import DecreePaxos
+package import DecreeSharding
 
 /// What `decree apply` says about the `reads` of a cluster file.
 package struct ReadsChange {

@@ -1,7 +1,7 @@
-package import ClusterFile
-package import Node
-import Paxos
-package import Sharding
+package import DecreeClusterFile
+import DecreePaxos
+package import DecreeSharding
+package import DecreeStatus
 
 /// Keeps the fields of this release out of the map until every node knows them.
 package struct ReleaseCheck {

@@ -1,5 +1,5 @@
-package import Node
-package import Sharding
+package import DecreeSharding
+package import DecreeStatus
 
 /// The remaining steps that bring a shard's replicas to the nodes that the cluster file names. They depend only on the nodes' status, so `decree apply` can be
 /// interrupted at any time, and run again from any machine.

@@ -1,6 +1,7 @@
-package import Node
-package import RESP
-package import Sharding
+package import DecreeClient
+package import DecreeRESP
+package import DecreeSharding
+package import DecreeStatus
 
 /// The second part of `decree apply`: splits and merges shards and moves replicas, in rounds. Each round uses a fresh status. It has no socket and no clock, so the
 /// simulator runs it too.

@@ -1,7 +1,7 @@
-import ClusterFile
-package import Node
-package import RESP
-package import Sharding
+package import DecreeClient
+package import DecreeRESP
+package import DecreeSharding
+package import DecreeStatus
 
 /// The shards that a cluster file marks as removed, and the running nodes still have. The map may lose a shard only once no keys can be there.
 package struct ShardRemovals {
@@ -73,7 +73,7 @@ package struct ShardRemovals {
                 !shards.contains(where: { $0.id == source.id && $0.isCalledOff })
             else { continue }
             guard !source.isRemoved else {
-                return (shard.name, QueryError("ERR it has its keys already: merge it instead", isAnswer: true))
+                return (shard.name, QueryError("it has its keys already: merge it instead", .answer(.err)))
             }
             guard let leader = status.leader(of: source.name) else { return (shard.name, QueryError("\(source.name) has no leader")) }
             if case .failure(let error) = ask(leader, ["CALLOFF", shard.name], Self.timeoutSeconds) { return (shard.name, error) }

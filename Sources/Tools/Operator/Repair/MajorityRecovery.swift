@@ -1,9 +1,11 @@
-package import ClusterFile
+package import DecreeClient
+package import DecreeClusterFile
+import DecreePaxos
+import DecreeProcesses
+import DecreeRESP
+import DecreeSharding
+import DecreeStatus
 import Foundation
-import Node
-import Paxos
-import RESP
-import Sharding
 
 /// `decree recover`: has the last node of a cluster become a cluster of its own, and says what may be missing.
 package struct MajorityRecovery {
@@ -14,7 +16,7 @@ package struct MajorityRecovery {
 
     private static let listedMax: Int = 24
     /// A node that has started again raises its shards' feature level a moment after their elections.
-    private static let servingSeconds: Int = 60
+    private static let servingSeconds: Double = 60
 
     /// Throws unless the node at the endpoint is the only one with data, and has every shard.
     package init(access: NodeAccess) throws(ExitFailure) {
@@ -67,12 +69,8 @@ package struct MajorityRecovery {
         printNow("\(survivor.node) stops, and makes new replicas from its tables and logs")
         let lines: [String] = try report()
         for line in lines where lines.count <= Self.listedMax || !line.contains("with its log up to") { printNow(line) }
-        let deadline: Int = time(nil) + Self.servingSeconds
-        while !isServing {
-            guard time(nil) < deadline else {
-                throw .unavailable("\(survivor.node) has recovered, and does not serve yet: its log says why")
-            }
-            usleep(50_000)
+        try Deadline(Self.servingSeconds).require(pollMilliseconds: 50) {
+            isServing ? nil : "\(survivor.node) has recovered, and does not serve yet: its log says why"
         }
         printNow(
             "\(survivor.node) serves all shards, with one replica each. Its former files are in its directory, under before-recovery.*")
@@ -99,16 +97,16 @@ package struct MajorityRecovery {
 
     /// The copies take as long as they take, and the node does not answer meanwhile.
     private func report() throws(ExitFailure) -> [String] {
-        var progress: PeriodicLine = PeriodicLine()
-        while true {
-            do throws(QueryError) { return (try ask("REPORT").text ?? "").split(separator: "\n").map(String.init) } catch {
-                if error.isAnswer, !error.description.hasPrefix("BUSY") {
-                    throw .configuration("\(survivor.node) reports no recovery: \(error.reason)")
-                }
+        var progress = PeriodicLine()
+        var text: String?
+        _ = try Deadline(nil).wait(pollMilliseconds: 50) { () throws(ExitFailure) in
+            do throws(QueryError) { text = try ask("REPORT").text ?? "" } catch {
+                if error.isAnswer, error.code != .busy { throw .configuration("\(survivor.node) reports no recovery: \(error.reason)") }
+                progress.print("waits for \(survivor.node); it goes on without this command, and its log has the result")
             }
-            progress.print("waits for \(survivor.node); it goes on without this command, and its log has the result")
-            usleep(50_000)
+            return text != nil
         }
+        return (text ?? "").split(separator: "\n").map(String.init)
     }
 
     private var isServing: Bool {

@@ -1,7 +1,9 @@
-package import ClusterFile
+package import DecreeClient
+package import DecreeClusterFile
+import DecreePaxos
+import DecreeProcesses
+package import DecreeStatus
 import Foundation
-package import Node
-import Paxos
 
 /// `decree replace`: makes a node that has lost its directory a member again, shard by shard, as soon as the leaders allow it.
 package struct Replacement {
@@ -18,14 +20,14 @@ package struct Replacement {
 
     /// Returns once the node's present incarnation votes in every shard.
     package mutating func run() throws(ExitFailure) {
-        var status = try ClusterStatus.gather(from: access).withMap
+        let status = try ClusterStatus.gather(from: access).withMap
         try check(status)
         if shards(of: status).allSatisfy({ step($0, in: status) == .votes }) {
             printNow("\(node) votes in every shard already: there is nothing to replace")
             return
         }
-        let deadline = time(nil) + waitSeconds
-        while true {
+        try Deadline(Double(waitSeconds)).require(pollMilliseconds: 200) { () throws(ExitFailure) in
+            let status = try ClusterStatus.gather(from: access).withMap
             let steps = shards(of: status).map { ($0, step($0, in: status)) }
             let forgotten = steps.filter { $0.1 == .hasForgotten }.map(\.0)
             guard forgotten.isEmpty else {
@@ -34,18 +36,14 @@ package struct Replacement {
                         + "directory away and keep it, start the node, and run this again")
             }
             for (shard, step) in steps { perform(step, shard, status) }
-            if steps.allSatisfy({ $0.1 == .votes }) { return printNow("\(node) votes in every shard") }
-            guard time(nil) < deadline else {
-                let open = steps.filter { $0.1 != .votes }.map(\.0)
-                let shortages: String = status.shortages(of: open).map { "\($0); " }.joined()
-                throw .unavailable(
-                    "\(node) does not vote in \(open.joined(separator: ", ")) after \(waitSeconds) s; \(shortages)"
-                        + "what has begun goes on by itself\(shortages.isEmpty ? "" : " once there is room"): "
-                        + "look with decree status, or run this again")
-            }
-            usleep(200_000)
-            status = try ClusterStatus.gather(from: access).withMap
+            let open = steps.filter { $0.1 != .votes }.map(\.0)
+            guard !open.isEmpty else { return nil }
+            let shortages: String = status.shortages(of: open).map { "\($0); " }.joined()
+            return "\(node) does not vote in \(open.joined(separator: ", ")) after \(waitSeconds) s; \(shortages)"
+                + "what has begun goes on by itself\(shortages.isEmpty ? "" : " once there is room"): "
+                + "look with decree status, or run this again"
         }
+        printNow("\(node) votes in every shard")
     }
 
     private func check(_ status: ClusterStatus) throws(ExitFailure) {

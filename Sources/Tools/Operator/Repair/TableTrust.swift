@@ -1,5 +1,6 @@
-package import ClusterFile
-import Node
+package import DecreeClient
+package import DecreeClusterFile
+import DecreeStatus
 
 /// `decree trust`: declares which replica's table is correct, when the tables differ and no majority agrees.
 package enum TableTrust {

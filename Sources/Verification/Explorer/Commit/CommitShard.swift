@@ -1,6 +1,6 @@
-import Commands
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRows
+import DecreeShardState
 
 /// One participant as of the end of its log.
 struct CommitShard: Hashable {

@@ -1,6 +1,6 @@
-import Commands
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRows
+import DecreeShardState
 
 /// Two shards with the real state machine, and two transactions that each append their number to a key in both. Every command that is on its way
 /// may be applied next. A coordinator may stop at any step, and a shard may begin a recovery at any time.

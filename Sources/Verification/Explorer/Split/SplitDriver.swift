@@ -1,5 +1,5 @@
-import Commands
-import ShardState
+import DecreeCommands
+import DecreeShardState
 
 /// One attempt to move the keys, in the steps of `KeySender`. It never learns of a later attempt unless a shard refuses it. So it stands for a
 /// deposed leader too, and for a command that arrives late.

@@ -1,6 +1,6 @@
-import Commands
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeRows
+import DecreeShardState
 
 /// One shard as of the end of its log. The state machine is the real one.
 struct SplitShard: Hashable {

@@ -1,5 +1,5 @@
-import Commands
-import ShardState
+import DecreeCommands
+import DecreeShardState
 
 /// Two shards, the drivers that move keys from one to the other, and what clients know.
 struct SplitState: LogState {

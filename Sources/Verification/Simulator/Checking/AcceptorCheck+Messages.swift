@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Checks what an acceptor sends against what it has made durable and what is chosen.
 extension AcceptorCheck {

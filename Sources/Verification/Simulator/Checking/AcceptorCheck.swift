@@ -1,4 +1,5 @@
-import Paxos
+import DecreeCheckers
+import DecreePaxos
 
 /// Follows one acceptor over all its restarts. It compares what the acceptor has made durable with what it writes to its ledger, and with
 /// what it finds after a restart. `AcceptorCheck+Messages.swift` checks the messages that it sends.

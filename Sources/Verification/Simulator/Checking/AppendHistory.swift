@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Transactions that append unique tags to lists, and read whole lists. The final lists give the order of all appends, so each dependency between
 /// two transactions is known (Kingsbury and Alvaro, *Elle*). The history is strictly serializable exactly if they form no cycle with real time.

@@ -1,9 +1,10 @@
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Sharding
-import Storage
+import DecreeCheckers
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
+import DecreeStorage
 
 /// Judges a backup by the whole history of the logs, which `decree backup` does not have. It shares no rule with `BackupCut`.
 struct BackupCheck {

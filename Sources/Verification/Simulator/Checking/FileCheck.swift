@@ -1,4 +1,4 @@
-import FaultVFS
+import DecreeFaultVFS
 
 /// Checks the size of one database and of its write-ahead log.
 final class FileCheck {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// Checks the staleness that a replica claims for its table. A local read shows a wrong claim only near the bound.
 struct FreshnessCheck {

@@ -1,4 +1,5 @@
-import Paxos
+import DecreePaxos
+import DecreeVirtualWorld
 
 /// Checks one shard's leases with knowledge that no replica has: what every clock shows at any true time. It checks what a granter may
 /// promise, and when a holder may rely on its lease. A broken lease shows up here at once, whereas a stale read needs much else to go

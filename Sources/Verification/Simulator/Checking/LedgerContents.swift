@@ -1,5 +1,6 @@
-import Paxos
-import SQLite
+import DecreeCheckers
+import DecreePaxos
+import DecreeSQLite
 
 /// The contents of a replica's ledger, read over a separate connection, as from a shell.
 struct LedgerContents {

@@ -1,9 +1,9 @@
-import Paxos
-import Replica
+import DecreePaxos
+import DecreeReplica
 
 /// Checks that every queue of one shard on one node stays within its bound.
 struct LoadCheck {
-    private let limits: Paxos.Settings
+    private let limits: DecreePaxos.Settings
     private let shard: ShardLimits
     /// No client writes a larger entry.
     private let entryBytesMax: Int

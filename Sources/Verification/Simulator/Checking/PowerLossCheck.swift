@@ -1,6 +1,6 @@
-import FaultVFS
-import Paxos
-import SQLite
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeSQLite
 
 /// Checks that compaction is safe. A ledger may delete a row only if the table holds its slot even after a power loss. So after a
 /// compaction up to slot *s*, a power loss at that very moment has to leave a table at *s* or above, either the one that the ledger then

@@ -1,9 +1,10 @@
-import Commands
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Sharding
+import DecreeCheckers
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 
 /// The checks at the end of every run. What has to hold all the time is checked where it happens.
 extension Simulation {

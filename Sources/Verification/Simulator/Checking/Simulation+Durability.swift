@@ -1,6 +1,6 @@
-import FaultVFS
-import Paxos
-import Sharding
+import DecreeCheckers
+import DecreePaxos
+import DecreeSharding
 
 /// Checks, at the moment of each acknowledgement, that the write is durable.
 extension Simulation {

@@ -1,8 +1,9 @@
-import FaultVFS
-import Paxos
-import Replica
-import ShardState
-import Sharding
+import DecreeCheckers
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeSharding
 
 /// Checks the replicas' files against the log as replicas applied it.
 extension Simulation {

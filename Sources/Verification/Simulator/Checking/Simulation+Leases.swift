@@ -1,6 +1,7 @@
-import Paxos
-import Replica
-import Sharding
+import DecreeCheckers
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
 
 extension Simulation {
     /// Whether reads may use leases, and the clocks keep the bound that leases need. A run that switches begins with leases.

@@ -1,6 +1,6 @@
-import Paxos
-import Replica
-import Sharding
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
 
 /// Describes what each replica believes and waits for, to explain why a run makes no progress.
 extension Simulation {

@@ -1,8 +1,8 @@
-import Paxos
-import Rows
-import SQLite
-import ShardState
-import Storage
+import DecreePaxos
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
+import DecreeStorage
 
 /// The contents of a replica's table as of its last commit, read over a separate connection.
 struct TableContents {

@@ -1,8 +1,9 @@
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Storage
+import DecreeCheckers
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
 
 /// Compares the table hashes that one shard's replicas report with those of a table in memory that results from the log. At equal slots all
 /// hashes are equal, over all restarts.

@@ -1,4 +1,5 @@
-import Paxos
+import DecreeCheckers
+import DecreePaxos
 
 /// A node's directory in one incarnation. An acceptance counts for this incarnation only.
 struct Voter: Hashable {
@@ -180,9 +181,4 @@ extension Configuration {
 
     func isQuorum(_ voters: [Voter]) -> Bool { voters.count(where: names) >= majority }
     func names(_ voter: Voter) -> Bool { member(voter.node).map { $0.isVoter && $0.incarnation == voter.incarnation } ?? false }
-}
-
-extension Entry {
-    /// Whether content and stamp are equal. The ballot may differ: a later leader proposes a value again with its old stamp.
-    func hasValue(of other: Entry) -> Bool { content == other.content && stamp == other.stamp }
 }

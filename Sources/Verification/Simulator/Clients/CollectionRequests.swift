@@ -1,8 +1,9 @@
-import Commands
-import Linearizability
-import RESP
-import Rows
-import ShardState
+import DecreeCheckers
+import DecreeCommands
+import DecreeLinearizability
+import DecreeRESP
+import DecreeRows
+import DecreeShardState
 
 /// Commands for one value that is an element of a collection. Beside it are others, so that the collection has more than one.
 extension KeyCommand {

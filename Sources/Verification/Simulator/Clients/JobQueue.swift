@@ -1,9 +1,9 @@
-import Commands
-import Paxos
-import Replica
-import Routing
-import Rows
-import ShardState
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
 
 /// A list from which each job is taken once: by blocked clients, as with `BLPOP`.
 final class JobQueue {

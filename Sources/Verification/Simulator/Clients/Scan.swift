@@ -1,9 +1,10 @@
-import Commands
-import Linearizability
-import Paxos
-import Replica
-import Routing
-import Sharding
+import DecreeCheckers
+import DecreeCommands
+import DecreeLinearizability
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeSharding
 
 /// One `SCAN` through all shards, page by page, at one node. It has to return each key once that existed before its start and is never
 /// deleted. Keys come in the order of their shards. A key that moves to another shard may come twice.

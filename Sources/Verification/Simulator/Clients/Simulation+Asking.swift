@@ -1,12 +1,13 @@
-import Commands
-import Hashing
-import Linearizability
-import Paxos
-import Replica
-import Routing
-import Rows
-import ShardState
-import Sharding
+import DecreeCheckers
+import DecreeCommands
+import DecreeHashing
+import DecreeLinearizability
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
 
 /// A command for one key, or for a pair of keys that are always written together.
 struct ClientRequest {
@@ -56,9 +57,11 @@ struct ClientRequest {
         if isProcedure, case .outcome(.value(let text?)) = reply, let number = Int64(String(decoding: text, as: UTF8.self)) {
             return .outcome(.integer(number))
         }
-        // The leader has answered it with an error, through the log.
-        if isProcedure, case .outcome(.value(let text?)) = reply, text.starts(with: [0, UInt8(ascii: "-")]) {
-            return .failed(.busy(String(decoding: text.dropFirst(2).dropLast(2), as: UTF8.self)))
+        // A leader refuses a script through the log. Any other error of a script is a violation.
+        if isProcedure, case .outcome(.value(let bytes?)) = reply {
+            let text = String(decoding: bytes.dropLast(2), as: UTF8.self)
+            if text.hasPrefix("\0-BUSY ") { return .failed(.busy(String(text.dropFirst(7)))) }
+            if text.hasPrefix("\0-DISKFULL ") { return .failed(.diskFull(String(text.dropFirst(11)))) }
         }
         guard watched != nil, case .outcome(let outcome) = reply else { return reply }
         return switch outcome {

@@ -1,8 +1,9 @@
-import Commands
-import Linearizability
-import Replica
-import Routing
-import ShardState
+import DecreeCheckers
+import DecreeCommands
+import DecreeLinearizability
+import DecreeReplica
+import DecreeRouting
+import DecreeShardState
 
 /// One command for keys of several shards, with one key in each.
 struct SeveralRequest {

@@ -1,10 +1,12 @@
-import Commands
-import Linearizability
-import Paxos
-import Replica
-import Rows
-import ShardState
-import Sharding
+import DecreeCheckers
+import DecreeCommands
+import DecreeLinearizability
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Clients that send one command after the other, and go to another node when theirs fails. In some runs clients also send bursts. Each
 /// seed selects its own commands.

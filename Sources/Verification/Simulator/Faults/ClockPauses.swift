@@ -1,6 +1,7 @@
-import Linearizability
-import Paxos
-import Replica
+import DecreeLinearizability
+import DecreePaxos
+import DecreeReplica
+import DecreeVirtualWorld
 
 /// Pauses a machine with a lease and resumes it, as a hypervisor does with a virtual machine. The machine's clocks stand still meanwhile,
 /// and messages sent to it are lost.

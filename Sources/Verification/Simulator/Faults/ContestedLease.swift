@@ -1,4 +1,5 @@
-import Paxos
+import DecreePaxos
+import DecreeVirtualWorld
 
 /// A sequence of faults around one leader's lease. Random faults hardly ever bring a candidate and a restarted granter together within one
 /// lease.

@@ -1,5 +1,5 @@
-import FaultVFS
-import Randomness
+import DecreeFaultVFS
+import DecreeRandomness
 import Synchronization
 
 /// Decides which operations of one disk fail.

@@ -1,4 +1,5 @@
-import Sharding
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// One node is away while another one loses its directory and is replaced by a new incarnation. The absent node returns with a
 /// configuration that names the lost incarnation, and finds the new one as leader if the shard prefers that node.

@@ -1,6 +1,8 @@
-import FaultVFS
-import Paxos
-import Replica
+import DecreeCheckers
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeReplica
+import DecreeVirtualWorld
 
 /// The damage to a machine's files.
 struct Damage {

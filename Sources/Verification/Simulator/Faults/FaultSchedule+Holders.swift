@@ -1,5 +1,6 @@
-import Paxos
-import Replica
+import DecreePaxos
+import DecreeReplica
+import DecreeVirtualWorld
 
 /// Faults that leave a follower with a read lease while its group goes on.
 extension FaultSchedule {
@@ -28,9 +29,9 @@ extension FaultSchedule {
         case .holderCutAtRestart:
             // The others lose the leader first, so they are ready for an election while the holder's lease is new.
             let early: [Link] = Link.between(leader.id, others)
-            simulation.network.cut(early, .everything)
+            network.cut(early, .everything)
             later(0...500) { [self] in
-                simulation.network.join(early, .everything)
+                network.join(early, .everything)
                 cut(links, for: 200...1_000)
                 restart(leader)
             }

@@ -1,7 +1,8 @@
-import FaultVFS
-import Paxos
-import Replica
-import SQLite
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeReplica
+import DecreeSQLite
+import DecreeVirtualWorld
 
 /// Puts a replica's directory back as it was some starts ago, while the other nodes are up, one of them is down, or all restart. The fault
 /// waits until every other node remembers a start that the copy lacks. From then on, no acknowledged write may be lost, whichever nodes

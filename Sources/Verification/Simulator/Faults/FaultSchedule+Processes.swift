@@ -1,5 +1,6 @@
-import Paxos
-import ShardState
+import DecreePaxos
+import DecreeShardState
+import DecreeVirtualWorld
 
 /// A message after which it matters most that the sender loses its memory and returns soon.
 enum FatalMessage: String, CaseIterable {

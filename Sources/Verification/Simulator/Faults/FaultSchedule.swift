@@ -1,11 +1,12 @@
-import FaultVFS
-import Paxos
-import Replica
-import Sharding
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Injects random faults until it is stopped. Each seed uses its own selection of faults (Groce et al., *Swarm Testing*, ISSTA 2012),
 /// because a fault that is always present hides what happens without it.
-final class FaultSchedule {
+final class FaultSchedule: FaultSource {
     unowned let simulation: Simulation
     private(set) var isOver = false
     private let pace: ClosedRange<Int64>
@@ -44,7 +45,7 @@ final class FaultSchedule {
         simulation.areElectionsCrowded = simulation.faultRandom.isTrue(perMille: 300)
         simulation.network.lossPerMille = simulation.faultRandom.pick([0, 0, 10, 100])
         simulation.network.doublingPerMille = simulation.faultRandom.pick([0, 20, 100])
-        simulation.network.spoilingPerMille = simulation.faultRandom.pick([0, 0, 5])
+        simulation.transport.spoilingPerMille = simulation.faultRandom.pick([0, 0, 5])
         if simulation.options.omissions.noise { quietenNetwork() }
     }
 
@@ -61,6 +62,11 @@ final class FaultSchedule {
         }
     }
 
+    var network: VirtualNetwork { simulation.network }
+    var random: SeededRandom {
+        get { simulation.faultRandom }
+        set { simulation.faultRandom = newValue }
+    }
     var isCalm: Bool { kinds.isEmpty }
 
     func start() {
@@ -77,7 +83,7 @@ final class FaultSchedule {
         isOver = true
         simulation.note("all is well from here on")
         simulation.areElectionsCrowded = false
-        simulation.network.heal()
+        network.heal()
         quietenNetwork()
         if simulation.clocksKeptBoundSince == .distantFuture {
             for node in simulation.nodes { node.setClockRate(SimulatedNode.drawnRate(&simulation.faultRandom)) }
@@ -102,9 +108,8 @@ final class FaultSchedule {
     }
 
     private func quietenNetwork() {
-        simulation.network.lossPerMille = 0
-        simulation.network.doublingPerMille = 0
-        simulation.network.spoilingPerMille = 0
+        network.quieten()
+        simulation.transport.spoilingPerMille = 0
     }
 
     private func scheduleNext() {
@@ -143,7 +148,8 @@ final class FaultSchedule {
         simulation.note("fault \(strikes): \(kind.rawValue), \(node.id), \(other.id)")
         switch kind.category {
         case .process: strikeProcess(kind, node)
-        case .network: strikeNetwork(kind, node, other)
+        case .network where kind == .lostReplies: loseReplies(of: node)
+        case .network: strikeNetwork(kind, node.id, other.id)
         case .disk: strikeDisk(kind, node)
         case .rest: strikeAtRest(kind, any, shard: shard)
         case .clock: strikeClock(kind, any)
@@ -154,6 +160,14 @@ final class FaultSchedule {
             guard let life = node.activeLife else { return }
             life.perform { life.shards[shard].openServer?.handOver {} }
         }
+    }
+
+    /// The other nodes get no outcomes from this one. Their own tables would tell them, so those stall until the commands are sent again.
+    private func loseReplies(of leader: SimulatedNode) {
+        let others = simulation.nodes.filter { $0 !== leader }
+        cut(others.map { Link(from: leader.id, to: $0.id) }, .outcomes, for: 300...900)
+        for node in others { node.tableDelay = 1_100_000...1_500_000 }
+        later(300...900) { for node in others { node.tableDelay = SimulatedNode.usualTableDelay } }
     }
 
     private func strikeClock(_ kind: FaultKind, _ node: SimulatedNode) {
@@ -194,5 +208,34 @@ final class FaultSchedule {
     private func setFull(_ isFull: Bool, _ node: SimulatedNode) {
         node.disk.setCapacity(bytes: isFull ? node.disk.usedBytes + simulation.faultRandom.below(100_000) : nil)
         node.diskFaults.setFull(isFull)
+    }
+}
+
+extension FaultKind {
+    private static let harshOnDisks: [FaultKind] = [.powerLossInOperation, .powerLossEverywhere, .failedSync, .diskError, .fullDisk]
+
+    fileprivate var feature: Feature? {
+        switch category {
+        case .process: self == .pause ? nil : .crash
+        case .disk, .rest: .diskFault
+        case .network, .holder: .networkFault
+        case .clock: .clockFault
+        case .leadership: nil
+        }
+    }
+
+    /// How often this kind is drawn in relation to the others, in a run that uses it.
+    fileprivate func weight(in profile: Profile) -> Int {
+        switch (profile, self) {
+        // Drawn separately: a run whose clocks break the bound proves nothing about leases.
+        case (_, .clockBeyondBound): 0
+        // Drawn separately: the damaged node may be out for the rest of the run.
+        case _ where category == .rest: 0
+        case (.lan, _) where Self.harshOnDisks.contains(self), (.wan, _) where Self.harshOnDisks.contains(self): 0
+        case (_, .contestedLease): 3
+        case (.disk, .pause): 1
+        case (.disk, _): category == .disk || category == .process ? 4 : 1
+        default: 2
+        }
     }
 }

@@ -1,9 +1,10 @@
-import Sharding
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// A partition that lasts until `end`. It affects datagrams, connections or both, in one direction or both, around a minority of the nodes
 /// or on one link.
 struct LastingCut {
-    private let traffic: SimulatedNetwork.Traffic
+    private let traffic: VirtualNetwork.Traffic
     private let links: [Link]
     /// Nodes that need not answer while the partition lasts.
     let cutOff: [SimulatedNode]
@@ -33,7 +34,7 @@ struct LastingCut {
         simulation.note("cut until further notice, \(traffic): \(links.map { "\($0.from) to \($0.to)" }.joined(separator: ", "))")
     }
 
-    func begin(_ network: SimulatedNetwork) { network.cut(links, traffic) }
+    func begin(_ network: VirtualNetwork) { network.cut(links, traffic) }
 
-    func end(_ network: SimulatedNetwork) { network.join(links, traffic) }
+    func end(_ network: VirtualNetwork) { network.join(links, traffic) }
 }

@@ -1,4 +1,4 @@
-package import FaultVFS
+package import DecreeFaultVFS
 
 /// One fault, at one disk call of one node. A sweep over all calls covers every point at which the disk can fail.
 package struct PlannedFault: Hashable, Sendable {

@@ -1,8 +1,8 @@
-import Linearizability
-import Paxos
-import Replica
-import Sharding
-import Storage
+import DecreeLinearizability
+import DecreePaxos
+import DecreeReplica
+import DecreeStorage
+import DecreeVirtualWorld
 
 /// A fixed course of events that replaces the random faults, so that one planned fault happens under the conditions that it needs.
 package enum Scenario: String, CaseIterable, Hashable, Sendable {

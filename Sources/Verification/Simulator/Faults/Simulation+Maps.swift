@@ -1,7 +1,8 @@
-import Paxos
-import Replica
-import Routing
-import Sharding
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Running nodes adopt new maps, each at a moment of its own. A node with a stale map knows nothing of splits, even after the keys have moved.
 extension Simulation {

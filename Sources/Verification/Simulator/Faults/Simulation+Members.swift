@@ -1,6 +1,7 @@
-import Paxos
-import Replica
-import Sharding
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Does what an operator does who moves replicas: asks the leader for other members, again and again until the group has them.
 extension Simulation {

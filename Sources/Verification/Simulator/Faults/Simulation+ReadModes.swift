@@ -1,6 +1,7 @@
-import Paxos
-import Replica
-import Sharding
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Shards change how they read under load. Each node follows at a moment of its own, so the nodes disagree for a while.
 extension Simulation {

@@ -1,6 +1,7 @@
-import Paxos
-import Replica
-import Sharding
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Does what an operator does for a node that lost its directory: asks the group to replace it with its new incarnation. And for a node
 /// whose table is wrong while too few others can say so: names another node's table as the right one.

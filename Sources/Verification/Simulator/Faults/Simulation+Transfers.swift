@@ -1,7 +1,8 @@
-import Paxos
-import Replica
-import ShardState
-import Sharding
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Does what an operator does who splits shards: asks for their keys, again and again until they are there.
 extension Simulation {

@@ -1,6 +1,7 @@
-import Paxos
-import Replica
-import Sharding
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
+import DecreeVirtualWorld
 
 extension SimulationOptions {
     /// A minority of a shard's first members. It may hold the preferred leader, as it does while `decree apply` changes roles.

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// At each node, five clients count up one key: with a transaction across shards, a short script, a slow script, a script within a pipeline,
 /// and `INCR`. Twelve read two shards by script, one writes a key of its own, and eight replace a library. Then a script uses 150 undeclared keys of

@@ -1,5 +1,6 @@
-import Paxos
-import Replica
+import DecreePaxos
+import DecreeReplica
+import DecreeVirtualWorld
 
 /// The holder of a read lease fails while a client writes at the leader. Writes pause once, for at most two leases. Before the failure and
 /// after it, the holder reads without a round trip.

@@ -1,5 +1,5 @@
-import Paxos
-import Sharding
+import DecreePaxos
+import DecreeSharding
 
 /// The third shard loses its quorum, and one transaction keeps a key of the first shard locked. Clients that need the third shard keep trying.
 /// Commands that need neither it nor that key have to be served promptly, also if they share other keys with those clients, and while keys
@@ -26,7 +26,7 @@ struct LostShard {
         let words: [String] = (["a:locked"] + windows).flatMap { [$0, "0"] }
         try connection.demand(Request(keyless: ["MSETEX", "\(words.count / 2)"] + words + ["PX", "9000"]), by: director)
         try connection.demand(Request(keyless: ["MSET"] + (1...5).flatMap { ["b:present:\($0)", "1"] }), by: director)
-        simulation.network.lostShard = simulation.cluster.shards[2].id
+        simulation.transport.lostShard = simulation.cluster.shards[2].id
         // Each node finds out that the shard is silent.
         for node in check.nodes {
             let key: String = node === check.nodes[0] ? "a:locked" : "a:locked:\(node.id)"
@@ -44,7 +44,7 @@ struct LostShard {
             }
         }
         try director.sleep { director.now >= end + check.promptly * 4 }
-        simulation.network.lostShard = nil
+        simulation.transport.lostShard = nil
         try connection.insist(Request(["GET", "a:locked"]))
     }
 

@@ -1,4 +1,5 @@
-import Paxos
+import DecreePaxos
+import DecreeVirtualWorld
 
 /// Runs clients that must be served: a refusal is a violation, and so is a long wait.
 struct ProgressCheck {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreeVirtualWorld
 
 /// Takes one backup after the other, beside all faults and changes, and beside clients that keep transactions across shards open.
 struct BackupsUnderLoad {

@@ -1,5 +1,5 @@
-import Paxos
-import Sharding
+import DecreePaxos
+import DecreeSharding
 
 /// Records when the splits, the merge and the move of one map were at work, for the table of features that have met.
 final class ChangeRecord {

@@ -1,6 +1,8 @@
-import Paxos
-import RESP
-import Sharding
+import DecreePaxos
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// A program's connection. It connects when it is needed, and to any node unless it is pinned to one.
 final class ClientConnection {

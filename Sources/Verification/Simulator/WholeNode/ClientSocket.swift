@@ -1,8 +1,9 @@
-import Hashing
+import DecreeHashing
+import DecreePaxos
+import DecreeRESP
+import DecreeVirtualWorld
 import NIOCore
 import NIOEmbedded
-import Paxos
-import RESP
 
 /// The bytes between a client and the gateway of one process. The client is in the node's datacenter.
 final class ClientSocket {

@@ -1,5 +1,6 @@
-import Paxos
-import Sharding
+import DecreePaxos
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// The maps that a cluster of whole nodes has one after the other, as its seed draws them.
 ///

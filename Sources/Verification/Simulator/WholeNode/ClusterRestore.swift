@@ -1,10 +1,11 @@
-import FaultVFS
-import Node
-import Operator
-import Paxos
-import Replica
-import Sharding
-import Storage
+import DecreeBackup
+import DecreeCheckers
+import DecreeFaultVFS
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
+import DecreeStorage
 
 /// Does what `decree backup` and `decree restore` do: takes a backup, and makes a new cluster from its files. Clients wait meanwhile, so that
 /// the backup has every acknowledged write. They go on with the new cluster.

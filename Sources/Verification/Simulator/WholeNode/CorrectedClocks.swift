@@ -1,4 +1,5 @@
-import Paxos
+import DecreePaxos
+import DecreeVirtualWorld
 
 /// All clocks are set back by hours, and an operator sends `DECREE RESETCLOCK` while clients write and a leader fails. No expired key comes back,
 /// all others keep their TTLs, and absolute times are right again, also after a restart of all nodes.

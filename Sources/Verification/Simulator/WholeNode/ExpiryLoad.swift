@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// A cache writes 4,000 new keys a second, each with a short TTL. The shard must not store more than those of one second.
 struct ExpiryLoad {

@@ -1,4 +1,4 @@
-import Paxos
+import DecreePaxos
 
 /// A feature that works alone, and may fail in combination with another one.
 enum Feature: Int, CaseIterable {

@@ -1,4 +1,4 @@
-import CFiber
+import DecreeCFiber
 
 /// Code that blocks, on the simulation's one thread. It has a stack of its own, and runs only while an event resumes it.
 final class Fiber {

@@ -1,12 +1,16 @@
-import Commands
-import Node
-import Operator
-import Paxos
-import RESP
-import Replica
-import Routing
-import ShardState
-import Sharding
+import DecreeClient
+import DecreeClusterFile
+import DecreeCommands
+import DecreeNode
+import DecreeOperator
+import DecreePaxos
+import DecreeRESP
+import DecreeReplica
+import DecreeRouting
+import DecreeShardState
+import DecreeSharding
+import DecreeStatus
+import DecreeVirtualWorld
 
 /// Runs `decree apply` for each map of the plan. It writes the map's rows into the map's group, and leaves the rest to the production
 /// `ShardChanges`.

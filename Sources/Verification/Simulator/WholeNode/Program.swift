@@ -1,4 +1,5 @@
-import Paxos
+import DecreePaxos
+import DecreeVirtualWorld
 
 /// A client's or an operator's program. It is written as plain blocking code, and runs on a fiber in virtual time.
 final class Program {

@@ -1,7 +1,8 @@
-import Paxos
-import Replica
-import Routing
-import ShardState
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeShardState
+import DecreeVirtualWorld
 
 /// A shard of which one process has no replica, with its timers and its way to the network.
 final class RemoteLife {
@@ -26,7 +27,7 @@ extension RemoteLife: NetworkPort {
     func send(_ envelope: Envelope, shard: ShardID) { life.simulation.fail("votes: \(life.node.id) has no replica, and sends \(envelope)") }
 
     func send(_ message: ServiceMessage, to receiver: NodeID, shard: ShardID) {
-        life.simulation.network.send(message, shard: shard, from: life.node, to: receiver)
+        life.simulation.transport.send(message, shard: shard, from: life.node, to: receiver)
     }
 }
 

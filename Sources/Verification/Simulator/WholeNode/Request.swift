@@ -1,5 +1,6 @@
-import Paxos
-import RESP
+import DecreePaxos
+import DecreeRESP
+import DecreeRESPWriter
 
 /// Commands that take effect together, and the way in which a client sends them.
 struct Request {

@@ -1,11 +1,15 @@
-import ClusterFile
-import FaultVFS
-import Node
-import Operator
-import Paxos
-import RESP
-import Sharding
-import Storage
+import DecreeBackup
+import DecreeCheckers
+import DecreeClient
+import DecreeClusterFile
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeSharding
+import DecreeStatus
+import DecreeStorage
+import DecreeVirtualWorld
 
 /// Takes a backup with the production `ShardCopies`, over client connections and onto a disk of its own. `BackupCheck` judges it.
 struct SimulatedBackup: BackupSource {
@@ -87,7 +91,7 @@ struct SimulatedBackup: BackupSource {
             try meanwhile()
         }
         guard let reply = socket.replies.first else { return .failure(QueryError("no answer")) }
-        return reply.errorText.map { .failure(QueryError($0, isAnswer: true)) } ?? .success(reply)
+        return reply.errorText.map { .failure(QueryError(reply: $0)) } ?? .success(reply)
     }
 
     func pause() throws { try program.sleep(.milliseconds(100)) }

@@ -1,12 +1,14 @@
-import ClusterFile
-import FaultVFS
-import Node
-import Operator
-import Paxos
-import Rows
-import ShardState
-import Sharding
-import Storage
+import DecreeBackup
+import DecreeCheckers
+import DecreeClusterFile
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
+import DecreeStatus
+import DecreeStorage
+import DecreeVirtualWorld
 
 /// Follows the logs with the production `LogFollower`, beside all faults, splits and merges, and restores instants of them. `BackupCheck` judges each.
 struct SimulatedFollower {

@@ -1,12 +1,12 @@
-import Gateway
-import Loops
+import DecreeGateway
+import DecreeLoops
+import DecreePaxos
+import DecreeRouting
+import DecreeScripting
+import DecreeSharding
+import DecreeWire
 import NIOCore
 import NIOEmbedded
-import Paxos
-import Routing
-import Scripting
-import Sharding
-import Wire
 
 /// The production gateway and script engine of one process, on an embedded event loop that follows the node's clock.
 final class SimulatedGateway {
@@ -48,13 +48,13 @@ final class SimulatedGateway {
         gateway = Gateway(
             loop: Loop(0, of: loops), shared: shared, service: router, address: node.description.client, version: "simulated",
             wallClockMicroseconds: wallClock, scriptEngine: engine,
-            broadcast: { [unowned simulation, unowned node] in simulation.network.send($0, from: node) }, random: random)
+            broadcast: { [unowned simulation, unowned node] in simulation.transport.send($0, from: node) }, random: random)
         useUsers()
         guard let gateway, node.supportedLevel >= .v4, simulation.options.seed >= SubscriberWorkload.firstSeed else { return }
         gateway.pubSub = PubSubExchange(
             gateway, node: node.id, process: random() | 1, limits: SubscriberWorkload.limits(seed: simulation.options.seed),
             isOlder: { [unowned node] in node.codec.needsPlainPublications($0) },
-            send: { [unowned simulation, unowned node] in simulation.network.send($0, from: node, to: simulation.node($1)) })
+            send: { [unowned simulation, unowned node] in simulation.transport.send($0, from: node, to: simulation.node($1)) })
         gateway.pubSub?.use(nodes: simulation.nodes.map(\.id))
     }
 

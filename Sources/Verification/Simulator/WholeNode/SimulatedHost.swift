@@ -1,11 +1,12 @@
-import Gateway
-import Node
-import Paxos
-import Replica
-import Routing
-import Scripting
-import ShardState
-import Sharding
+import DecreeGateway
+import DecreeNode
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeScripting
+import DecreeShardState
+import DecreeSharding
+import DecreeStatus
 
 /// Assembles one process of a whole node around the production `ShardHost`, as `NodeRuntime` does for a real one.
 final class SimulatedHost {

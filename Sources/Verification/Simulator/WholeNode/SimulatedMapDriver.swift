@@ -1,9 +1,10 @@
-import ClusterFile
-import Node
-import Paxos
-import Replica
-import Routing
-import Sharding
+import DecreeClusterFile
+import DecreeNode
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Carries out the steps of the production `MapPoller` and `MapAdoption` on virtual time, as `MapFollower` does for a real node.
 final class SimulatedMapDriver {

@@ -1,12 +1,13 @@
-import Commands
-import Node
-import Paxos
-import Replica
-import Routing
-import Scripting
-import ShardState
-import Sharding
-import Storage
+import DecreeCommands
+import DecreeNode
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeScripting
+import DecreeShardState
+import DecreeSharding
+import DecreeStorage
+import DecreeVirtualWorld
 
 /// Connects the production `ShardHost` to one simulated process: its disk, its timers and its network.
 final class SimulatedReplicas {

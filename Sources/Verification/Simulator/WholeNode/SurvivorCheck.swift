@@ -1,9 +1,9 @@
-import ClusterFile
-import Operator
-import Paxos
-import ShardState
-import Sharding
-import Storage
+import DecreeBackup
+import DecreeClusterFile
+import DecreePaxos
+import DecreeShardState
+import DecreeSharding
+import DecreeStorage
 
 /// Restores a followed backup as if one merged shard came from a node that has been away since the snapshots.
 struct SurvivorCheck {

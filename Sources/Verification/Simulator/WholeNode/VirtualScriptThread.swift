@@ -1,6 +1,7 @@
+import DecreePaxos
+import DecreeScripting
+import DecreeVirtualWorld
 import NIOCore
-import Paxos
-import Scripting
 
 /// A node's thread for scripts. Lua runs on a fiber, and virtual time passes before each read and after the last one. So other entries are
 /// applied while a script runs.

@@ -1,4 +1,5 @@
-import Paxos
+import DecreePaxos
+import DecreeVirtualWorld
 
 /// The wall clocks of whole nodes. One of them may be far behind from the start. The others drift apart as their machines' clocks do.
 struct WallClocks {

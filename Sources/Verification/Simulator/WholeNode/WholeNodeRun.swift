@@ -1,7 +1,8 @@
-import Paxos
-import RESP
-import Replica
-import Sharding
+import DecreePaxos
+import DecreeRESP
+import DecreeReplica
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// The course of a run of whole nodes, and what its programs share.
 final class WholeNodeRun {

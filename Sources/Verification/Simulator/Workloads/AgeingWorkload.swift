@@ -1,6 +1,7 @@
-import Paxos
-import RESP
-import Sharding
+import DecreePaxos
+import DecreeRESP
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Time passes under the locks of transactions across shards: keys that they have read expire, and local reads must have their writes.
 final class AgeingWorkload: NodeWorkload {
@@ -38,7 +39,7 @@ final class AgeingWorkload: NodeWorkload {
     }
 
     /// Other faults seldom leave a transaction half done while its shards serve. So links of the coordinator sometimes lose only these messages.
-    private func lose(_ traffic: SimulatedNetwork.Traffic, _ program: Program, _ connection: ClientConnection) {
+    private func lose(_ traffic: VirtualNetwork.Traffic, _ program: Program, _ connection: ClientConnection) {
         let simulation: Simulation = program.simulation
         guard let faults = simulation.faults, !faults.isOver, !faults.isCalm, let node = connection.node,
             program.random.isTrue(perMille: 250)

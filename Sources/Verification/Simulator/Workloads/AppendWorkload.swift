@@ -1,5 +1,6 @@
-import Paxos
-import RESP
+import DecreePaxos
+import DecreeRESP
+import DecreeVirtualWorld
 
 /// Clients append unique tags to one list, string or stream, in every way and in pipelines. The value then shows which appends have
 /// happened, how often, and in which order. Reads stand anywhere in the pipelines, and some scripts append only on a condition.

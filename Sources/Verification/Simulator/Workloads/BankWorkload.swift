@@ -1,4 +1,5 @@
-import Gateway
+import DecreeGateway
+import DecreeVirtualWorld
 
 /// Clients move amounts between the accounts of one hash, sorted set or family of strings. Some add, and some read and write back, in a
 /// script or under `WATCH`. Every atomic read finds a sum of zero.

@@ -1,4 +1,4 @@
-import RESP
+import DecreeRESP
 
 /// Commands that take effect together, and the words of the last reply in any order. `reply` is nil where they are random.
 struct BulkStep {

@@ -1,4 +1,5 @@
-import RESP
+import DecreeRESP
+import DecreeVirtualWorld
 
 /// An owner sends commands that take many steps. Each adds or removes whole blocks of elements, so other clients that read and write the
 /// same keys meanwhile must never see a part of a block. The owner checks each reply, and the audit checks what is left.

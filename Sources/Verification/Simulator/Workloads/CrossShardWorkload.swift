@@ -1,4 +1,4 @@
-import RESP
+import DecreeVirtualWorld
 
 /// Transactions and scripts append to lists of several families and read them, beside plain commands. `AppendHistory` judges.
 final class CrossShardWorkload: NodeWorkload {

@@ -1,7 +1,8 @@
-import Paxos
-import RESP
-import Replica
-import Sharding
+import DecreePaxos
+import DecreeRESP
+import DecreeReplica
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Clients work on new keys of several shards in bursts, so that they meet the short moments between the steps of a transaction.
 final class CrossingWorkload: NodeWorkload {

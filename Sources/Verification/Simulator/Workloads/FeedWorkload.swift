@@ -1,5 +1,5 @@
-import Paxos
-import Replica
+import DecreePaxos
+import DecreeReplica
 
 /// A list is capped or replaced as fast as its shard allows, while a split copies it. The split has to end, and the list to stay whole.
 final class FeedWorkload: NodeWorkload {

@@ -1,4 +1,5 @@
-import Sharding
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// A client writes keys of every family into a database of its own, and empties it. The keys are gone then. The other workloads check that
 /// their databases keep theirs.

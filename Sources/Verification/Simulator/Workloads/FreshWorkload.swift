@@ -1,6 +1,8 @@
-import Paxos
-import RESP
-import Sharding
+import DecreeCheckers
+import DecreePaxos
+import DecreeRESP
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// As soon as any reply has shown a change, a client at each node reads it. None may find the state from before.
 final class FreshWorkload: NodeWorkload {

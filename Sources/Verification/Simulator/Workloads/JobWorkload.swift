@@ -1,4 +1,5 @@
-import Paxos
+import DecreePaxos
+import DecreeVirtualWorld
 
 /// A job queue in a list, sorted set, set or stream. Workers take jobs with plain pops, with blocking ones, and with scripts that read and
 /// then remove. Each job is taken once, and a worker finds one if the queue is certainly not empty.

@@ -1,4 +1,4 @@
-import RESP
+import DecreeVirtualWorld
 
 /// Commands look up many members of a set in another shard, or the keys that they name. Other members move between the two sets meanwhile.
 final class JoinWorkload: NodeWorkload {

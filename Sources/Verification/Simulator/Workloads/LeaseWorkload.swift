@@ -1,5 +1,6 @@
-import Paxos
-import Sharding
+import DecreePaxos
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Clients renew the TTL of a key, or of fields, in time. What they renew lives on, and no node announces it as expired. The check at
 /// the end of the run finds leases that do not expire.

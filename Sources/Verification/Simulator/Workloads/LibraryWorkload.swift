@@ -1,3 +1,5 @@
+import DecreeVirtualWorld
+
 /// A client replaces a function library again and again. Every shard then has the new version, also one whose keys are just arriving.
 final class LibraryWorkload: NodeWorkload {
     private var version = 0

@@ -1,5 +1,6 @@
-import Paxos
-import Sharding
+import DecreePaxos
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// A script takes a lock only if `KEYS`, `SCAN` or `DBSIZE` finds no holder. Scripts are atomic, so there is never more than one.
 final class ListingWorkload: NodeWorkload {

@@ -1,5 +1,5 @@
-import Paxos
-import RESP
+import DecreePaxos
+import DecreeRESP
 
 /// A client publishes ascending numbers between the writes of its pipelines: plainly, in transactions and in scripts. A subscriber at the
 /// same node gets a plain message in its order with all others.

@@ -1,4 +1,4 @@
-import RESP
+import DecreeVirtualWorld
 
 /// Commands of a pipeline that share a shard, and no key, keep their order, also if they use other shards too.
 ///

@@ -1,4 +1,5 @@
-import RESP
+import DecreeRESP
+import DecreeVirtualWorld
 
 /// A read that waits for a write, or goes to the leader, is not passed by the later reads of its pipeline.
 ///

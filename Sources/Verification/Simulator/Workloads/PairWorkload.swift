@@ -1,6 +1,6 @@
-import Commands
-import RESP
-import ShardState
+import DecreeCheckers
+import DecreeCommands
+import DecreeShardState
 
 /// A client writes one hot pair of keys in two shards, in pipelines. The writes keep their order, and share their prepares.
 final class PairWorkload: NodeWorkload {

@@ -1,4 +1,5 @@
-import RESP
+import DecreeRESP
+import DecreeVirtualWorld
 
 /// A client sends a write across shards, and right behind it a read or a write of one of its keys. Neither may pass the first,
 /// and `KEYS` lists the keys as soon as the write is answered.

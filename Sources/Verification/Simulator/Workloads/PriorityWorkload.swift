@@ -1,4 +1,4 @@
-import RESP
+import DecreeVirtualWorld
 
 /// Workers of one node take jobs from two queues in different shards. Each job is taken once, and one of the second queue only while the
 /// first may be empty.

@@ -1,6 +1,7 @@
-import Gateway
-import RESP
-import Sharding
+import DecreeGateway
+import DecreeRESP
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Sends keys, values, commands, transactions and libraries near their limits, which the run has scaled down. A request within a limit
 /// succeeds, and a request beyond it is refused whole. `ShardLife` checks that no accepted request becomes an entry that a message can't

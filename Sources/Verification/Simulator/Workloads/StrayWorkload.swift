@@ -1,4 +1,4 @@
-import RESP
+import DecreeRESP
 
 /// Scripts read a key of another family than the one that they name. They run across shards once the families are apart. That must
 /// not change where the node looks for the named key.

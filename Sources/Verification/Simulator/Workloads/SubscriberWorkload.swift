@@ -1,6 +1,6 @@
-import Gateway
-import Paxos
-import RESP
+import DecreeGateway
+import DecreePaxos
+import DecreeRESP
 
 /// A client publishes ascending numbers, and each node has a subscriber. It gets the messages of one process in order, once and without a gap,
 /// until its connection ends. In the end every node counts the subscribers of all.

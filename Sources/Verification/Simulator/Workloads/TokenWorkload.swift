@@ -1,4 +1,4 @@
-import RESP
+import DecreeVirtualWorld
 
 /// Clients move a token between keys of several families, by commands that read in one shard what they write in another. Every atomic read
 /// finds it exactly once, although all other keys are absent.

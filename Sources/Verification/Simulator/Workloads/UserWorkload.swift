@@ -1,4 +1,5 @@
-import Paxos
+import DecreePaxos
+import DecreeVirtualWorld
 
 /// A user has rights to some keys. It reaches no other key in any way, and gets nothing from a key whose right it has lost while it waited.
 final class UserWorkload: NodeWorkload {

@@ -1,8 +1,9 @@
-import Gateway
-import RESP
-import Replica
-import Rows
-import Sharding
+import DecreeGateway
+import DecreeRESP
+import DecreeReplica
+import DecreeRows
+import DecreeSharding
+import DecreeVirtualWorld
 
 /// Writes keys of every kind into every family and several databases, copies some, and never changes them. They stay readable through every
 /// node, and `SCAN` and `KEYS` list them. Each family also has a long list, so that its split takes many steps.

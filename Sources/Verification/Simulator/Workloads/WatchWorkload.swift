@@ -1,3 +1,5 @@
+import DecreeVirtualWorld
+
 /// A client watches a key, changes it over another connection, and then sends its transaction. The transaction must not happen, even if the key
 /// looks as it did before, or lies in another shard.
 final class WatchWorkload: NodeWorkload {

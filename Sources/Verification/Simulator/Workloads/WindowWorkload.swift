@@ -1,4 +1,5 @@
-import RESP
+import DecreeRESP
+import DecreeVirtualWorld
 
 /// Rate limits: short-lived counters in strings, hashes and fields. Each is written together with its TTL, so none is ever found without one.
 /// No time passes for keys within a script or a transaction.

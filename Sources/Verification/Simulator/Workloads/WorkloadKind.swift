@@ -1,4 +1,5 @@
-import Replica
+import DecreeReplica
+import DecreeVirtualWorld
 
 /// Clients of whole nodes that check their own answers. They know only what `docs/commands.md` promises.
 class NodeWorkload {

@@ -1,3 +1,5 @@
+import DecreeVirtualWorld
+
 /// A client blocks on a key right after a write has made it a string. It has to get an error, also if the shard has yet to apply that write.
 final class WrongTypeWorkload: NodeWorkload {
     override func start() {

@@ -1,4 +1,4 @@
-import SQLite
+import DecreeSQLite
 
 /// A read transaction that stays open. Meanwhile no checkpoint can restart the write-ahead log from its beginning.
 final class LongReader {

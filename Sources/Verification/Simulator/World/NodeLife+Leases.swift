@@ -1,5 +1,5 @@
-import Paxos
-import Replica
+import DecreePaxos
+import DecreeReplica
 
 /// The heartbeats that stand for all quiescent groups of a node.
 extension NodeLife {
@@ -26,7 +26,7 @@ extension NodeLife {
                     simulation.leases[ordinal].renews(at: node.id, for: receiver, askedAt: reply.sentAt.instant)
                 }
             }
-            simulation.network.send(message, from: node, to: receiver)
+            simulation.transport.send(message, from: node, to: receiver)
         }
         for number in output.wake {
             simulation.count("quiescent group woken")

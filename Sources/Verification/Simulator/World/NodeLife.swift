@@ -1,10 +1,11 @@
-import FaultVFS
-import Node
-import Paxos
-import Replica
-import Routing
-import Sharding
-import Storage
+import DecreeFaultVFS
+import DecreeNode
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeSharding
+import DecreeStorage
+import DecreeVirtualWorld
 
 /// One process of a node, from its start to its end: its event loop, which can be paused, its files and its shards.
 final class NodeLife {
@@ -91,8 +92,8 @@ final class NodeLife {
         return ShardHost.opensAtStart(group, of: map, at: node.id, isOnDisk: !files.isEmpty)
     }
 
-    var groupSettings: Paxos.Settings {
-        var settings: Paxos.Settings = simulation.limits.group
+    var groupSettings: DecreePaxos.Settings {
+        var settings: DecreePaxos.Settings = simulation.limits.group
         settings.supportedLevel = node.supportedLevel
         return settings
     }

@@ -1,7 +1,8 @@
-import Commands
-import Replica
-import Rows
-import ShardState
+import DecreeCommands
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeVirtualWorld
 
 /// Carries out one kind of procedure, without Lua: it adds one to a number.
 extension ShardLife: ProcedurePort {

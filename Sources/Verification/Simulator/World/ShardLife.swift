@@ -1,13 +1,15 @@
-import Commands
-import FaultVFS
-import Node
-import Paxos
-import Replica
-import Routing
-import Rows
-import ShardState
-import Sharding
-import Storage
+import DecreeCheckers
+import DecreeCommands
+import DecreeFaultVFS
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
+import DecreeStorage
+import DecreeVirtualWorld
 
 /// One shard in one process of a node: its server, timers, ports and two files.
 final class ShardLife {
@@ -202,7 +204,7 @@ final class ShardLife {
         if life.host == nil, simulation.votes[ordinal].configurations.isEmpty, !simulation.cluster.nodes(of: description).contains(node.id)
         {
             if case .introduction(let message) = envelope.message, message.wantsAnswer {
-                simulation.network.send(.noReplica, shard: description.id, from: node, to: envelope.from.node)
+                simulation.transport.send(.noReplica, shard: description.id, from: node, to: envelope.from.node)
             }
             return
         }
@@ -324,14 +326,14 @@ extension ShardLife: NetworkPort {
         }
         if let openServer { check(simulation.horizonProblem(envelope.message, of: openServer, shard: ordinal)) }
         check(node.acceptors[ordinal].sends(envelope.message, &simulation.votes[ordinal]))
-        simulation.network.send(envelope, shard: shard, from: node)
+        simulation.transport.send(envelope, shard: shard, from: node)
         simulation.faults?.sent(envelope.message, by: node, shard: ordinal)
     }
 
     func send(_ message: ServiceMessage, to receiver: NodeID, shard: ShardID) {
         if isWitness, message.needsRows { simulation.fail("witnesses: \(label) has no rows, and sends \(message)") }
         check(simulation.sizeProblem(message, to: receiver, shard: ordinal))
-        simulation.network.send(message, shard: shard, from: node, to: receiver)
+        simulation.transport.send(message, shard: shard, from: node, to: receiver)
         simulation.faults?.sent(message, by: node)
     }
 }

@@ -1,8 +1,9 @@
-import Gateway
+import DecreeGateway
+import DecreePaxos
+import DecreeReplica
+import DecreeTransport
+import DecreeVirtualWorld
 import NIOCore
-import Paxos
-import Replica
-import Transport
 
 /// What each node's transport knows about its links. Probes go in each direction, by datagram and by stream, and `LinkHealth` judges them
 /// as in production.
@@ -41,7 +42,7 @@ final class SimulatedLinks {
         for peer in peers where peer.activeLife != nil { probe(from: node, to: peer) }
         let nodes = peers.filter { health[link(node, $0)]?.hasStreams(at: now, within: Self.limits.reachableFor) ?? false }.map(\.id)
         // Each probe has a hello. A link with few messages would otherwise stay at the first version for many seconds.
-        for peer in peers where nodes.contains(peer.id) { simulation.network.sayHello(node, peer, perMille: 1000) }
+        for peer in peers where nodes.contains(peer.id) { simulation.transport.sayHello(node, peer, perMille: 1000) }
         guard told[node.id]?.life != life.number || told[node.id]?.nodes ?? [] != nodes else { return }
         told[node.id] = (life.number, nodes)
         simulation.note("\(node.id) has streams with \(nodes)")

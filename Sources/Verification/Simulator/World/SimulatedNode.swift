@@ -1,9 +1,10 @@
-import FaultVFS
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeSharding
+import DecreeStorage
+import DecreeVirtualWorld
+import DecreeWire
 import NIOCore
-import Paxos
-import Sharding
-import Storage
-import Wire
 
 /// A machine. Its clock, its disk and the record of what its replicas have made durable outlive each process.
 final class SimulatedNode {

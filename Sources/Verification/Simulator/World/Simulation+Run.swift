@@ -1,8 +1,10 @@
-import FaultVFS
-import Paxos
-import Replica
-import Sharding
-import Storage
+import DecreeCheckers
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
+import DecreeStorage
+import DecreeVirtualWorld
 
 extension Simulation {
     /// Runs a cluster under load and faults, and then for a while without faults.
@@ -106,7 +108,7 @@ extension Simulation {
     var isJudgedUnderLoad: Bool {
         if let scenario = options.scenario { return scenario.isJudgedUnderLoad }
         return options.draws(.judgement, perMille: 300) && limits.storage.logBytesMax > 1 << 20
-            && (limits.shard.proposalsMax > 8 || !network.isWide)
+            && (limits.shard.proposalsMax > 8 || !transport.isWide)
     }
 
     /// Waits until every replica has caught up with what is chosen by now. That may take long: a replica may have to request a snapshot

@@ -1,8 +1,10 @@
-import FaultVFS
-import Paxos
-import Replica
-import Sharding
-import Storage
+import DecreeCheckers
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
+import DecreeStorage
+import DecreeVirtualWorld
 import Synchronization
 
 /// A whole cluster in one thread under virtual time. Cores, replicas, routers, frames, storage and SQLite are the production code; disks,
@@ -18,10 +20,9 @@ package final class Simulation {
     let loadCheck: LoadCheck
     /// For decisions that concern the whole run. Nodes, clients and strikes have their own random numbers.
     var random: SeededRandom
-    var networkRandom: SeededRandom
     var faultRandom: SeededRandom
     var releaseRandom: SeededRandom
-    var agenda = Agenda()
+    let agenda = Agenda()
     private(set) var digest = Digest()
     package private(set) var violations: [String] = []
     private var journal: [String] = []
@@ -34,7 +35,8 @@ package final class Simulation {
     private static let lineLengthMax = 240
 
     private(set) var nodes: [SimulatedNode] = []
-    let network: SimulatedNetwork
+    let network: VirtualNetwork
+    let transport: SimulatedTransport
     /// Nil until the nodes exist.
     private(set) var links: SimulatedLinks?
     var faults: FaultSchedule?
@@ -82,7 +84,6 @@ package final class Simulation {
         self.options = options
         self.observe = observe
         random = SeededRandom(seed: options.seed, .play)
-        networkRandom = SeededRandom(seed: options.seed, .network)
         faultRandom = SeededRandom(seed: options.seed, .faults)
         var releaseRandom = SeededRandom(seed: options.seed, .releases)
         formerLevel = options.formerLevel(&releaseRandom)
@@ -92,11 +93,12 @@ package final class Simulation {
         chosen = cluster.shards.map { _ in ChosenLog() }
         tableHashes = cluster.shards.map { _ in TableHashCheck() }
         var speedRandom = SeededRandom(seed: options.seed, .speeds)
-        let speeds = LinkSpeeds(nodes: cluster.nodes.map(\.id), &speedRandom)
-        network = SimulatedNetwork(profile: options.profile, nodes: cluster.nodes.map(\.id), speeds: speeds, &networkRandom)
+        network = VirtualNetwork(nodes: cluster.nodes.map(\.id), agenda: agenda, random: SeededRandom(seed: options.seed, .network))
+        network.speeds = LinkSpeeds(nodes: network.nodes, &speedRandom)
+        transport = SimulatedTransport(network, profile: options.profile)
         var limits =
             options.scenario?.limits
-            ?? (options.omissions.smallLimits ? SimulationLimits() : SimulationLimits(seed: options.seed, isWide: network.isWide))
+            ?? (options.omissions.smallLimits ? SimulationLimits() : SimulationLimits(seed: options.seed, isWide: transport.isWide))
         // With a small α, a new configuration governs before the run ends.
         if options.hasAbsence || options.changesMembers || cluster.settings.replacement == .automatic { limits.group.alpha = 16 }
         if options.hasLulls {
@@ -105,13 +107,13 @@ package final class Simulation {
         }
         // Beyond this limit, a full replica and a witness need not be able to serve.
         if options.hasWitnesses { limits.storage.logBytesMax = SimulationLimits().storage.logBytesMax }
-        if let plan { limits.fit(plan, seed: options.seed, isWide: network.isWide) }
+        if let plan { limits.fit(plan, seed: options.seed, isWide: transport.isWide) }
         self.limits = limits
         loadCheck = LoadCheck(limits)
         let alpha = limits.group.alpha
         votes = cluster.shards.map { _ in Votes(alpha: alpha) }
         name = "simulation\(Self.count.wrappingAdd(1, ordering: .relaxed).newValue)"
-        network.simulation = self
+        transport.simulation = self
         nodes = cluster.nodes.map { SimulatedNode($0, simulation: self) }
         if let planned = options.planned { nodes[planned.node - 1].diskFaults.plan(planned.kind.fault, atCall: planned.call) }
         if let number = options.recordsCallsOfNode { nodes[number - 1].diskFaults.record() }
@@ -165,8 +167,8 @@ package final class Simulation {
         guard options.keepsTranscript else { return }
         // Messages may be long, and little of them is kept.
         let line = String(text().prefix(Self.lineLengthMax * 2))
-            .replacing("Paxos.", with: "").replacing("ShardState.", with: "").replacing("Replica.", with: "")
-            .replacing("Commands.", with: "").replacing("Rows.", with: "")
+            .replacing("DecreePaxos.", with: "").replacing("DecreeShardState.", with: "").replacing("DecreeReplica.", with: "")
+            .replacing("DecreeCommands.", with: "").replacing("DecreeRows.", with: "")
         journal.append("\(Double(now.nanoseconds / 1000) / 1000) ms  \(line.prefix(Self.lineLengthMax))")
         observe(.noted(journal[journal.count - 1]))
         if journal.count > Self.journalMax * 2 { journal.removeFirst(Self.journalMax) }

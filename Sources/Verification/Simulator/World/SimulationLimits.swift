@@ -1,11 +1,12 @@
-import Gateway
-import Paxos
-import Replica
-import Storage
+import DecreeGateway
+import DecreePaxos
+import DecreeReplica
+import DecreeStorage
+import DecreeVirtualWorld
 
 /// The bounds of the production code. Many seeds make them small, because their effects would otherwise be rare.
 struct SimulationLimits {
-    var group = Paxos.Settings()
+    var group = DecreePaxos.Settings()
     var shard = ShardLimits()
     var storage = StorageLimits()
     var gateway = GatewayLimits()

@@ -1,3 +1,5 @@
+import DecreeVirtualWorld
+
 /// Parts that a run omits from what its seed determines, so that less is left to examine. The rest stays the same, except where it depends
 /// on an omitted part.
 package struct SimulationOmissions: Hashable, Sendable {

@@ -1,4 +1,5 @@
-package import Paxos
+package import DecreePaxos
+import DecreeVirtualWorld
 
 /// The conditions under which a run takes place.
 package enum Profile: String, CaseIterable, Hashable, Sendable {
@@ -34,11 +35,13 @@ package struct SimulationOptions: Hashable, Sendable {
     /// Keeps a line of text for each event. This does not change the run.
     package var keepsTranscript = false
 
-    package init(seed: UInt64, profile: Profile, nodeCount: Int? = nil, shardCount: Int? = nil) {
+    package init(seed: UInt64, profile: Profile, nodeCount: Int? = nil, shardCount: Int? = nil, scenario: Scenario? = nil) {
         self.seed = seed
         self.profile = profile
         self.nodeCount = nodeCount
         self.shardCount = shardCount
+        self.scenario = scenario
+        isWholeNode = scenario?.hasWholeNodes == true
     }
 
     /// Whether the run has random faults, and neither whole nodes nor a planned or recorded disk call.

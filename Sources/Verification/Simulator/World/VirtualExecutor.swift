@@ -1,7 +1,7 @@
-import FaultVFS
-import Paxos
-import Replica
-import Storage
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeReplica
+import DecreeStorage
 import Synchronization
 
 /// Collects a store's work. The simulation takes it from here, and runs it when its virtual time has come.

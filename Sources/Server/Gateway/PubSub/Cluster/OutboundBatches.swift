@@ -1,6 +1,6 @@
+import DecreeRows
 import DequeModule
 import NIOCore
-import Rows
 
 /// The numbered batches for one peer. Each stays until the peer confirms it, or a limit drops it.
 struct OutboundBatches {

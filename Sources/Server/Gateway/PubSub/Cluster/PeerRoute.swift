@@ -1,5 +1,5 @@
+import DecreePaxos
 import NIOCore
-import Paxos
 
 /// How packets get to one peer: directly, or through a third node. Time is counted in ticks, so a node's own pause condemns no route.
 struct PeerRoute {

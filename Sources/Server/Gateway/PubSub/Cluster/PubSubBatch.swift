@@ -1,5 +1,5 @@
-import Rows
-import ShardState
+import DecreeRows
+import DecreeShardState
 
 /// What a node's clients have done in one iteration of its event loop, or a part of that.
 struct PubSubBatch {

@@ -1,8 +1,7 @@
-import Loops
+package import DecreePaxos
+import DecreeRows
+package import DecreeShardState
 import NIOCore
-package import Paxos
-import Rows
-package import ShardState
 import Synchronization
 
 /// Exchanges messages and subscriber counts with the other nodes (docs/internals/pubsub.md). Confined to the first event loop.

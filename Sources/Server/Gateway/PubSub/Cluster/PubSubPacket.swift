@@ -1,5 +1,5 @@
-import Paxos
-import Rows
+import DecreePaxos
+import DecreeRows
 
 /// A message between the Pub/Sub exchanges of two nodes. The byte form is in docs/internals/wire-messages.md, "Pub/Sub packets".
 struct PubSubPacket {

@@ -1,0 +1,67 @@
+/// A reply, independent of the protocol version in which it is written.
+package enum Reply: Hashable, Sendable {
+    case simple(String)
+    /// Begins with the error's code, as in `ERR syntax error`.
+    case error(String)
+    case integer(Int64)
+    /// A number's digits. RESP2 has a string instead.
+    case decimal(String)
+    case bulk([UInt8])
+    case text(String)
+    /// Text for people to read. RESP3 marks it as such.
+    case verbatim(String)
+    case null
+    /// In RESP2 an absent array is not the same as an absent string.
+    case nullArray
+    case array([Reply])
+    /// An array of strings and nulls. A long answer is written from its own array, without a `Reply` for each string.
+    case strings([[UInt8]?])
+    /// Keys and values, alternating. RESP2 has an array instead.
+    case map([Reply])
+    /// The same for strings.
+    case stringMap([[UInt8]?])
+    /// RESP2 has an array instead.
+    case set([Reply])
+    /// Two items for each pair. RESP3 has an array of pairs, and RESP2 a flat array.
+    case pairs([Reply])
+    /// Keys and values, alternating. RESP3 has a map, and RESP2 an array of pairs.
+    case keyed([Reply])
+    /// A message that answers no request, and the replies to `SUBSCRIBE` and its relatives. RESP2 has an array instead.
+    case push([Reply])
+    /// In RESP already, in the client's version.
+    case written([UInt8])
+
+    package static var ok: Reply { .simple("OK") }
+
+    package static func string(_ bytes: [UInt8]?) -> Reply { bytes.map(Reply.bulk) ?? .null }
+    package static func number(_ value: Int64?) -> Reply { value.map(Reply.integer) ?? .null }
+
+    /// The text of a simple string or a bulk string that `ReplyReader` has read.
+    package var text: String? {
+        switch self {
+        case .simple(let text): text
+        case .bulk(let bytes): String(decoding: bytes, as: UTF8.self)
+        default: nil
+        }
+    }
+
+    /// Empty unless the reply is an `array`.
+    package var items: [Reply] { if case .array(let items) = self { items } else { [] } }
+
+    /// Its approximate size in memory.
+    package var byteCount: Int {
+        switch self {
+        case .simple(let text), .error(let text), .text(let text), .verbatim(let text), .decimal(let text): text.utf8.count + 16
+        case .bulk(let bytes), .written(let bytes): bytes.count + 16
+        case .strings(let strings), .stringMap(let strings): strings.reduce(16) { $0 + ($1?.count ?? 0) + 16 }
+        case .integer, .null, .nullArray: 16
+        case .array(let items), .map(let items), .set(let items), .pairs(let items), .keyed(let items), .push(let items):
+            items.reduce(16) { $0 + $1.byteCount }
+        }
+    }
+}
+
+package enum ProtocolVersion: Int64, Sendable {
+    case resp2 = 2
+    case resp3 = 3
+}

@@ -1,0 +1,148 @@
+import DecreeEncryption
+import DecreeGateway
+import DecreeInvariants
+import DecreeLoops
+import DecreePaxos
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeSharding
+import DecreeStatus
+import DecreeStorage
+import DecreeTransport
+import Glibc
+
+/// Composes a node's status from what its parts on all event loops report. Confined to one of them.
+final class StatusSource: NodeDescriber {
+    private struct ShardState {
+        let id: ShardID
+        /// Nil without a replica.
+        let report: ShardReport?
+        let remoteLeader: NodeID?
+        let load: ShardLoad
+    }
+
+    private struct LoopState {
+        let shards: [ShardState]
+        let peers: [PeerStatus]
+        let transport: TransportCounters?
+
+        init(_ own: NodeShards) {
+            shards = own.owners.indices.filter(own.owns).map {
+                ShardState(
+                    id: own.groups.all[$0].id, report: own.server($0)?.report, remoteLeader: own.remote($0)?.leader, load: own.load($0))
+            }
+            peers = own.transport?.status() ?? []
+            transport = own.transport?.counters
+        }
+    }
+
+    var map = StatusDocument.Map()
+    private let parts: NodeParts
+    private let shards: NodeShards
+    private let startedAt = WallClock.microseconds()
+
+    init(_ parts: NodeParts, shards: NodeShards) {
+        self.parts = parts
+        self.shards = shards
+    }
+
+    private var cluster: ClusterDescription { shards.groups.cluster }
+
+    func statusJSON(completion: @escaping (String) -> Void) {
+        parts.disk.refresh()
+        gather { document, _ in completion(JSONText.of(document)) }
+    }
+
+    func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {
+        parts.disk.refresh()
+        gather { [self] document, _ in completion(Self.sections(document) + nodeSections(document)) }
+    }
+
+    func resetStatistics() { parts.storage.expiredTotals.reset() }
+
+    /// The ledgers stand for Redis's append-only file.
+    private func nodeSections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {
+        let expired: ExpiredCounts = parts.storage.expiredTotals.counts
+        let ledgerBytes: UInt64 = parts.disk.sizes.replicas.values.reduce(0) { $0 + $1.ledger + $1.ledgerLog }
+        let canWrite: Bool = document.shards.allSatisfy { $0.hasRoom != false && $0.stall == nil }
+        return [
+            ("Server", [("run_id", parts.facts.runID)]),
+            ("Persistence", [("aof_last_write_status", canWrite ? "ok" : "err"), ("aof_current_size", String(ledgerBytes))]),
+            ("Stats", [("expired_keys", String(expired.keys)), ("expired_fields", String(expired.fields))]),
+            // Redis's name for the same number.
+            ("Stats", [("expired_subkeys", String(expired.fields))]),
+        ]
+    }
+
+    private static func sections(_ document: StatusDocument) -> [(section: String, fields: [(String, String)])] {
+        // Every node takes writes.
+        var replication = [("role", "master"), ("connected_slaves", "0"), ("repl_backlog_active", "0")]
+        // Lettuce reads from no replica whose offset is 0. A node without shards passes reads on.
+        let offset: UInt64 = max(document.shards.reduce(0) { $0 + $1.appliedUpTo }, 1)
+        replication.append(("master_repl_offset", String(offset)))
+        replication += [("cluster", document.cluster), ("node", document.node), ("datacenter", document.datacenter)]
+        for shard in document.shards {
+            let fields: [String] = [
+                "keys=\(shard.keys)", "role=\(shard.role)", "leader=\(shard.leader ?? "")",
+                "ballot=\(shard.promised.round).\(shard.promised.node)", "chosen=\(shard.chosenUpTo)", "applied=\(shard.appliedUpTo)",
+                "compacted=\(shard.compactedUpTo ?? 0)", "room=\(shard.hasRoom == false ? "no" : "yes")",
+                "level=\(shard.featureLevel ?? 1)", "reads=\(shard.reads ?? "")",
+                "read_lease=\(shard.holdsReadLease == true ? "yes" : "no")",
+            ]
+            replication.append((shard.name, fields.joined(separator: ",")))
+        }
+        for peer in document.peers { replication.append(("peer_\(peer.node)", peer.path)) }
+        let forwarded: Int = document.shards.compactMap(\.forwardedReadCount).reduce(0, +)
+        return ProcessUsage.sections + [("Replication", replication), ("Stats", [("forwarded_reads", String(forwarded))])]
+    }
+
+    /// What `/metrics` and the page need besides the status.
+    func report(of gateway: Gateway, completion: @escaping (NodeReport) -> Void) {
+        gather { document, loads in gateway.report { completion(NodeReport(status: document, loads: loads, gateway: $0)) } }
+    }
+
+    private func gather(completion: @escaping (StatusDocument, [ShardLoad]) -> Void) {
+        shards.gather {
+            LoopState($0)
+        } completion: { [self] loops in
+            let first = loops[LoopPlacement.first]
+            guard let counters = first.transport else { return invariant(false, "the first loop has the transport") }
+            let states = Dictionary(uniqueKeysWithValues: loops.flatMap(\.shards).map { ($0.id, $0) })
+            completion(document(states, first.peers, counters), cluster.shards.map { states[$0.id]?.load ?? ShardLoad.none })
+        }
+    }
+
+    private func document(_ states: [ShardID: ShardState], _ peers: [PeerStatus], _ counters: TransportCounters) -> StatusDocument {
+        let sizes = parts.disk.sizes.replicas
+        var document = StatusComposer(cluster).document(of: parts.node, map: map, peers: peers, counters) { shard in
+            // Another loop may not know a new shard yet.
+            StatusComposer.Group(
+                report: states[shard.id]?.report, remoteLeader: states[shard.id]?.remoteLeader, fileBytes: sizes[shard.name]?.total)
+        }
+        for (index, shard) in cluster.shards.enumerated() where document.shards[index].hasReplica {
+            guard let files = parts.storage.replica(ofShard: shards.groups.ordinal(shard.id)) else { continue }
+            document.shards[index].stall = files.ledger.stall?.cause ?? files.table.stall?.cause
+            guard document.shards[index].hasKeys else { continue }
+            document.shards[index].keyCount = files.table.keyCount
+            document.shards[index].tableBytes = sizes[shard.name].map { $0.table + $0.tableLog }
+        }
+        document.backupAgeSeconds = parts.facts.backupTime.map {
+            max(0, Int64(WallClock.microseconds() / 1000) - Int64(clamping: $0)) / 1000
+        }
+        document.certificate = parts.encryption.map { StatusDocument.Certificate($0.expiry) }
+        document.processID = getpid()
+        document.clockMilliseconds = WallClock.microseconds() / 1000
+        document.uptimeSeconds = Int64((WallClock.microseconds() &- startedAt) / 1_000_000)
+        document.clients = shards.gateway?.connectedClients ?? 0
+        return document
+    }
+}
+
+/// A snapshot of a node's state. The node's event loops collect it, and the monitoring thread formats it.
+struct NodeReport: Sendable {
+    let status: StatusDocument
+    /// In the order of `status.shards`.
+    let loads: [ShardLoad]
+    let gateway: GatewayReport
+}

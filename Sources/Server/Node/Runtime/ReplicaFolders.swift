@@ -1,0 +1,82 @@
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeSharding
+import DecreeStorage
+import Foundation
+
+/// Deletes the directories of replicas that their groups do without, and sets aside those that can't be used. The node holds its lock.
+struct ReplicaFolders: Sendable {
+    let directory: String
+    private let files: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+
+    /// Marks a directory that is being deleted. It can't clash with a shard's name, which never has a dot.
+    private static let removedSuffix = ".removed"
+    /// A failing disk would otherwise fill up with the copies of one shard.
+    private static let setAsideMax = 3
+
+    init(in directory: String) { self.directory = directory }
+
+    var held: HeldReplicas { HeldReplicas(in: directory) }
+
+    func path(of shard: ShardDescription) -> String { "\(directory)/\(shard.folder)" }
+
+    /// The shards whose replicas the node has lost with their directories. Throws if no other node has one of them.
+    func lost(of cluster: ClusterDescription, at node: NodeDescription) throws(StorageError) -> [String] {
+        let names = Set(held.lost(by: node.name))
+        let lost = cluster.shards.filter { names.contains($0.name) && cluster.nodes(of: $0).contains(node.id) }
+        guard let only = lost.first(where: { cluster.nodes(of: $0).count == 1 }) else { return lost.map(\.name) }
+        throw StorageError(.damaged, held.problem(only.name, in: cluster))
+    }
+
+    // MARK: Deleting
+
+    func delete(_ shard: ShardDescription) throws(StorageError) {
+        try held.remove(shard.name)
+        guard ReplicaPaths.isReplica(path(of: shard)) else { return }
+        // A crash may interrupt the deletion. The rename keeps a later start from opening the remains as a replica.
+        try files.rename(path(of: shard), to: "\(directory)/\(shard.name)\(Self.removedSuffix)")
+        try files.syncDirectory(directory)
+        finishDeletions()
+    }
+
+    func finishDeletions() {
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
+        for name in names where name.hasSuffix(Self.removedSuffix) { try? FileManager.default.removeItem(atPath: "\(directory)/\(name)") }
+    }
+
+    // MARK: Setting aside
+
+    /// Whether an empty replica may take the place of this damaged one. The map needs no peer, since it begins again from the node's copy.
+    func setsAside(damaged shard: ShardDescription, of cluster: ClusterDescription) -> Bool {
+        guard shard.isMap || cluster.nodes(of: shard).count > 1, canSetAside(shard) else { return false }
+        return cluster.settings.replacement == .automatic || (try? ReplicaDirectory.hasLostLedger(path(of: shard), files)) == true
+    }
+
+    /// A directory on a volume of its own stays, or the next replica would be on another disk.
+    func canSetAside(_ shard: ShardDescription) -> Bool {
+        let count = ReplicaPaths.setAside(in: directory).count { ReplicaPaths.isReplica("\($0)/\(shard.folder)") }
+        return count < Self.setAsideMax && files.fileNumber(of: path(of: shard))?.device == files.fileNumber(of: directory)?.device
+    }
+
+    /// Returns where the closed replica is now.
+    func setAside(_ shard: ShardDescription) throws(StorageError) -> String {
+        // The successor of a replica that has never had an entry may still take part in the bootstrap.
+        if !shard.isMap, try ReplicaSalvage(directory: path(of: shard)).lastSlot > .none { try held.add([shard.name]) }
+        let root = "\(directory)/\(ReplicaPaths.setAsidePrefix)\(WallClock.microseconds() / 1000)"
+        let moved = "\(root)/\(shard.folder)"
+        let parents = [moved, path(of: shard)].map { ($0 as NSString).deletingLastPathComponent }
+        for folder in [root, parents[0]] { try files.makeDirectory(folder) }
+        try files.rename(path(of: shard), to: moved)
+        for folder in parents { try files.syncDirectory(folder) }
+        return moved
+    }
+
+    /// A start reads little, and may not meet the damage that has ended the process.
+    func markDamaged(_ shard: ShardDescription) { try? files.write([], to: damageMark(shard), at: 0) }
+
+    func isMarkedDamaged(_ shard: ShardDescription) -> Bool { FileManager.default.fileExists(atPath: damageMark(shard)) }
+
+    func unmarkDamaged(_ shard: ShardDescription) { try? files.delete(damageMark(shard)) }
+
+    private func damageMark(_ shard: ShardDescription) -> String { path(of: shard) + "/DAMAGED" }
+}

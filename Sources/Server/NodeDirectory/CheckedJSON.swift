@@ -1,0 +1,31 @@
+import DecreePaxos
+
+/// A JSON object whose first field is a checksum of the text behind it. Line ends do not count. A text without that field passes, since
+/// releases before 0.5.0 write none.
+package enum CheckedJSON {
+    /// The beginnings of an object on many lines, and on one.
+    private static let openings = ["{\n  \"checksum\" : \"", "{\"checksum\":\""]
+
+    /// `object` has at least one field.
+    package static func adding(to object: String) -> String {
+        let rest = "\"," + object.dropFirst()
+        return openings[object.hasPrefix("{\n") ? 0 : 1] + checksum(withoutLineEnds(rest.utf8)) + rest
+    }
+
+    package static func isSound(_ text: some Sequence<UInt8>) -> Bool {
+        let bytes = withoutLineEnds(text)
+        guard let opening = openings.map({ withoutLineEnds($0.utf8) }).first(where: { bytes.starts(with: $0) }) else { return true }
+        let rest = bytes.dropFirst(opening.count)
+        return rest.starts(with: checksum(Array(rest.dropFirst(16))).utf8)
+    }
+
+    private static func withoutLineEnds(_ text: some Sequence<UInt8>) -> [UInt8] {
+        text.filter { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
+    }
+
+    private static func checksum(_ bytes: [UInt8]) -> String {
+        var stream = ChecksumStream()
+        stream.add(bytes)
+        return hexadecimal(stream.checksum)
+    }
+}

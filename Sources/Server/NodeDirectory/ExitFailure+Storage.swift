@@ -1,0 +1,12 @@
+package import DecreeClusterFile
+package import DecreeStorage
+
+extension ExitFailure {
+    package init(_ error: StorageError) {
+        switch error.kind {
+        case .foreign: self = .configuration(error.description)
+        case .inUse, .busy: self = .unavailable(error.description)
+        case .newerVersion, .damaged, .full, .inputOutput, .other: self = .inputOutput(error.description)
+        }
+    }
+}

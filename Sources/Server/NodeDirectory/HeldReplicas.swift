@@ -1,0 +1,60 @@
+import DecreeClusterFile
+package import DecreeSharding
+package import DecreeStorage
+import Foundation
+
+/// The folder `DIR/cluster.map/held`. It has an empty file for each shard whose replica here has been a member of its group. So a replica
+/// that has lost its whole directory is not taken for a new one.
+package struct HeldReplicas: Sendable {
+    private let directory: String
+    private let files: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+
+    private var parent: String { "\(directory)/\(ClusterDescription.mapName)" }
+    private var folder: String { parent + "/held" }
+
+    package init(in directory: String) { self.directory = directory }
+
+    package func contains(_ shard: String) -> Bool { FileManager.default.fileExists(atPath: "\(folder)/\(shard)") }
+
+    /// The held shards that have no replica, ascending. A directory from before release 0.5.0 has only its copy of the map to tell.
+    package func lost(by nodeName: String?) -> [String] {
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? placedShards(at: nodeName)
+        return names.filter { !$0.contains(".") && !ReplicaPaths.isReplica("\(directory)/\($0)") }.sorted()
+    }
+
+    /// Durable on return.
+    package func add(_ shards: [String]) throws(StorageError) {
+        if !FileManager.default.fileExists(atPath: folder) {
+            for path in [parent, folder] { try files.makeDirectory(path) }
+        }
+        let new = shards.filter { !contains($0) }
+        for shard in new { try files.write([], to: "\(folder)/\(shard)", at: 0) }
+        if !new.isEmpty { try files.syncDirectory(folder) }
+    }
+
+    /// Durable on return.
+    package func remove(_ shard: String) throws(StorageError) {
+        guard contains(shard) else { return }
+        try files.delete("\(folder)/\(shard)")
+        try files.syncDirectory(folder)
+    }
+
+    /// Says that a shard's directory is gone, and what to do.
+    package func problem(_ name: String, in cluster: ClusterDescription?) -> String {
+        let cause = "\(directory)/\(name) is missing or empty, and has held a replica: mount it, or put it back. If it is lost, "
+        guard let cluster, let shard = cluster.shards.first(where: { $0.name == name }), cluster.nodes(of: shard).count == 1 else {
+            return cause + "start the node, and run decree replace --endpoint HOST:PORT --node NAME"
+        }
+        // An empty replica would not know which keys the shard has given away, or got.
+        let hasMovedKeys = cluster.history.stretches.contains { $0.holders.count > 1 && $0.holders.contains(shard.id) }
+        return cause + StorageError.rescueAdvice
+            + (hasMovedKeys ? "" : ". To begin the shard again without its keys, delete \(folder)/\(name)")
+    }
+
+    private func placedShards(at nodeName: String?) -> [String] {
+        guard let map = (try? MapCopy.read(directory))?.map, map.change == nil, let cluster = try? map.rows.cluster(source: "the map"),
+            let node = nodeName.flatMap(cluster.node(named:))
+        else { return [] }
+        return cluster.shards.filter { cluster.nodes(of: $0).contains(node.id) }.map(\.name)
+    }
+}

@@ -1,0 +1,138 @@
+package import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+package import DecreeSharding
+package import DecreeStorage
+
+/// Compares a cluster file's ranges with the shards' stored keys, so that no file hides an acknowledged key (docs/internals/moving-keys.md, "A shard's range").
+package struct RangeCheck {
+    private let cluster: ClusterDescription
+    /// The shards that belong on this node. The value is nil for a shard without files.
+    private let shards: [ShardID: StoredKeys?]
+    private let stretches: [ShardHistory.Stretch]
+
+    package init(_ cluster: ClusterDescription, shards: [ShardID: StoredKeys?]) {
+        self.cluster = cluster
+        self.shards = shards
+        stretches = cluster.history.stretches
+    }
+
+    /// Throws if the file does not fit. Returns warnings for keys that an earlier release has hidden already, where no other file would show all keys.
+    package func run() throws(StorageError) -> [String] {
+        var warnings: [String] = []
+        for shard in cluster.shards {
+            guard let stored = shards[shard.id] ?? nil else { continue }
+            if let text = contradiction(of: shard, stored.transfers) { throw StorageError(.foreign, text) }
+            let isAwaiting = shard.source != nil && stored.transfers.incoming == nil
+            if let text = try isAwaiting ? keyBeforeSplit(of: shard, stored) : keyOutOfRange(of: shard, stored) { warnings.append(text) }
+        }
+        return warnings
+    }
+
+    /// For a new cluster. A node of a running one may have an older map, and learns of the other shards later.
+    package func requireAllReceivers() throws(StorageError) {
+        for shard in cluster.shards {
+            guard let keys = (shards[shard.id] ?? nil)?.transfers.handedOverPart(of: shard) else { continue }
+            let text = KeyRange.text(from: keys.lower, to: keys.upper)
+            throw StorageError(.foreign, "\(shard.name) has given the keys '\(text)' to another shard: restore the backup of all shards")
+        }
+    }
+
+    private func contradiction(of shard: ShardDescription, _ transfers: KeyTransfers) -> String? {
+        if let text = contradiction(ofMerge: shard, transfers) { return text }
+        for transfer in transfers.all where transfer.hasLeft && transfer.link != transfers.merge?.link {
+            if let receiver = cluster.removedShards.first(where: { $0.isCalledOff && $0.id.rawValue == transfer.receiver }) {
+                return "\(receiver.name) has got keys from \(shard.name), so its split can't be called off: write both lines as they were"
+            }
+            guard let receiver = cluster.shards.first(where: { $0.id.rawValue == transfer.receiver }) else { continue }
+            if !hasOwned(transfer.keys, shard, transfers) {
+                let isOpenForIt = (shards[receiver.id] ?? nil)?.transfers.incoming?.attempt == transfer.attempt
+                guard receiver.source == shard.id || isOpenForIt else { continue }
+                return
+                    "release 0.2.0 has split \(receiver.name) off \(shard.name), which did not have its keys: see \"Splits out of order\" in docs/upgrading.md"
+            }
+            if let source = receiver.source, source != shard.id {
+                return
+                    "\(receiver.name) has got its keys from \(shard.name), and the cluster file names another shard: write from: \(shard.name)"
+            }
+            if cluster.history.firstKey(of: receiver) != transfer.keys.lower { return otherRange(of: receiver, than: transfer.keys) }
+        }
+        guard let own = transfers.incoming else { return nil }
+        let firstKey: [UInt8] = cluster.history.firstKey(of: shard)
+        switch (own.isFirstRange, own.stage >= .handedOver) {
+        case (true, true) where shard.source != nil:
+            return
+                "\(shard.name) has had its keys from its beginning, and can't get them from another shard: remove its from: in the cluster file"
+        case (false, false) where shard.source == nil:
+            return "\(shard.name) is getting its keys from another shard, and the cluster file does not say so: put its from: back"
+        case (false, true) where own.keys.lower != firstKey || !own.keys.contains(KeyBounds(lower: firstKey, upper: shard.keys.upper)):
+            return otherRange(of: shard, than: own.keys)
+        default: return nil
+        }
+    }
+
+    /// A file that says nothing of a merge may be older than it.
+    private func contradiction(ofMerge shard: ShardDescription, _ transfers: KeyTransfers) -> String? {
+        guard let merge = transfers.merge, merge.hasLeft, let target = shard.target else { return nil }
+        guard merge.link != .mergeInto(target.rawValue) || merge.keys != KeyBounds(shard.keys) else { return nil }
+        return "\(shard.name) has been merged with other keys or into another shard than the cluster file says: write its former line again"
+    }
+
+    private func hasOwned(_ keys: KeyBounds, _ shard: ShardDescription, _ transfers: KeyTransfers) -> Bool {
+        guard let own = transfers.incoming else { return shard.source == nil }
+        // A first range may have been narrowed since.
+        return own.stage >= .handedOver && (own.isFirstRange || transfers.hasReceived(keys))
+    }
+
+    private func otherRange(of shard: ShardDescription, than keys: KeyBounds) -> String {
+        let text = KeyRange.text(from: keys.lower, to: keys.upper)
+        return
+            "a split has given \(shard.name) the keys '\(text)', and the cluster file says '\(shard.keys.text)': write its former range again"
+    }
+
+    private func keyOutOfRange(of shard: ShardDescription, _ stored: StoredKeys) throws(StorageError) -> String? {
+        var hidden = stored.transfers.servedRanges
+        for stretch in stretches where stretch.holders.contains(shard.id) {
+            hidden = hidden.flatMap { $0.subtracting(KeyBounds(stretch.keys)) }
+        }
+        var found = try stored.key(in: hidden)
+        if found == nil { found = try stored.loggedKey(in: hidden) }
+        guard let key = found else { return nil }
+        let owner = cluster.ordinal(owning: key).map { cluster.shards[$0] }
+        let fact =
+            "\(shard.name) has the key \(KeyText.quoted(Database.name(of: key))), which the cluster file gives to \(owner?.name ?? "no shard")"
+        if stored.transfers.incoming == nil, try mayShareKeys(shard, stored, with: owner, in: hidden) {
+            return "\(fact): clients do not find it"
+        }
+        let split = owner.map { ", or write from: \(shard.name) for \($0.name)" } ?? ""
+        throw StorageError(.foreign, "\(fact): give \(shard.name) its former range again\(split)")
+    }
+
+    private func keyBeforeSplit(of shard: ShardDescription, _ stored: StoredKeys) throws(StorageError) -> String? {
+        guard let key = try stored.key(in: [.all]) else { return nil }
+        let fact =
+            "\(shard.name) has keys of its own, such as \(KeyText.quoted(Database.name(of: key))), so it can't get any from another shard"
+        guard try hasNoKeys(shard.source, in: [KeyBounds(shard.keys)]) else {
+            return "\(fact), and clients do not find them: see \"Splitting a shard\" in docs/running.md"
+        }
+        throw StorageError(.foreign, "\(fact): remove its from: in the cluster file")
+    }
+
+    /// Whether no boundary between the two would show all their keys, as far as this node can tell.
+    private func mayShareKeys(
+        _ shard: ShardDescription, _ stored: StoredKeys, with owner: ShardDescription?, in ranges: [KeyBounds]
+    ) throws(StorageError) -> Bool {
+        guard let owner, let files = shards[owner.id] else { return true }
+        guard let other = files, try other.key(in: ranges) != nil else { return false }
+        let (lower, upper) = shard.keys.lower.precedes(owner.keys.lower) ? (stored, other) : (other, stored)
+        guard let first = try upper.key(in: [.all]) else { return false }
+        return try lower.key(in: [KeyBounds(lower: first, upper: nil)]) != nil
+    }
+
+    /// False also if the shard is not here.
+    private func hasNoKeys(_ id: ShardID?, in ranges: [KeyBounds]) throws(StorageError) -> Bool {
+        guard let id, let files = shards[id] else { return false }
+        return try files?.key(in: ranges) == nil
+    }
+}

@@ -1,0 +1,311 @@
+import DecreeSharding
+
+/// What is wrong with a cluster. A cause is said once, however many shards it concerns.
+package struct ClusterDiagnosis {
+    /// What one replica or shard shows. Equal ones have the same cause.
+    private enum Symptom: Hashable {
+        case bootstrapping(awaited: [String])
+        case lostFirstMember
+        case twoOrigins
+        case noLeader
+        case twoHistories(nodes: [[String]])
+        case noRoom
+        case hungDisks(nodes: [String])
+        case dispute(nodes: [String])
+        case olderCopy(node: Int, String)
+        case spare(node: Int)
+        case lost(node: Int)
+        case stall(node: Int, String, stopsShard: Bool)
+        case stuckTable(node: Int, stopsShard: Bool)
+        case fetching(node: Int)
+    }
+
+    private let status: ClusterStatus
+    /// In the order in which they were found.
+    private var symptoms: [Symptom] = []
+    private var shards: [Symptom: [String]] = [:]
+    /// The shards that have lost most of their voters.
+    package private(set) var withoutMajority: [String] = []
+    /// Those voters.
+    private var missing: Set<String> = []
+    /// Then nodes refuse each other, and have different maps, which needs no words of its own.
+    private var hasTwoHistories: Bool = false
+
+    private static let waitingShardsMax: Int = 3
+
+    package init(_ status: ClusterStatus) {
+        self.status = status
+        for (ordinal, name) in status.shardNames.enumerated() { examine(name, status.row(ordinal)) }
+    }
+
+    /// The most severe finding comes first. `downSince` has the time at which each unreachable node stopped answering. Without it, all nodes
+    /// that were not read count as down.
+    package func findings(downSince: [String: String]?) -> [ClusterFinding] {
+        let silent: [ClusterFinding] = status.nodes.filter { $0.status == nil }.map { finding(ofSilent: $0, downSince) }
+        return (silent + symptoms.map(finding) + others).worstFirst.causeFirst(lostMajority)
+    }
+
+    /// For `decree status`, which has lines of its own for silent nodes, tables that differ, and older copies.
+    package var findingsBesideTable: [ClusterFinding] {
+        let shown: [Symptom] = symptoms.filter {
+            switch $0 {
+            case .dispute, .olderCopy: false
+            default: true
+            }
+        }
+        return (shown.map(finding) + others).worstFirst.causeFirst(lostMajority)
+    }
+
+    private var others: [ClusterFinding] {
+        if hasTwoHistories { return [] }
+        return status.nodes.flatMap(findings) + status.findingsOfChanges(hasMajorities: withoutMajority.isEmpty) + waitingTransactions
+            + status.clockFindings + status.shortageFindings
+    }
+
+    // MARK: Shards
+
+    private mutating func examine(_ name: String, _ row: ClusterStatus) {
+        func note(_ symptom: Symptom) {
+            if shards[symptom] == nil { symptoms.append(symptom) }
+            shards[symptom, default: []].append(name)
+        }
+        let all: [(node: Int, replica: StatusDocument.Shard)] = row.nodes.enumerated().compactMap { index, node in
+            node.status?.shards.first.flatMap { $0.hasReplica ? (index, $0) : nil }
+        }
+        let histories: [[String]] = row.histories(of: name)
+        guard histories.count < 2 else {
+            hasTwoHistories = true
+            return note(.twoHistories(nodes: histories))
+        }
+        let leader: StatusDocument.Shard? = all.first { $0.replica.role == "leader" }?.replica
+        // Replicas that answer may follow a leader that does not answer here.
+        let isLed: Bool =
+            leader != nil
+            || all.contains { node, replica in
+                row.nodes[node].status?.peers.contains { $0.node == replica.leader && $0.path != "down" && !row.answers($0.node) } ?? false
+            }
+        let voters: [String] = all.map(\.replica).max { $0.configuration < $1.configuration }?.voters ?? row.newestShards.first?.nodes ?? []
+        let absent: [String] = voters.filter { !["leader", "follower"].contains(row.replica(of: name, on: $0)?.role) }
+        let hung: [String] = voters.filter { !absent.contains($0) && row.replica(of: name, on: $0)?.isDiskHung == true }
+        let isStalled: Bool = all.contains { $0.replica.stall != nil }
+        let isLost: Bool = !isLed && !absent.isEmpty && absent.count * 2 >= voters.count
+        if leader == nil, let waiting = all.first(where: { $0.replica.role == "unborn" }), !isLost || absent.count == voters.count {
+            let differs: Bool = all.contains { $0.replica.role == "unborn" && $0.replica.chosenUpTo != waiting.replica.chosenUpTo }
+            note(differs ? .twoOrigins : .bootstrapping(awaited: waiting.replica.waitingFor))
+            if all.contains(where: { $0.replica.role == "stranger" }), row.nodes.allSatisfy({ $0.status != nil }) { note(.lostFirstMember) }
+        } else if isLost {
+            withoutMajority.append(name)
+            missing.formUnion(absent)
+        } else if !hung.isEmpty, (hung.count + absent.count) * 2 >= voters.count {
+            note(.hungDisks(nodes: hung))
+        } else if !isLed, !isStalled {
+            note(.noLeader)
+        }
+        for (index, node) in row.nodes.enumerated() where node.status?.shards.first?.hasReplica == false {
+            if leader?.voters.contains(node.name) == true { note(.lost(node: index)) }
+        }
+        if leader?.hasRoom == false { note(.noRoom) }
+        if let dispute = row.dispute(in: name) { note(.dispute(nodes: dispute.tables.map(\.node))) }
+        for (node, replica) in all {
+            if let stall = replica.stall { note(.stall(node: node, stall, stopsShard: !isLed || replica.role == "leader")) }
+            if replica.isTableStuck { note(.stuckTable(node: node, stopsShard: !isLed || replica.role == "leader")) }
+            // A replacement needs a majority.
+            guard !isLost else { continue }
+            if let text = replica.olderCopy {
+                note(.olderCopy(node: node, text))
+            } else if replica.role == "stranger" {
+                note(row.isMember(row.nodes[node].name, name) ? .lost(node: node) : .spare(node: node))
+            } else if leader?.hasLostMember(on: row.nodes[node].name, to: replica) == true {
+                note(.lost(node: node))
+            } else if replica.fetching != nil, all.allSatisfy({ $0.replica.snapshotLacks == nil }) {
+                note(.fetching(node: node))
+            }
+        }
+    }
+
+    private var lostMajority: ClusterFinding? {
+        guard !withoutMajority.isEmpty else { return nil }
+        let nodes: [ClusterStatus.Answer] = status.nodes.filter { missing.contains($0.name) }
+        let down: [String] = nodes.filter { $0.status == nil }.map(\.name)
+        let empty: [String] = nodes.filter { $0.status != nil }.map(\.name)
+        let causes: [String?] = [
+            down.isEmpty ? nil : "\(NameList.text(down)) \(down.count == 1 ? "does" : "do") not answer",
+            empty.isEmpty ? nil : "\(NameList.text(empty)) \(empty.count == 1 ? "has lost its" : "have lost their") replicas",
+        ]
+        let count: Int = withoutMajority.count
+        let total: Int = status.shardNames.count
+        let effect: String =
+            count == 1
+            ? "\(withoutMajority[0]) has no leader: its commands wait"
+            : "\(count) of \(total) shards have no leader, and their commands wait: \(NameList.text(withoutMajority))"
+        let survivor: String = status.nodes.first { $0.status != nil && !missing.contains($0.name) }?.client ?? "HOST:PORT"
+        return ClusterFinding(
+            weight: .failure, text: "\(causes.compactMap(\.self).joined(separator: ", and ")), so \(effect).",
+            advice: "More than half of a shard's nodes have to run with their directories, and to reach each other. "
+                + "If they are lost for good, run decree recover --endpoint \(survivor)."
+                + (empty.isEmpty ? "" : " But replicas that were set aside may have later writes: see docs/damage.md first."))
+    }
+
+    private func finding(of symptom: Symptom) -> ClusterFinding {
+        let names: String = NameList.text(shards[symptom] ?? [])
+        let isOne: Bool = shards[symptom]?.count == 1
+        let (has, its, replica): (String, String, String) = isOne ? ("has", "its", "replica") : ("have", "their", "replicas")
+        func verb(_ word: String) -> String { isOne ? word + (word == "do" ? "es" : "s") : word }
+        func name(_ node: Int) -> String { Self.name(of: status.nodes[node]) }
+        let (weight, text, advice): (ClusterFinding.Weight, String, String) =
+            switch symptom {
+            case .bootstrapping(let awaited):
+                (
+                    .failure,
+                    "\(names) \(verb("do")) not serve yet: \(isOne ? "it waits" : "they wait") for \(awaited.joined(separator: ", ")).",
+                    "Start all nodes: a new cluster begins once they have reached each other."
+                )
+            case .lostFirstMember:
+                (
+                    .warning, "\(names) \(has) lost a replica before \(its) beginning.",
+                    "If this lasts: after a restore, restore that node again; during a split, call it off. Otherwise see docs/damage.md."
+                )
+            case .twoOrigins:
+                (
+                    .failure, "\(names) can't begin: \(its) nodes were not all restored from the same backup.",
+                    "Stop the nodes, and restore the same backup into a new directory for each. Keep the present ones until the cluster serves."
+                )
+            case .noLeader:
+                (
+                    .failure, "\(names) \(has) no leader: \(its) commands wait.",
+                    "More than half of \(its) nodes have to reach each other, and one with keys must not be too far behind the witnesses."
+                )
+            case .twoHistories(let nodes):
+                (
+                    .failure,
+                    "\(names): \(nodes.map { NameList.text($0) }.joined(separator: " on one side, and ")) on the other, are two clusters.",
+                    "One was restored, was recovered or began empty, and each may have writes that the other lacks (\(keyCounts(of: nodes))). "
+                        + "Stop the side that you give up, move its directories away, and keep them. "
+                        + "Start its nodes with --join and the client address of a node that stays, and run decree replace for each."
+                )
+            case .noRoom:
+                (
+                    .failure, "\(names) \(verb("refuse")) writes: the disk of \(its) leader has no room, and no other node can take over.",
+                    "Make room on the disks of \(its) nodes."
+                )
+            case .hungDisks(let nodes):
+                (
+                    .failure, "\(names) can't write: \(its) majority needs the hung disk of \(nodes.joined(separator: " or ")).",
+                    "More than half of \(its) nodes have to run with a disk that works."
+                )
+            case .dispute(let nodes):
+                (
+                    .warning, "\(names): the tables of \(nodes.joined(separator: " and ")) differ, and no majority has the same.",
+                    "Start the other nodes, or run decree trust --node with the name of the node whose table is right."
+                )
+            case .olderCopy(let node, let text):
+                (
+                    .warning, "\(name(node)), \(names): \(isOne ? "this" : "these") \(replica) \(verb("do")) not vote.",
+                    "What to do: \(text)."
+                )
+            case .spare(let node):
+                (
+                    .warning, "\(name(node)) has \(isOne ? "a " : "")\(replica) of \(names) that the group does without.",
+                    "Run decree apply: it makes a replica a member if the cluster file says so, and removes it otherwise."
+                )
+            case .lost(let node):
+                (
+                    .warning, "\(name(node)) has lost its \(replica) of \(names), which \(verb("do")) not vote any more.",
+                    status.replacementAdvice(for: status.nodes[node])
+                )
+            case .stall(let node, let cause, let stopsShard):
+                (
+                    stopsShard ? .failure : .warning, "\(name(node)) can't write \(names): \(cause).",
+                    "End that query, or leave its shell. The replica then goes on by itself."
+                )
+            case .stuckTable(let node, let stopsShard):
+                (
+                    stopsShard ? .failure : .warning,
+                    "\(name(node)), \(names): \(isOne ? "the table is" : "the tables are") stuck, and commands wait.",
+                    "A very large command or the disk holds it up: see CLIENT LIST, and afterwards SLOWLOG GET. If it lasts, restart that node."
+                )
+            case .fetching(let node):
+                (
+                    .passing, "\(name(node)), \(names): \(isOne ? status.cell(status.nodes[node], names)[0] : "they fetch snapshots").",
+                    "Nothing: a replica takes part once it has caught up."
+                )
+            }
+        return ClusterFinding(weight: weight, text: text, advice: advice)
+    }
+
+    private func keyCounts(of sides: [[String]]) -> String {
+        sides.map { side in
+            let replicas: [StatusDocument.Shard] = status.nodes.filter { side.contains($0.name) }.flatMap { $0.status?.shards ?? [] }
+            let counts: [String: UInt64] = Dictionary(replicas.map { ($0.name, $0.keyCount ?? 0) }, uniquingKeysWith: max)
+            return "keys on \(NameList.text(side)): \(counts.values.reduce(0, &+))"
+        }.joined(separator: "; ")
+    }
+
+    /// For the first shards whose leaders have transactions that wait for their decisions.
+    private var waitingTransactions: [ClusterFinding] {
+        let leaders: [StatusDocument.Shard] = status.nodes.flatMap { $0.status?.shards ?? [] }.filter {
+            $0.role == "leader" && $0.undecided?.first?.ageSeconds ?? 0 >= 2
+        }
+        let rest: [String] = leaders.dropFirst(Self.waitingShardsMax).map(\.name)
+        let more: ClusterFinding = ClusterFinding(
+            weight: .failure, text: "Transactions wait in \(NameList.text(rest)) too.", advice: "decree status --json lists them.")
+        return leaders.prefix(Self.waitingShardsMax).compactMap { shard in
+            guard let all = shard.undecided, let oldest = all.first else { return nil }
+            let awaited: Set<String> = Set(all.flatMap { $0.waitingFor.isEmpty ? $0.participants : $0.waitingFor }).subtracting([shard.name]
+            )
+            let names: String = awaited.sorted().joined(separator: ", ")
+            let count: Int = shard.undecidedCount ?? all.count
+            let keys: String = all.flatMap(\.keys).prefix(8).joined(separator: ", ")
+            return ClusterFinding(
+                weight: .failure,
+                text:
+                    "\(shard.name): \(count == 1 ? "a transaction waits" : "\(count) transactions wait") for \(names), for \(oldest.ageSeconds) s, with locks on \(keys).",
+                advice: "Bring \(names) back. If it is lost for good, send DECREE DECIDE \(shard.name) \(oldest.id) COMMIT, or ABORT: "
+                    + "see \"A transaction that waits\" in docs/running.md.")
+        } + (rest.isEmpty ? [] : [more])
+    }
+
+    // MARK: Nodes
+
+    private static func name(of node: ClusterStatus.Answer) -> String { "\(node.datacenter) (\(node.name))" }
+
+    private func finding(ofSilent node: ClusterStatus.Answer, _ downSince: [String: String]?) -> ClusterFinding {
+        let name: String = Self.name(of: node)
+        let reason: String = node.error ?? "no answer"
+        guard downSince == nil || downSince?[node.name] != nil else {
+            return ClusterFinding(
+                weight: .warning, text: "\(name) runs, but its page can't be read from here: \(reason).",
+                advice: "Give each node http: HOST:PORT in the cluster file, and let the nodes reach these ports.")
+        }
+        return ClusterFinding(
+            weight: .warning, text: "\(name) does not answer\(downSince?[node.name].map { " since \($0)" } ?? ""): \(reason).",
+            advice: "Start it again if it is down. If it runs, look at the network between the datacenters.")
+    }
+
+    private func findings(of node: ClusterStatus.Answer) -> [ClusterFinding] {
+        guard let document = node.status else { return [] }
+        var findings: [ClusterFinding] = document.certificate?.findings(of: node.name) ?? []
+        if document.shards.contains(where: { $0.hasRoom == false }) {
+            findings.append(
+                ClusterFinding(
+                    weight: .warning, text: "The disk of \(Self.name(of: node)) has less room than its reserve.",
+                    advice: "Make room there. Deletes are still accepted; writes go on by themselves once there is room."))
+        }
+        if let disk = ClusterFinding.slowDisk(of: Self.name(of: node), document) { findings.append(disk) }
+        for peer in document.peers where status.answers(peer.node) {
+            let way: String = status.text(peer)
+            guard way.contains(", no ") || peer.path == "down" else { continue }
+            findings.append(
+                ClusterFinding(
+                    weight: .warning, text: "Not everything passes between \(Self.name(of: node)) and its peer: \(way).",
+                    advice: peer.path == "down" && document.transport.dropped["foreignCluster", default: 0] > 0
+                        ? "They may have other shards in their files. A new node needs those of DECREE CONFIG, with its line added:, or --join."
+                        : "Open the peer port between them, for UDP and TCP, in both directions."))
+        }
+        return findings
+    }
+}
+
+extension [ClusterFinding] {
+    fileprivate func causeFirst(_ cause: ClusterFinding?) -> [ClusterFinding] { (cause.map { [$0] } ?? []) + self }
+}

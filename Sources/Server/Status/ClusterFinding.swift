@@ -1,0 +1,67 @@
+/// A condition of the cluster that an operator should know about, with advice.
+package struct ClusterFinding: Codable, Hashable, Sendable {
+    /// Ascending: the worst is the last.
+    package enum Weight: String, Codable, Hashable, Sendable, CaseIterable {
+        /// The condition resolves by itself.
+        case passing
+        /// The cluster serves, but needs an operator's action.
+        case warning
+        /// Some commands fail or wait.
+        case failure
+    }
+
+    package var weight: Weight
+    package var text: String
+    package var advice: String
+
+    package init(weight: Weight, text: String, advice: String) { (self.weight, self.text, self.advice) = (weight, text, advice) }
+}
+
+extension [ClusterFinding] {
+    package var worstFirst: [ClusterFinding] {
+        ClusterFinding.Weight.allCases.reversed().flatMap { weight in filter { $0.weight == weight } }
+    }
+}
+
+extension ClusterFinding {
+    /// A second is long, also between continents.
+    private static let slowMilliseconds = 1000.0
+
+    /// Nil unless the node's disk is slow, or hangs.
+    static func slowDisk(of node: String, _ status: StatusDocument) -> ClusterFinding? {
+        let replicas: [StatusDocument.Shard] = (status.shards + [status.map?.replica].compactMap(\.self)).filter(\.hasSlowDisk)
+        let hang: Int? = replicas.filter(\.isDiskHung).compactMap(\.unsyncedMilliseconds).max()
+        let slowness: String? = replicas.compactMap(\.slowSyncMilliseconds).max().map { "is slow: a sync takes \($0) ms" }
+        guard let state = hang.map({ "hangs: it has not completed a sync for \($0 / 1000) s" }) ?? slowness else { return nil }
+        return ClusterFinding(
+            weight: .warning, text: "The disk of \(node) \(state).",
+            advice:
+                "Look at the device of its data directory, and at what else writes there. Nodes with faster disks lead until it recovers.")
+    }
+
+    /// Nil if commands are fast enough. `traffic` is by the datacenter's name.
+    package static func slowness(_ traffic: [(datacenter: String, p99Milliseconds: Double?)]) -> ClusterFinding? {
+        let slow = traffic.filter { ($0.p99Milliseconds ?? 0) >= slowMilliseconds }
+        guard !slow.isEmpty else { return nil }
+        return ClusterFinding(
+            weight: .warning, text: "Some commands take a second or longer in \(slow.map(\.datacenter).joined(separator: ", ")).",
+            advice: "SLOWLOG GET shows which. The nodes' logs say whether leaders change or a disk is slow; the load may be too high.")
+    }
+}
+
+extension StatusDocument.Certificate {
+    private static let warnedDays: Int64 = 30
+
+    package func findings(of node: String) -> [ClusterFinding] {
+        let all: [(seconds: Int64?, name: String, advice: String)] = [
+            (expiresInSeconds, "\(node)'s certificate", "Make new ones with decree certificates, or with your own authority."),
+            (authorityExpiresInSeconds, "the certificate of \(node)'s authority", "See \"A new authority\" in docs/security.md."),
+        ]
+        return all.compactMap { seconds, name, advice in
+            guard let seconds, seconds < Self.warnedDays * 86_400 else { return nil }
+            let text: String =
+                seconds < 0 ? "has expired, so peers and clients refuse new connections" : "expires in \(seconds / 86_400) days"
+            return ClusterFinding(weight: seconds < 0 ? .failure : .warning, text: "\(name) \(text).", advice: advice)
+        }
+    }
+}

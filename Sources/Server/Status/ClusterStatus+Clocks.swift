@@ -1,0 +1,36 @@
+import DecreeShardState
+import DecreeSharding
+
+/// Finds shards whose time is ahead of the wall clocks.
+extension ClusterStatus {
+    package static let clockAdvice: String = "Check that the clocks of the nodes are right, then send DECREE RESETCLOCK to any node"
+
+    /// For each shard, by how many milliseconds its time is ahead of most of its replicas' clocks. So one wrong clock does not count.
+    private var clockLeads: [String: Int64] {
+        var leads: [String: [Int64]] = [:]
+        for replica in nodes.flatMap({ $0.status?.shards ?? [] }) {
+            if let lead = replica.clockLeadMilliseconds { leads[replica.name, default: []].append(lead) }
+        }
+        return leads.mapValues { $0.sorted()[($0.count - 1) / 2] }
+    }
+
+    var clockFindings: [ClusterFinding] {
+        let ahead: [String: Int64] = clockLeads.filter { $0.value > ClockReset.toleratedMilliseconds }
+        guard let lead = ahead.values.max() else { return [] }
+        let text: String = "The time of \(NameList.text(ahead.keys.sorted())) is \(Self.effect(ofClockLead: lead))."
+        return [ClusterFinding(weight: .warning, text: text, advice: Self.clockAdvice + ".")]
+    }
+
+    package static func effect(ofClockLead milliseconds: Int64) -> String {
+        "\(milliseconds / 1000) s ahead of the nodes' clocks: keys with EXAT or EXPIREAT expire that much too early, or are not stored"
+    }
+
+    /// Why two shards must not be merged yet. They would go on with the later time, and the other shard's keys would expire early.
+    package func clockObstacle(toMerging source: String, into target: String) -> String? {
+        let leads: [String: Int64] = clockLeads
+        let first: Int64 = max(leads[source] ?? 0, 0)
+        let second: Int64 = max(leads[target] ?? 0, 0)
+        guard abs(first - second) > ClockReset.toleratedMilliseconds else { return nil }
+        return "waits: the time of \(first > second ? source : target) is ahead, so keys would expire early. \(Self.clockAdvice)"
+    }
+}

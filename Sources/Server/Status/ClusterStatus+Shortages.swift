@@ -1,0 +1,26 @@
+import DecreeReplica
+import DecreeSharding
+
+/// Disks that have no room for a snapshot.
+extension ClusterStatus {
+    /// One clause for each node that lacks room for a snapshot of any of these shards. It names the largest need.
+    package func shortages(of shards: [String]) -> [String] {
+        let names: Set<String> = Set(shards)
+        return nodes.compactMap { node in
+            let short: [StatusDocument.Shard] = node.status?.shards.filter { $0.snapshotLacks != nil && names.contains($0.name) } ?? []
+            let lacks: [StatusDocument.Shortage] = short.compactMap(\.snapshotLacks)
+            guard let bytes = lacks.map(\.bytes).max(), let inodes = lacks.map(\.inodes).max() else { return nil }
+            return "\(node.name) needs \(DiskShortage(bytes: bytes, inodes: inodes)) on its disk to "
+                + "\(short.allSatisfy { $0.fetching != nil } ? "receive" : "make") a snapshot of \(NameList.text(short.map(\.name)))"
+        }
+    }
+
+    var shortageFindings: [ClusterFinding] {
+        let all: ClusterStatus = withMap
+        return all.shortages(of: all.shardNames).map {
+            ClusterFinding(
+                weight: .warning, text: $0 + ".",
+                advice: "Make room there. A replica that waits then catches up by itself. Run a backup that has failed again.")
+        }
+    }
+}

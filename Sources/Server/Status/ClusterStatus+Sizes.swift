@@ -1,0 +1,33 @@
+/// How much a shard, or all of them, hold.
+package struct ShardSize: Hashable, Sendable {
+    package let keyCount: UInt64
+    package let byteCount: UInt64
+
+    package var text: String {
+        let (amount, unit): (UInt64, String) =
+            byteCount < 10 << 20 ? (byteCount >> 10, "KiB") : byteCount < 10 << 30 ? (byteCount >> 20, "MiB") : (byteCount >> 30, "GiB")
+        return "\(keyCount) \(keyCount == 1 ? "key" : "keys"), \(amount) \(unit)"
+    }
+}
+
+extension ClusterStatus {
+    /// That of the replica which has applied the most. Nil before release 0.3.0.
+    package func size(of shard: String) -> ShardSize? {
+        let replicas: [StatusDocument.Shard] = nodes.compactMap { $0.status?.shards.first { $0.name == shard && $0.keyCount != nil } }
+        return replicas.max { $0.appliedUpTo < $1.appliedUpTo }.map { ShardSize(keyCount: $0.keyCount ?? 0, byteCount: $0.tableBytes ?? 0) }
+    }
+
+    /// Short lines about the whole cluster. Empty before release 0.3.0.
+    package var totals: [String] {
+        let sizes: [ShardSize] = shardNames.enumerated().compactMap { row($0).size(of: $1) }
+        guard !sizes.isEmpty else { return [] }
+        let sum: ShardSize = ShardSize(keyCount: sizes.reduce(0) { $0 &+ $1.keyCount }, byteCount: sizes.reduce(0) { $0 &+ $1.byteCount })
+        let age: String? = nodes.compactMap { $0.status?.backupAgeSeconds }.min().map { seconds in
+            seconds < 120
+                ? "\(seconds) s"
+                : seconds < 7200 ? "\(seconds / 60) min" : seconds < 172_800 ? "\(seconds / 3600) h" : "\(seconds / 86_400) days"
+        }
+        let part: String = sizes.count < shardNames.count ? " in the \(sizes.count) shards that answer" : ""
+        return [sum.text + part, age.map { "the newest backup is \($0) old" } ?? "no backup is known"]
+    }
+}

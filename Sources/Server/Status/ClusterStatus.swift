@@ -1,0 +1,114 @@
+import DecreeSharding
+import Foundation
+
+/// The status reports of all nodes, side by side.
+package struct ClusterStatus: Codable, Hashable, Sendable {
+    package struct Answer: Codable, Hashable, Sendable {
+        package var name: String
+        package var datacenter: String
+        package var client: String
+        package var status: StatusDocument?
+        /// The reason why there is no status.
+        package var error: String?
+        /// The endpoint through which the node has answered. Nil if it has answered at `client`.
+        package var via: String?
+
+        package init(name: String, datacenter: String, client: String, _ result: Result<StatusDocument, some Error>) {
+            self.name = name
+            self.datacenter = datacenter
+            self.client = client
+            switch result {
+            case .success(let status): self.status = status
+            case .failure(let error): self.error = "\(error)"
+            }
+        }
+    }
+
+    package var cluster: String
+    /// In the cluster file's order.
+    package var nodes: [Answer]
+
+    package init(cluster: String, nodes: [Answer]) {
+        self.cluster = cluster
+        self.nodes = nodes
+    }
+
+    /// As the node with the newest map has them. Within an epoch, a node's own file can have added some.
+    package var newestShards: [StatusDocument.Shard] {
+        nodes.compactMap(\.status).max { ($0.map?.epoch ?? 0, $0.shards.count) < ($1.map?.epoch ?? 0, $1.shards.count) }?.shards ?? []
+    }
+
+    package var shardNames: [String] { newestShards.map(\.name) }
+
+    package func keys(of shard: String) -> String {
+        nodes.lazy.compactMap { $0.status?.shards.first { $0.name == shard }?.keys }.first ?? ""
+    }
+
+    package func replica(of shard: String, on node: String) -> StatusDocument.Shard? {
+        nodes.first { $0.name == node }?.status?.shards.first { $0.name == shard }
+    }
+
+    package func dispute(in shard: String) -> StatusDocument.Dispute? {
+        nodes.lazy.compactMap { $0.status?.shards.first { $0.name == shard }?.dispute }.first
+    }
+
+    /// Whether the node is a member of the group according to its leader, perhaps with an earlier replica. True without a leader.
+    package func isMember(_ node: String, _ shard: String) -> Bool {
+        leader(of: shard).flatMap { replica(of: shard, on: $0) }?.members?.contains { $0.node == node } ?? true
+    }
+
+    /// Those of the newest configuration that a replica has. It needs no leader. Nil if no replica answers.
+    package func voters(of shard: String) -> [String]? {
+        nodes.compactMap { replica(of: shard, on: $0.name) }.filter(\.hasReplica).max { $0.configuration < $1.configuration }?.voters
+    }
+
+    /// If two replicas both report that they lead, the one with the higher ballot does.
+    package func leader(of shard: String) -> String? {
+        let leaders = nodes.filter { replica(of: shard, on: $0.name)?.role == "leader" }
+        return leaders.max { round($0.name, shard) < round($1.name, shard) }?.name
+    }
+
+    private func round(_ node: String, _ shard: String) -> UInt64 { replica(of: shard, on: node)?.promised.round ?? 0 }
+
+    /// The nodes whose replicas are of the same group, for each group of this name. A restore or a recovery makes another one.
+    package func histories(of shard: String) -> [[String]] {
+        let known: [(node: String, genesis: String)] = nodes.compactMap { node in
+            replica(of: shard, on: node.name)?.genesis.map { (node.name, $0) }
+        }
+        return Dictionary(grouping: known, by: \.genesis).values.map { $0.map(\.node) }.sorted { $0[0] < $1[0] }
+    }
+
+    package func answers(_ node: String) -> Bool { nodes.contains { $0.name == node && $0.status != nil } }
+
+    /// The highest slot that any replica of the shard knows to be chosen.
+    package func chosenMax(_ shard: String) -> UInt64 {
+        nodes.compactMap { $0.status?.shards.first { $0.name == shard }?.chosenUpTo }.max() ?? 0
+    }
+
+    package func replicas(of shard: String) -> [(node: Answer, replica: StatusDocument.Shard)] {
+        nodes.compactMap { node in replica(of: shard, on: node.name).flatMap { $0.hasReplica ? (node, $0) : nil } }
+    }
+
+    /// Returns the status of a single shard. With a thousand shards, searching all of them for each cell would take seconds.
+    package func row(_ ordinal: Int) -> ClusterStatus {
+        var row = self
+        let name = newestShards[ordinal].name
+        for index in row.nodes.indices {
+            guard let shards = nodes[index].status?.shards else { continue }
+            // A node that is behind the map has other shards.
+            let isAtOrdinal = shards.indices.contains(ordinal) && shards[ordinal].name == name
+            row.nodes[index].status?.shards = isAtOrdinal ? [shards[ordinal]] : shards.filter { $0.name == name }
+        }
+        return row
+    }
+}
+
+package enum JSONText {
+    package static func of(_ value: some Encodable) -> String {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+        // A status holds only numbers, strings and lists of them, so encoding does not fail.
+        guard let data = try? encoder.encode(value) else { return "{}" }
+        return PrintableText.json(String(decoding: data, as: UTF8.self))
+    }
+}

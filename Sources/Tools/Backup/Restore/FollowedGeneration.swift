@@ -1,0 +1,135 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreePaxos
+import DecreeSharding
+package import DecreeStorage
+
+/// One generation of `decree backup --follow`, as a restore reads it.
+package struct FollowedGeneration {
+    package let directory: String
+    let manifest: FollowManifest
+    /// What the operator has to know of the choice of this generation.
+    private(set) var notes: [String] = []
+
+    package init(_ manifest: FollowManifest, in directory: String) {
+        self.manifest = manifest
+        self.directory = directory
+    }
+
+    /// The newest one in the follower's directory that reaches the point. Nil if that is no such directory.
+    static func find(_ point: RestorePoint, in path: String) throws -> FollowedGeneration? {
+        let listed: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(inCopy: path)
+        let unlisted: [String] = FollowManifest.generations(in: path).filter { !listed.map(\.directory).contains($0) }
+        guard !listed.isEmpty else {
+            guard let first = unlisted.first else { return nil }
+            throw ExitFailure.configuration("\(first) has no whole instant: wait for the follower, or copy its directory again")
+        }
+        var all: [FollowedGeneration] = []
+        var notes: [String] = []
+        for (directory, manifest) in listed.reversed() {
+            if point == .end, all.contains(where: { notes.isEmpty || $0.manifest.until >= manifest.until }) { break }
+            let rounds = RoundFiles(in: directory, StorageMedium.operatingSystem().fileSystem)
+            if point == .end, let damaged = try rounds.damagedPaths(after: manifest.round ?? 0).first {
+                throw ExitFailure.inputOutput(
+                    "\(damaged) has a line that is no round; --until \(TimeText.of(manifest.until)) does without it")
+            }
+            let copy: GenerationCopy = try GenerationCopy(manifest, in: directory, medium: .operatingSystem())
+            if let held = copy.manifest { all.insert(FollowedGeneration(held, in: directory), at: 0) }
+            guard let shortfall = copy.shortfall else { continue }
+            let time: String? = copy.manifest.map { TimeText.of($0.until) }
+            guard !copy.isDamaged || point != .end else {
+                throw ExitFailure.inputOutput("\(shortfall); --until \(time ?? "with an instant of an earlier generation") does without it")
+            }
+            let reach: String = time.map { "is whole only up to \($0), not \(TimeText.of(manifest.until))" } ?? "has no whole instant"
+            notes.append("\(directory) \(reach): \(shortfall)")
+        }
+        guard let newest = all.max(by: { $0.manifest.until < $1.manifest.until }) else {
+            throw ExitFailure.inputOutput("\(notes[0]); if this is a copy, copy the follower's directory again")
+        }
+        var found: FollowedGeneration = point == .end ? newest : try choose(point, among: all, in: path)
+        for (former, next) in zip(listed.prefix { $0.directory != found.directory }, listed.dropFirst()) where point == .end {
+            let overlaps: Bool = former.manifest.since...former.manifest.until ~= next.manifest.since
+            guard !overlaps, !next.manifest.continues(former.manifest) else { continue }
+            notes.append(
+                "THE CLUSTER HAS BEGUN AGAIN after \(TimeText.of(former.manifest.until)), empty or restored, and this restores the later one: "
+                    + "for the keys of the earlier one, use --from \(former.directory)")
+        }
+        found.notes =
+            notes + unlisted.filter(FollowManifest.isCutShort).map { "\($0) is left out: its \(FollowManifest.name) is cut short" }
+        return found
+    }
+
+    private static func choose(_ point: RestorePoint, among all: [FollowedGeneration], in path: String) throws -> FollowedGeneration {
+        let reaching: [FollowedGeneration] = try all.filter { try $0.reaches(point) }
+        let flushing: [FollowedGeneration] = try reaching.filter { try $0.entry(at: point)?.row.entry.flush != nil }
+        if case let candidates = flushing.isEmpty ? reaching : flushing, let newest = candidates.last {
+            // A restored cluster uses the same slots again.
+            if let other = try candidates.first(where: {
+                try $0.entry(at: point)?.row.entry.stamp != newest.entry(at: point)?.row.entry.stamp
+            }) {
+                throw ExitFailure.configuration(
+                    "\(other.directory) and \(newest.directory) have different entries at that slot: name one of them")
+            }
+            return newest
+        }
+        var spans: [ClosedRange<UInt64>] = []
+        for manifest in all.map(\.manifest) {
+            let former: ClosedRange<UInt64>? = spans.last?.contains(manifest.since) == true ? spans.popLast() : nil
+            spans.append((former?.lowerBound ?? manifest.since)...max(manifest.until, former?.upperBound ?? 0))
+        }
+        let times: String = spans.map { "from \(TimeText.of($0.lowerBound)) to \(TimeText.of($0.upperBound))" }.joined(separator: ", and ")
+        guard case .until(let time) = point else {
+            throw ExitFailure.configuration("\(path) has no such entry: write SHARD:SLOT as the node's log says it; it reaches \(times)")
+        }
+        throw ExitFailure.configuration("\(path) does not reach \(TimeText.of(time)), only \(times)")
+    }
+
+    private func reaches(_ point: RestorePoint) throws -> Bool {
+        switch point {
+        case .end: return true
+        case .until(let time): return manifest.since...manifest.until ~= time
+        case .before: return try entry(at: point).map { try $0.log.times().of($0.row) >= manifest.since } ?? false
+        }
+    }
+
+    /// Nil unless the point names an entry of this generation.
+    private func entry(at point: RestorePoint) throws(StorageError) -> (row: SlottedEntry, log: BackupLog)? {
+        guard case .before(let name, let slot) = point,
+            let shard = manifest.shards.first(where: { $0.name == name || name == nil && manifest.shards.count == 1 })
+        else { return nil }
+        let log: BackupLog = manifest.log(of: shard, in: directory, .operatingSystem())
+        return try log.entry(at: slot).map { (SlottedEntry(slot: slot, entry: $0), log) }
+    }
+
+    /// Takes as long as reading all snapshots.
+    func checkFiles() throws(ExitFailure) { for shard in manifest.shards where shard.slot > 0 { try checkSnapshot(of: shard) } }
+
+    func checkSnapshot(of shard: FollowManifest.Shard) throws(ExitFailure) {
+        let path: String = FollowManifest.tablePath(of: shard.name, in: directory)
+        let (byteCount, hash): (UInt64, UInt64) = try BackupManifest.measure(path)
+        guard byteCount != shard.bytes || hexadecimal(hash) != shard.hash else { return }
+        throw .inputOutput(
+            "\(path) is not the file that was backed up: its size or its hash differs from \(FollowManifest.name); take another copy or backup"
+        )
+    }
+
+    /// Each table is a copy at its `path`.
+    package func shards(medium: StorageMedium, path: (_ shard: String) -> String) throws(StorageError) -> [LoggedShard] {
+        var all: [LoggedShard] = []
+        for shard in manifest.shards {
+            let table: BackupTable = BackupTable(path: path(shard.name), medium: medium)
+            if shard.slot == 0 {
+                try table.makeEmpty(
+                    for: ReplicaOwner(
+                        cluster: manifest.cluster, nodeName: "", node: NodeID(rawValue: 1), shardName: shard.name,
+                        shard: ShardID(name: shard.name)))
+            } else {
+                try medium.fileSystem.delete(table.path)
+                try medium.fileSystem.copy(FollowManifest.tablePath(of: shard.name, in: directory), to: table.path)
+            }
+            let log: BackupLog = manifest.log(of: shard, in: directory, medium)
+            all.append(try LoggedShard(name: shard.name, table: table, log: log, takenBy: manifest.since, followedUntil: manifest.until))
+        }
+        return all
+    }
+}

@@ -1,0 +1,58 @@
+import DecreePaxos
+package import DecreeStorage
+
+/// What the files of a generation hold. In a copy of a running follower's directory, each file is of another moment (docs/internals/backups.md, "Copies of its directory").
+package struct GenerationCopy {
+    /// As of the last round that the files have wholly. Nil if they have none.
+    package private(set) var manifest: FollowManifest?
+    /// Why that is not the last round that they list.
+    private(set) var shortfall: String?
+    /// No copying explains the shortfall.
+    private(set) var isDamaged: Bool = false
+
+    /// It reads all logs.
+    package init(_ listed: FollowManifest, in directory: String, medium: StorageMedium) throws {
+        shortfall = listed.missingSnapshot(in: directory, medium.fileSystem)
+        guard shortfall == nil else { return }
+        var held: FollowManifest = listed
+        for (index, shard) in listed.shards.enumerated() {
+            let (last, damage): (SlottedEntry?, StorageError?) = try listed.log(of: shard, in: directory, medium).lastStored()
+            held.shards[index].end = last?.slot.rawValue ?? shard.slot
+            guard held.shards[index].end < shard.end else { continue }
+            shortfall = damage?.description ?? shortfall ?? "the log of \(shard.name) ends before slot \(shard.end)"
+            isDamaged = isDamaged || damage != nil
+            guard listed.round == nil else { continue }
+            // Release 0.3.0 has noted no rounds. The missing entries are no older than the last one.
+            let time: UInt64? = try last.map { try listed.log(of: shard, in: directory, medium).times().of($0) }
+            held.until = min(held.until, max(time ?? 0, 1) - 1)
+        }
+        // A file that can't be read is reported when the users are restored.
+        if let version = listed.usersVersion {
+            held.usersVersion = SavedUsers.newestVersion(inGeneration: directory)
+            if held.usersVersion ?? -1 < version {
+                shortfall = shortfall ?? "\(SavedUsers.name(ofVersion: version)) is missing or cut short"
+            }
+        }
+        if shortfall != nil, listed.round != nil {
+            manifest = try Self.lastRound(within: held, in: directory, medium.fileSystem)
+        } else if held.since <= held.until {
+            manifest = held
+        }
+    }
+
+    private static func lastRound(within held: FollowManifest, in directory: String, _ files: any StorageFileSystem)
+        throws(StorageError) -> FollowManifest?
+    {
+        let limits: [String: UInt64] = held.ends
+        func isHeld(_ round: FollowManifest) -> Bool {
+            round.shards.allSatisfy { $0.end <= limits[$0.name] ?? 0 } && round.usersVersion ?? -1 <= held.usersVersion ?? -1
+        }
+        let round: FollowManifest? = try RoundFiles(in: directory, files).last(where: isHeld) ?? FollowManifest.first(in: directory, files)
+        guard let round, isHeld(round), round.until >= held.since else { return nil }
+        let ends: [String: UInt64] = round.ends
+        var manifest: FollowManifest = held
+        manifest.until = round.until
+        for (index, shard) in held.shards.enumerated() { manifest.shards[index].end = max(shard.slot, ends[shard.name] ?? 0) }
+        return manifest
+    }
+}

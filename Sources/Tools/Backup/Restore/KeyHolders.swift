@@ -1,0 +1,126 @@
+package import DecreeClusterFile
+import DecreePaxos
+import DecreeReplica
+package import DecreeShardState
+package import DecreeSharding
+
+/// Which table has the valid rows of which keys, also in the middle of a split or a merge.
+package struct KeyHolders {
+    /// By the name of the shard.
+    package private(set) var ranges: [String: [KeyBounds]]
+    /// The shards whose tables still have keys that a later one has got.
+    package private(set) var lagging: Set<String> = []
+    private let transfers: [String: KeyTransfers]
+
+    /// Keys that are being handed over are served by neither shard. The former one has their last state until the other one has opened.
+    package init(_ transfers: [String: KeyTransfers]) {
+        self.transfers = transfers
+        let byNumber: [UInt32: KeyTransfers] = Dictionary(transfers.map { (ShardID(name: $0).rawValue, $1) }) { $1 }
+        var ranges: [String: [KeyBounds]] = [:]
+        for (name, own) in transfers {
+            let between: [KeyTransfer] = own.all.filter { transfer in
+                guard transfer.stage == .handingOver, let receiver = transfer.receiver else { return false }
+                return byNumber[receiver]?[Self.arrival(of: transfer, from: name)]?.hasArrived != true
+            }
+            ranges[name] = own.servedRanges + between.map(\.keys)
+        }
+        self.ranges = ranges
+    }
+
+    /// The replicas of two shards may be far apart. Of the tables that have a key, the last one on its way counts.
+    package init(_ transfers: [String: KeyTransfers], laggingIn cluster: ClusterDescription) {
+        self.init(transfers)
+        for stretch in cluster.history.stretches {
+            let keys: KeyBounds = KeyBounds(stretch.keys)
+            var isReceived: Bool = false
+            var isHeld: Bool = false
+            for shard in stretch.holders.reversed().compactMap({ cluster.history[$0] }) {
+                guard let own = transfers[shard.name], let held = ranges[shard.name] else { continue }
+                let holds: Bool = held.contains { $0.contains(keys.lower) }
+                if holds, isReceived { lagging.insert(shard.name) }
+                if isHeld { ranges[shard.name] = held.flatMap { $0.subtracting(keys) } }
+                // A table that does not know its range yet claims all keys.
+                if own.incoming != nil {
+                    isReceived = isReceived || own.hasReceived(keys)
+                    isHeld = isHeld || holds
+                }
+            }
+        }
+    }
+
+    /// The link under which the receiver knows this transfer.
+    private static func arrival(of transfer: KeyTransfer, from shard: String) -> KeyTransfer.Link {
+        if case .split = transfer.link { .first } else { .mergeFrom(ShardID(name: shard).rawValue) }
+    }
+
+    /// A table that does not know its range yet counts only for the keys with which the cluster file lets it begin.
+    package func check(against cluster: ClusterDescription, allowsGaps: Bool) throws(ExitFailure) {
+        let known: [KeyBounds] = ranges.filter { transfers[$0.key]?.incoming != nil }.values.joined().sorted {
+            $0.lower.lexicographicallyPrecedes($1.lower)
+        }
+        for (former, latter) in zip(known, known.dropFirst()) where former.contains(latter.lower) {
+            throw .configuration(
+                "two tables have the keys from \(KeyText.quoted(latter.lower)) on, which were moving then: name another instant")
+        }
+        for origin in cluster.shards + cluster.removedShards where origin.source == nil && !allowsGaps {
+            let first: KeyBounds = KeyBounds(cluster.history.firstRange(of: origin))
+            let missing: [KeyBounds] = (known + (ranges[origin.name] ?? [])).reduce([first]) { rest, range in
+                rest.flatMap { $0.subtracting(range) }
+            }
+            guard let keys = missing.first else { continue }
+            // An outdated cluster file knows nothing of a split. The table does.
+            let haveLeft: Bool = transfers[origin.name]?.all.contains { $0.hasLeft && $0.keys.contains(keys.lower) } ?? false
+            guard haveLeft || origin.isRemoved || cluster.history.family(of: origin).count > 1 || origin.target != nil else {
+                continue
+            }
+            throw .configuration(
+                "no table has the keys '\(KeyRange.text(from: keys.lower, to: keys.upper))' as of then: they were moving, or in a shard that is missing or has been removed. "
+                    + "Add the directory that has them. If it is lost, --salvage goes on without them"
+            )
+        }
+    }
+
+    /// Whether the tables are those of these shards, with all their splits and merges finished.
+    func fit(_ cluster: ClusterDescription) -> Bool {
+        func outline(_ transfers: KeyTransfers) -> [KeyTransfer] {
+            transfers.all.filter { $0.stage != .calledOff }.map {
+                KeyTransfer($0.link, keys: $0.keys, attempt: min($0.attempt, 1), stage: $0.hasArrived ? .finished : $0.stage)
+            }
+        }
+        let names: Set<String> = Set(cluster.shards.map(\.name))
+        return ranges.allSatisfy { names.contains($0.key) || $0.value.isEmpty } && agreeOnRemovedShards(with: cluster)
+            && cluster.shards.allSatisfy { transfers[$0.name].map(outline) == outline(Self.finishedTransfers(of: $0, in: cluster)) }
+    }
+
+    /// A table remembers each shard with which it has exchanged keys. If the file did not, a new shard could take that name, and get no keys.
+    func agreeOnRemovedShards(with cluster: ClusterDescription) -> Bool {
+        let others: Set<UInt32> = Set((cluster.shards + cluster.removedShards.filter(\.isCalledOff)).map(\.id.rawValue))
+        func links(_ transfers: KeyTransfers) -> [KeyTransfer.Link: KeyBounds] {
+            Dictionary(transfers.all.map { ($0.link, $0.keys) }) { $1 }.filter { link, _ in
+                switch link {
+                case .first: false
+                case .split(let shard), .mergeInto(let shard), .mergeFrom(let shard): !others.contains(shard)
+                }
+            }
+        }
+        return cluster.shards.allSatisfy { transfers[$0.name].map(links) == links(Self.finishedTransfers(of: $0, in: cluster)) }
+    }
+
+    /// What the table of a shard says once all splits and merges of the cluster file are finished.
+    static func finishedTransfers(of shard: ShardDescription, in cluster: ClusterDescription) -> KeyTransfers {
+        let history: ShardHistory = cluster.history
+        func transfer(_ link: KeyTransfer.Link, _ keys: KeyRange, _ stage: KeyTransfer.Stage, attempt: UInt64 = 1) -> KeyTransfer {
+            KeyTransfer(link, keys: KeyBounds(keys), attempt: attempt, stage: stage)
+        }
+        let first: KeyRange = history.firstRange(of: shard)
+        var all: [KeyTransfer] = [
+            shard.source == nil ? transfer(.first, first, .finished, attempt: 0) : transfer(.first, first, .handedOver)
+        ]
+        for other in cluster.shards + cluster.removedShards where !other.isCalledOff {
+            if other.source == shard.id { all.append(transfer(.split(to: other.id.rawValue), history.firstRange(of: other), .finished)) }
+            if other.target == shard.id { all.append(transfer(.mergeFrom(other.id.rawValue), other.keys, .handedOver)) }
+        }
+        if let target = shard.target { all.append(transfer(.mergeInto(target.rawValue), shard.keys, .finished)) }
+        return KeyTransfers(all)
+    }
+}

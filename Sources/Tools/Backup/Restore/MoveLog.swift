@@ -1,0 +1,90 @@
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
+import DecreeStorage
+
+/// The steps of splits and merges in one shard's log that depend on the other shard (docs/internals/backups.md, "Going back").
+///
+/// A step may stand in the log several times, and only applying tells which one counts. So its first entry needs the last entry of the step before.
+struct MoveLog {
+    private typealias Attempts = [UInt64: ClosedRange<UInt64>]
+
+    /// The transfers of the table that the log continues.
+    private let before: KeyTransfers
+    private var handOvers: [KeyTransfer.Link: Attempts] = [:]
+    private var opens: [KeyTransfer.Link: Attempts] = [:]
+    /// The first deletion of rows that have moved, and the newest attempt that had been handed over by then.
+    private var removals: [KeyTransfer.Link: (slot: UInt64, attempt: UInt64)] = [:]
+
+    init(_ log: BackupLog, before: KeyTransfers) throws(StorageError) {
+        self.before = before
+        try log.forEachPage(through: log.last) { entries in
+            for row in entries {
+                guard case .command(let bytes) = row.entry.content, SessionCommand.isTransfer(bytes),
+                    case .transfer(let command)? = try? SessionCommand(bytes: bytes).mutation
+                else { continue }
+                take(command, at: row.slot.rawValue)
+            }
+        }
+    }
+
+    private mutating func take(_ command: TransferCommand, at slot: UInt64) {
+        let link: KeyTransfer.Link = command.link
+        switch command.step {
+        case .handOver(_, let attempt): handOvers[link, default: [:]][attempt] = (handOvers[link]?[attempt]?.lowerBound ?? slot)...slot
+        case .open(let attempt, _, _): opens[link, default: [:]][attempt] = (opens[link]?[attempt]?.lowerBound ?? slot)...slot
+        case .remove: removals[link] = removals[link] ?? (slot, handOvers[link]?.keys.max() ?? 0)
+        default: break
+        }
+    }
+
+    /// Whether the shard has given all its keys away.
+    var hasMerged: Bool {
+        before.merge?.stage ?? .copying >= .handedOver || removals.keys.contains { if case .mergeInto = $0 { true } else { false } }
+    }
+
+    /// Whether the shard has begun to serve the keys that come this way. Only the last attempt can have opened.
+    func hasOpened(_ link: KeyTransfer.Link, by slot: UInt64) -> Bool {
+        before[link]?.hasArrived == true || opens[link]?.max { $0.key < $1.key }?.value.lowerBound ?? .max <= slot
+    }
+
+    /// A shard without a log holds nothing back. With `sourcesMayLag`, neither does one whose log ends before its hand-over.
+    static func steps(_ logs: [String: MoveLog], of cluster: ClusterDescription, sourcesMayLag: Bool) -> [MoveStep] {
+        (cluster.shards + cluster.removedShards).flatMap { shard -> [MoveStep] in
+            let source: ShardDescription? = shard.source.flatMap { cluster.history[$0] }
+            let target: ShardDescription? = cluster.history.target(of: shard)
+            let split: [MoveStep]? = source.map {
+                steps(from: ($0.name, .split(to: shard.id.rawValue)), to: (shard.name, .first), logs, sourcesMayLag)
+            }
+            let merge: [MoveStep]? = target.map {
+                steps(from: (shard.name, .mergeInto($0.id.rawValue)), to: ($0.name, .mergeFrom(shard.id.rawValue)), logs, sourcesMayLag)
+            }
+            return (split ?? []) + (merge ?? [])
+        }
+    }
+
+    private static func steps(
+        from source: (name: String, link: KeyTransfer.Link), to receiver: (name: String, link: KeyTransfer.Link), _ logs: [String: MoveLog],
+        _ sourceMayLag: Bool
+    ) -> [MoveStep] {
+        guard let giving = logs[source.name], let taking = logs[receiver.name] else { return [] }
+        let given: KeyTransfer? = giving.before[source.link]
+        let opens: Attempts = taking.opens[receiver.link] ?? [:]
+        var steps: [MoveStep] = opens.compactMap { attempt, slots in
+            guard given?.stage ?? .copying < .handedOver, given?.attempt ?? 0 <= attempt,
+                given?.attempt != attempt || given?.hasLeft != true
+            else { return nil }
+            let handOver: UInt64 = giving.handOvers[source.link]?[attempt]?.upperBound ?? .max
+            guard handOver != .max || !sourceMayLag else { return nil }
+            return MoveStep(
+                own: PreparedSlot(shard: receiver.name, slot: slots.lowerBound), needs: PreparedSlot(shard: source.name, slot: handOver))
+        }
+        if let removal = giving.removals[source.link], taking.before[receiver.link]?.hasArrived != true {
+            let open: UInt64 = opens.filter { $0.key >= removal.attempt }.values.map(\.upperBound).max() ?? .max
+            steps.append(
+                MoveStep(own: PreparedSlot(shard: source.name, slot: removal.slot), needs: PreparedSlot(shard: receiver.name, slot: open)))
+        }
+        return steps
+    }
+}

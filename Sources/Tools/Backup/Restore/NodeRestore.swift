@@ -1,0 +1,136 @@
+import DecreeClient
+package import DecreeClusterFile
+import DecreeInvariants
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeSharding
+import DecreeStorage
+import Foundation
+
+/// `decree restore`: makes the directory of one node of a new cluster, while no node of that cluster runs.
+package struct NodeRestore {
+    private let source: RestoreSource
+    private let cluster: ClusterDescription
+    private let node: NodeDescription
+    private let directory: String
+    /// The source's cluster file, if the node is to run with it.
+    private var savedText: String?
+
+    /// Without `configurationPath` the source's cluster file counts.
+    package init(_ source: RestoreSource, configurationPath: String?, nodeName: String, directory: String) throws(ExitFailure) {
+        let (file, path): (ParsedFile, String) = try source.clusterFile(configurationPath)
+        try self.init(source, file.cluster, of: path, nodeName: nodeName, directory: directory)
+        savedText = configurationPath == nil ? file.text : nil
+    }
+
+    private init(_ source: RestoreSource, _ cluster: ClusterDescription, of path: String, nodeName: String, directory: String)
+        throws(ExitFailure)
+    {
+        self.source = source
+        self.cluster = cluster
+        self.directory = directory
+        node = try ClusterFile.node(named: nodeName, in: cluster, of: path)
+        try RestorePlan.checkIsFree(directory)
+    }
+
+    /// A `NodeRecovery.Restore`.
+    package static func recover(from old: String, _ file: ParsedFile, node: String, into new: String) throws(ExitFailure) -> [String] {
+        var lines: [String] = []
+        try NodeRestore(try RestoreSource([old], point: .end), file.cluster, of: "the map", nodeName: node, directory: new)
+            .fill(reportingSource: { lines.append($0) }, reportingNode: { _ in })
+        return lines
+    }
+
+    package var hasOtherNodes: Bool { cluster.nodes.count > 1 }
+
+    package func run() throws(ExitFailure) {
+        try fill(reportingSource: printNow, reportingNode: printNow)
+        let next =
+            source.salvages ? "docs/damage.md says how it goes on" : "restore the same backup for every other node, then start them all"
+        printNow("\(directory) is node \(node.name)'s: \(next)")
+    }
+
+    /// No node starts in the directory until this has succeeded. Otherwise it would start empty after a refused, failed or interrupted restore.
+    private func fill(reportingSource: (String) -> Void, reportingNode report: (String) -> Void) throws(ExitFailure) {
+        let plain: String? = try source.backup(of: cluster)
+        let scratch: String = "\(directory)/\(RestoreMark.scratch)"
+        // What needs no whole file is refused before anything is made.
+        _ = try plain.map { (path) throws(ExitFailure) in try RestorePlan(backup: path, cluster: cluster, node: node.id) }
+        try failing {
+            // The lock creates the directory, and keeps nodes out of it meanwhile.
+            let lock: NodeLock = try NodeLock(directory: directory)
+            defer { lock.release() }
+            let mark: RestoreMark = try RestoreMark(directory: directory)
+            do {
+                defer { try? FileManager.default.removeItem(atPath: scratch) }
+                if plain == nil {
+                    try StorageMedium.operatingSystem().fileSystem.makeDirectory(scratch)
+                    try source.write(to: scratch, for: cluster, report: reportingSource)
+                }
+                try restore(plain ?? scratch, report)
+                try restoreUsers(try SavedUsers(backup: plain ?? scratch), report)
+            }
+            if let savedText { try writeClusterFile(savedText) }
+            StreamRestore.deleteFiles(in: directory)
+            try mark.remove()
+        }
+    }
+
+    private func restore(_ backup: String, _ report: (String) -> Void) throws {
+        let plan: RestorePlan = try RestorePlan(backup: backup, cluster: cluster, node: node.id)
+        plan.notes.forEach(report)
+        try plan.checkFiles()
+        let ranges: RangeCheck = RangeCheck(cluster, shards: try storedKeys(of: backup, plan))
+        try ranges.requireAllReceivers()
+        try ranges.run().forEach(report)
+        for item in plan.items {
+            invariant(cluster.nodes(of: item.shard).contains(node.id), "a node gets only the replicas that the cluster file gives it")
+            let replica: ReplicaDirectory = try ReplicaDirectory(
+                nodeDirectory: directory, owner: ReplicaOwner(cluster, node, item.shard),
+                makesWitness: item.shard.witnesses.contains(node.id))
+            // The copy of a backup in one file has the hashes of its users until it becomes a table.
+            let isPrivate = try StoredUsers.text(inBackup: item.path) != nil && mkdir(replica.path, 0o700) == 0
+            let origin: Origin = try ReplicaRestore.restore(item.path, to: replica) { UInt64.random(in: .min ... .max) }
+            if isPrivate {
+                let mode = try FileManager.default.attributesOfItem(atPath: directory).filter { $0.key == .posixPermissions }
+                try? FileManager.default.setAttributes(mode, ofItemAtPath: replica.path)
+            }
+            report("\(item.shard.name): as of slot \(origin.slot)")
+        }
+        try HeldReplicas(in: directory).add(plan.items.map(\.shard.name))
+    }
+
+    /// The node starts with its copy, and writes that into the new cluster's map.
+    private func restoreUsers(_ users: SavedUsers?, _ report: (String) -> Void) throws {
+        if let users, !users.names.isEmpty {
+            let folder: String = "\(directory)/\(ClusterDescription.mapName)"
+            try StorageMedium.operatingSystem().fileSystem.makeDirectory(folder)
+            try users.write(in: folder)
+            report("the changes of ACL SETUSER and DELUSER are restored, and override the files for \(NameList.text(users.names))")
+        } else if users == nil {
+            report(
+                "the backup does not know the users of ACL SETUSER: if there were any, put them into the cluster file before a node starts")
+        }
+        guard cluster.users == nil, users?.names.contains("default") != true else { return }
+        report("the node will be OPEN: the default user has no password")
+    }
+
+    /// `decree serve` looks for it there.
+    private func writeClusterFile(_ text: String) throws(ExitFailure) {
+        try ParsedFile(text: text).write(to: "\(directory)/\(SavedClusterFile.name)")
+        printNow("\(directory) has the backup's cluster file: the node starts with decree serve --node \(node.name) --data \(directory)")
+        for missing in SavedClusterFile.missingFiles(of: cluster) {
+            printNow("it also needs \(missing), which no backup has; a relative path begins in \(directory)")
+        }
+    }
+
+    /// The files of other nodes' shards count too, so that all nodes come to the same verdict.
+    private func storedKeys(of backup: String, _ plan: RestorePlan) throws(StorageError) -> [ShardID: StoredKeys?] {
+        var stored: [ShardID: StoredKeys?] = [:]
+        for shard in cluster.shards {
+            let path: String = plan.items.first { $0.shard.id == shard.id }?.path ?? "\(backup)/\(shard.name).sqlite"
+            if FileManager.default.fileExists(atPath: path) { stored[shard.id] = try StoredKeys(backup: path) }
+        }
+        return stored
+    }
+}

@@ -1,0 +1,117 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeInvariants
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DecreeSharding
+import DecreeStorage
+import Foundation
+
+/// Copies the keys of some tables into new ones, for the shards of another cluster file. The same input gives the same rows on every machine.
+enum Resharding {
+    /// `sources` are the paths of the tables, by their shards' names. Each new table is `NAME.sqlite` in `directory`.
+    /// Without `keys`, each table says which keys it has.
+    static func copy(_ sources: [String: String], holding keys: KeyHolders?, into cluster: ClusterDescription, in directory: String) throws
+    {
+        let tables: [String: BackupTable] = sources.mapValues { BackupTable(path: $0, medium: .operatingSystem()) }
+        let holders: KeyHolders = try keys ?? KeyHolders(tables.mapValues { try $0.transfers() })
+        let stamps: [String: Stamp] = try tables.mapValues { try $0.position().stamp }.filter { holders.ranges[$0.key] != nil }
+        let stamp: Stamp = stamps.values.max() ?? .zero
+        let feeds: [ShardFeed] = try cluster.shards.map { try ShardFeed("\(directory)/\($0.name).sqlite", stamp: stamp) }
+        var times: [String: UInt64] = [:]
+        var libraries: [FunctionLibrary]?
+        var progress: PeriodicLine = PeriodicLine()
+        // The newest table comes first, and gives the libraries.
+        for (name, _) in stamps.sorted(by: { ($1.value, $0.key) < ($0.value, $1.key) }) {
+            guard let path = sources[name], let ranges = holders.ranges[name], !ranges.isEmpty else { continue }
+            let rows: BackupRows = try BackupRows(path: path, scratchPath: "\(directory)/\(name).upgraded")
+            times[name] = rows.time
+            try requireOneTime(times)
+            // A shard that has only just begun may lack them.
+            if libraries?.isEmpty ?? true { libraries = rows.libraries }
+            try rows.forEachRow(in: ranges) { key, row in
+                guard let ordinal = cluster.ordinal(owning: key) else {
+                    throw ExitFailure.configuration(
+                        "the backup has the key \(KeyText.quoted(Database.name(of: key))), and no shard of the cluster file has it: it would be lost"
+                    )
+                }
+                try feeds[ordinal].add(row)
+                progress.print("copies the keys of \(name) into the new shards")
+            }
+        }
+        let time: UInt64 = times.values.max() ?? 0
+        for (shard, feed) in zip(cluster.shards, feeds) {
+            let owner: ReplicaOwner = ReplicaOwner(
+                cluster: cluster.name, nodeName: "", node: NodeID(rawValue: 1), shardName: shard.name, shard: shard.id)
+            try feed.finish(owner, libraries: libraries ?? [], time: time, KeyHolders.finishedTransfers(of: shard, in: cluster))
+        }
+    }
+
+    /// The new shards get the latest of these times. The time of an idle shard stands still, so a time in the past does no harm.
+    private static func requireOneTime(_ times: [String: UInt64]) throws(ExitFailure) {
+        guard let latest = times.max(by: { $0.value < $1.value }), let earliest = times.min(by: { $0.value < $1.value }) else { return }
+        let lead: UInt64 = latest.value - min(latest.value, max(earliest.value, UInt64(Date().timeIntervalSince1970 * 1000)))
+        guard lead > ClockReset.toleratedMilliseconds else { return }
+        throw .configuration(
+            "the time of \(latest.key) is \(lead / 1000) s ahead of this machine's clock and of \(earliest.key), whose keys would expire early: "
+                + "restore into the backup's own shards, send DECREE RESETCLOCK, and change the shards afterwards")
+    }
+}
+
+/// Writes the entries with which a split would fill one shard into a temporary log, so that only one table is open at a time.
+private final class ShardFeed {
+    private let table: BackupTable
+    private let log: BackupLog
+    private let stamp: Stamp
+    private var rows: [TransferredRow] = []
+    private var byteCount: Int = 0
+    private var keyCount: UInt64 = 0
+
+    private static let entryBytesMax: Int = 256 << 10
+    private static let attempt: UInt64 = 1
+
+    init(_ path: String, stamp: Stamp) throws(StorageError) {
+        table = BackupTable(path: path, medium: .operatingSystem())
+        log = BackupLog(path: path + ".rows", after: .none, medium: .operatingSystem())
+        self.stamp = stamp
+        try send([.openSession(timeToLive: 1), .transfer(.prepare(attempt: Self.attempt, .all))])
+    }
+
+    func add(_ row: TransferredRow) throws(StorageError) {
+        if case .elements = row {} else { keyCount += 1 }
+        rows.append(row)
+        byteCount += row.byteCount
+        if byteCount >= Self.entryBytesMax { try send([takeRows()]) }
+    }
+
+    func finish(_ owner: ReplicaOwner, libraries: [FunctionLibrary], time: UInt64, _ transfers: KeyTransfers) throws {
+        let loads: [Mutation] = libraries.map { .transfer(.libraries(attempt: Self.attempt, .load([$0], .replace))) }
+        try send([takeRows()] + loads + [.transfer(.open(attempt: Self.attempt, time: time, slotsBefore: 0))])
+        try table.makeEmpty(for: owner)
+        try table.rollForward(log, through: log.last)
+        let applied: Slot = try table.position().slot
+        invariant(rows.isEmpty && applied == log.last, "a new table has applied every row that was copied for it")
+        try StorageMedium.operatingSystem().fileSystem.delete(table.path + ".rows")
+        guard try table.position().keyCount == keyCount else {
+            throw ExitFailure.inputOutput(
+                "two shards of the backup have the same key of \(owner.shardName): restore it into its own shards")
+        }
+        try table.record(transfers)
+    }
+
+    private func takeRows() -> Mutation {
+        byteCount = 0
+        return .transfer(.put(attempt: Self.attempt, exchange(&rows, with: [])))
+    }
+
+    private func send(_ mutations: [Mutation]) throws(StorageError) {
+        try log.append(
+            mutations.enumerated().map { index, mutation in
+                let slot: Slot = log.last.advanced(by: index + 1)
+                let command: SessionCommand = SessionCommand(
+                    session: SessionID(rawValue: 1), sequence: slot.rawValue, answeredBelow: slot.rawValue, mutation: mutation)
+                return SlottedEntry(slot: slot, entry: Entry(ballot: .zero, stamp: stamp, content: .command(command.bytes)))
+            })
+    }
+}

@@ -1,0 +1,81 @@
+import DecreeInvariants
+import DecreePaxos
+import DecreeShardState
+import DecreeSharding
+import DecreeStorage
+
+/// Which shards a restore uses, and how far it applies their logs (docs/internals/backups.md, "Going back"). It changes no file.
+struct RestoreCut {
+    let shards: [LoggedShard]
+    /// The last slot of each shard's log that the point allows. The cut may lie before it.
+    let ends: [String: Slot]
+    let rollForward: RollForward
+    private let logs: [String: MoveLog]
+    private let cluster: ClusterDescription
+
+    /// With `logsMayLag`, an old copy of a merged shard counts only for missing keys: its log would hold the others back.
+    init(_ all: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool) throws {
+        var logs: [String: MoveLog] = [:]
+        for shard in all { logs[shard.name] = try MoveLog(shard.log, before: try shard.table.transfers()) }
+        var spare: [ShardDescription] = (cluster.removedShards + cluster.shards).filter { shard in
+            if case .before(shard.name?, _) = point { return false }
+            guard logsMayLag, shard.target != nil, let log = logs[shard.name] else { return false }
+            return shard.isRemoved || !log.hasMerged
+        }
+        func cut() throws -> RestoreCut {
+            try RestoreCut(all, logs.filter { !spare.map(\.name).contains($0.key) }, cluster, point, logsMayLag)
+        }
+        var found: RestoreCut = try cut()
+        // Each further shard may move the cut back, to before the keys of another one have arrived.
+        while let needed = found.lastNeeded(of: spare) {
+            invariant(spare.contains { $0.id == needed }, "each further cut uses one more shard")
+            spare.removeAll { $0.id == needed }
+            found = try cut()
+        }
+        self = found
+    }
+
+    /// Uses the shards that `logs` names.
+    private init(_ all: [LoggedShard], _ logs: [String: MoveLog], _ cluster: ClusterDescription, _ point: RestorePoint, _ logsMayLag: Bool)
+        throws
+    {
+        shards = all.filter { logs[$0.name] != nil }
+        self.logs = logs
+        self.cluster = cluster
+        let limited: [RollForward.Shard] = zip(shards, try point.ends(of: shards)).map {
+            RollForward.Shard(name: $0.name, table: $0.table, log: $0.log, start: $0.start, end: $1)
+        }
+        ends = Dictionary(limited.map { ($0.name, $0.end) }) { $1 }
+        rollForward = try RollForward(limited, moves: MoveLog.steps(logs, of: cluster, sourcesMayLag: logsMayLag))
+        for shard in limited {
+            guard let slot = rollForward.cut.slots[shard.name] else { violated("a cut goes through every shard that is used") }
+            invariant(shard.start <= Slot(slot) && Slot(slot) <= shard.end, "a cut lies between the table and the point")
+        }
+    }
+
+    /// The shards without a table that may have had a newer state of some keys than any table has.
+    var absent: [String] {
+        (cluster.shards + cluster.removedShards).filter { shard in
+            logs[shard.name] == nil && (shard.source != nil || shard.target != nil) && !laterShardsHaveKeys(of: shard)
+        }.map(\.name)
+    }
+
+    /// It may have the keys of the earlier ones too.
+    private func lastNeeded(of spare: [ShardDescription]) -> ShardID? {
+        let needed: [ShardID] = spare.filter { !laterShardsHaveKeys(of: $0) }.map(\.id)
+        let earlier: Set<ShardID> = Set(cluster.history.stretches.flatMap { $0.holders.filter(needed.contains).dropLast() })
+        return needed.last { !earlier.contains($0) }
+    }
+
+    /// Whether each key that the shard ever has is in a later one by the cut.
+    private func laterShardsHaveKeys(of shard: ShardDescription) -> Bool {
+        cluster.history.stretches.filter { $0.holders.contains(shard.id) }.allSatisfy { stretch in
+            let way: [ShardDescription] = stretch.holders.drop { $0 != shard.id }.compactMap { cluster.history[$0] }
+            return zip(way, way.dropFirst()).contains { former, next in
+                let isSplit: Bool = cluster.history.firstRange(of: next).contains(stretch.keys.lower)
+                let link: KeyTransfer.Link = isSplit ? .first : .mergeFrom(former.id.rawValue)
+                return logs[next.name]?.hasOpened(link, by: rollForward.cut.slots[next.name] ?? 0) == true
+            }
+        }
+    }
+}

@@ -1,0 +1,122 @@
+package import DecreeClusterFile
+package import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+package import DecreeSharding
+import DecreeStorage
+import Foundation
+
+/// Checks a backup before a node's directory is made from it: the backup must be complete. It has the shards of the cluster file.
+package struct RestorePlan: Hashable, Sendable {
+    package struct Item: Hashable, Sendable {
+        package let shard: ShardDescription
+        package let path: String
+        package let slot: Slot
+        /// Nil for a backup in one file, which has no `backup.json`.
+        fileprivate let saved: BackupManifest.Shard?
+    }
+
+    /// The shards with a replica on this node, in the cluster's order.
+    package let items: [Item]
+    /// Warnings that do not prevent the restore.
+    package let notes: [String]
+
+    /// Whether the backup has the shards of the cluster file. Otherwise its keys have to be copied into those.
+    package static func fits(_ path: String, _ cluster: ClusterDescription) throws(ExitFailure) -> Bool {
+        if let file = try singleFile(path) {
+            return cluster.shards.map(\.name) == [file.owner.shardName] && !hasOtherHistory(than: cluster) { _ in path }
+        }
+        return Set(try BackupManifest.read(path).shards.map { [$0.name, $0.keys] }) == Set(cluster.shards.map { [$0.name, $0.keys.text] })
+            && !hasOtherHistory(than: cluster) { "\(path)/\($0).sqlite" }
+    }
+
+    /// False for a table that is damaged, or has given some of its shard's keys away: the restore goes on to refuse that one.
+    private static func hasOtherHistory(than cluster: ClusterDescription, path: (_ shard: String) -> String) -> Bool {
+        var transfers: [String: KeyTransfers] = [:]
+        for shard in cluster.shards {
+            guard let own = try? StoredTable(path: path(shard.name)).transfers, own.handedOverPart(of: shard) == nil else { return false }
+            transfers[shard.name] = own
+        }
+        return !KeyHolders(transfers).agreeOnRemovedShards(with: cluster)
+    }
+
+    /// The name of the backup's cluster, and the paths of its tables by their shards' names. It reads all of them.
+    static func checkedTables(of path: String, report: (String) -> Void) throws(ExitFailure) -> (String, [String: String]) {
+        if let file = try singleFile(path) { return (file.owner.cluster, [file.owner.shardName: path]) }
+        let manifest: BackupManifest = try BackupManifest.read(path)
+        manifest.warning.map(report)
+        for shard in manifest.shards { try check("\(path)/\(shard.file)", shard) }
+        return (manifest.cluster, Dictionary(manifest.shards.map { ($0.name, "\(path)/\($0.file)") }) { $1 })
+    }
+
+    /// `path` is the directory or the single file that `decree backup` has made, and `fits`. Only `checkFiles` reads whole files.
+    package init(backup path: String, cluster: ClusterDescription, node: NodeID) throws(ExitFailure) {
+        let name: String
+        var notes: [String] = []
+        if let file = try Self.singleFile(path) {
+            items = try Self.items(of: file, at: path, cluster, node)
+            name = file.owner.cluster
+        } else {
+            let manifest: BackupManifest = try BackupManifest.read(path)
+            name = manifest.cluster
+            notes += manifest.warning.map { [$0] } ?? []
+            items = cluster.shards.filter { $0.nodes?.contains(node) ?? true }.flatMap { shard in
+                manifest.shards.filter { $0.name == shard.name }.map {
+                    Item(shard: shard, path: "\(path)/\($0.file)", slot: Slot($0.slot), saved: $0)
+                }
+            }
+        }
+        if name == cluster.name {
+            notes.append(
+                "the new cluster has the name of the old one, \(cluster.name): see that no node of the old one is running, or rename it")
+        }
+        self.notes = notes
+    }
+
+    /// Nil for a directory.
+    private static func singleFile(_ path: String) throws(ExitFailure) -> StoredTable? {
+        var isDirectory: ObjCBool = false
+        guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory), !isDirectory.boolValue else { return nil }
+        do throws(StorageError) { return try StoredTable(path: path) } catch {
+            throw .inputOutput("\(error); name the directory or the .sqlite file that decree backup has made")
+        }
+    }
+
+    private static func items(of file: StoredTable, at path: String, _ cluster: ClusterDescription, _ node: NodeID) throws(ExitFailure)
+        -> [Item]
+    {
+        let shard: ShardDescription = cluster.shards[0]
+        if let key = try failing({ try file.outerKeys() }).first(where: { !shard.keys.contains($0) }) {
+            throw .configuration(
+                "the backup has the key \(KeyText.quoted(key)), and shard '\(shard.name)' has the keys '\(shard.keys.text)' in the cluster "
+                    + "file: give it the keys that it had")
+        }
+        return shard.nodes?.contains(node) ?? true ? [Item(shard: shard, path: path, slot: file.appliedUpTo, saved: nil)] : []
+    }
+
+    /// Takes as long as reading all the files.
+    package func checkFiles() throws(ExitFailure) {
+        for item in items {
+            if let saved = item.saved {
+                try Self.check(item.path, saved)
+            } else if let damage = SnapshotVerification.findings(inSnapshot: item.path).first(where: { $0.severity == .damaged }) {
+                throw .inputOutput(damage.line)
+            }
+        }
+    }
+
+    /// Checks that a node can be restored into `directory`: it must be empty, except for an unfinished restore.
+    package static func checkIsFree(_ directory: String) throws(ExitFailure) {
+        guard let other = RestoreMark.obstacle(in: directory) else { return }
+        throw .configuration("\(directory) is not empty, it has \(other): a backup is restored into a new directory, never over anything")
+    }
+
+    /// Reads the whole file, a piece at a time.
+    package static func check(_ path: String, _ saved: BackupManifest.Shard) throws(ExitFailure) {
+        let (byteCount, hash): (UInt64, UInt64) = try BackupManifest.measure(path)
+        guard byteCount == saved.bytes, hash == UInt64(saved.hash, radix: 16) else {
+            throw .inputOutput(
+                "\(path) is not the file that was backed up: its size or its hash differs from backup.json; take another copy or backup")
+        }
+    }
+}

@@ -1,0 +1,247 @@
+import DecreeClient
+package import DecreeClusterFile
+import DecreeInvariants
+import DecreeNodeDirectory
+import DecreePaxos
+package import DecreeSharding
+import DecreeStatus
+import DecreeStorage
+import Foundation
+
+/// What `decree restore --from` names. It makes a plain backup of that, for the shards of a cluster file.
+package struct RestoreSource {
+    private enum Kind {
+        case backup(String)
+        case followed(FollowedGeneration)
+        case nodes([String])
+    }
+
+    /// The former cluster's name, and the paths of its tables by shard. A plain backup has no `keys`: its tables are not ours to move.
+    /// The `incomplete` shards may lack acknowledged writes.
+    private typealias Tables = (name: String, paths: [String: String], keys: KeyHolders?, incomplete: [String])
+
+    private let kind: Kind
+    private let point: RestorePoint
+    /// Whether damaged replicas of stopped nodes are read as far as they go.
+    let salvages: Bool
+
+    /// A flush that came less than this before the instant is probably the one that should be left out.
+    private static let flushWarningMilliseconds: UInt64 = 60_000
+
+    package init(_ paths: [String], point: RestorePoint, salvages: Bool = false) throws(ExitFailure) {
+        self.salvages = salvages
+        self.point = point
+        if let absent = paths.first(where: { !FileManager.default.fileExists(atPath: $0) }) {
+            throw .configuration("\(absent) is not there: name the directory or the file that decree backup has made")
+        }
+        try TarReader.refuseArchive(at: paths[0])
+        if paths.count > 1 || (try? ReplicaPaths.all(in: paths[0])) != nil || !HeldReplicas(in: paths[0]).lost(by: nil).isEmpty {
+            kind = .nodes(paths)
+        } else if let generation = try failing({ try FollowedGeneration.find(point, in: paths[0]) }) {
+            kind = .followed(generation)
+        } else {
+            guard point == .end else {
+                throw .configuration(
+                    "\(paths[0]) has no log: --until and --before need a directory of decree backup --follow, or of a stopped node")
+            }
+            kind = .backup(paths[0])
+        }
+    }
+
+    /// The cluster file at `path`, or else the source's own.
+    func clusterFile(_ path: String?) throws(ExitFailure) -> (file: ParsedFile, path: String) {
+        let directory: String =
+            switch kind {
+            case .backup(let path): path
+            case .followed(let generation): generation.directory
+            case .nodes(let paths): paths.first { FileManager.default.fileExists(atPath: "\($0)/\(SavedClusterFile.name)") } ?? paths[0]
+            }
+        let own: String = "\(directory)/\(SavedClusterFile.name)"
+        if path == nil, case .followed(let generation) = kind, let text = generation.manifest.clusterFile {
+            return (try ParsedFile(text: text, name: own), own)
+        }
+        guard path != nil || FileManager.default.fileExists(atPath: own) else {
+            throw .configuration("\(directory) has no \(SavedClusterFile.name): name the new cluster's file with --config")
+        }
+        let file: ParsedFile = try ParsedFile(path: path ?? own)
+        guard path == nil, case .nodes(let paths) = kind else { return (file, path ?? own) }
+        return (try failing { try StoppedNodes.presentFile(file, among: paths) }, own)
+    }
+
+    /// The source itself, if it is a plain backup of these shards.
+    func backup(of cluster: ClusterDescription) throws(ExitFailure) -> String? {
+        guard case .backup(let path) = kind else { return nil }
+        return try RestorePlan.fits(path, cluster) ? path : nil
+    }
+
+    /// `decree restore --out`.
+    package static func writeBackup(of paths: [String], point: RestorePoint, salvages: Bool, to out: String, configurationPath: String?)
+        throws
+    {
+        try BackupOutput.write(to: out) { directory in
+            try ScratchDirectory.withBackup(at: paths[0], in: directory) { first in
+                let source: RestoreSource = try RestoreSource([first] + paths.dropFirst(), point: point, salvages: salvages)
+                let file: ParsedFile = try source.clusterFile(configurationPath).file
+                try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
+                try source.write(to: directory, for: file.cluster, report: printNow)
+            }
+        }
+        printNow(
+            "\(BackupOutput.name(of: out)) is a plain backup: \(out == StandardStream.path ? "tar" : "decree sql"), decree export and decree restore take it"
+        )
+    }
+
+    /// `directory` exists, and has no tables.
+    package func write(to directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws(ExitFailure) {
+        try failing {
+            let (name, tables, keys, incomplete): Tables = try prepareTables(in: directory, for: cluster, report: report)
+            let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+            if keys?.fit(cluster) == true {
+                invariant(cluster.shards.allSatisfy { tables[$0.name] != nil }, "tables that fit a cluster file include each of its shards")
+                for shard in cluster.shards { try fileSystem.rename(tables[shard.name] ?? "", to: "\(directory)/\(shard.name).sqlite") }
+            } else {
+                let shards: String = cluster.owners.count == 1 ? "one shard" : "\(cluster.owners.count) shards"
+                report("the keys are copied into the \(shards) of the cluster file")
+                try Resharding.copy(tables, holding: keys, into: cluster, in: directory)
+            }
+            for shard in tables.keys {
+                for suffix in ["", "-log"] { try fileSystem.delete(Self.scratchPath(shard, in: directory) + suffix) }
+            }
+            let shards: [BackupManifest.Shard] = try cluster.shards.map { shard in
+                let table: BackupTable = BackupTable(path: "\(directory)/\(shard.name).sqlite", medium: .operatingSystem())
+                try fileSystem.sync(table.path)
+                return try BackupManifest.shard(shard.name, keys: shard.keys.text, slot: try table.position().slot, cut: nil, in: directory)
+            }
+            var manifest: BackupManifest = BackupManifest(
+                cluster: name, takenAt: Date().formatted(.iso8601), version: Version.text, shards: shards)
+            manifest.incomplete = incomplete.isEmpty ? nil : incomplete
+            try manifest.write(in: directory, users: try users(report: report))
+        }
+    }
+
+    /// The last users of the source, whatever the point.
+    private func users(report: (String) -> Void) throws -> SavedUsers? {
+        switch kind {
+        case .backup(let path): try SavedUsers(backup: path)
+        case .followed(let generation): try generation.manifest.usersVersion.map { _ in try SavedUsers(generation: generation.directory) }
+        case .nodes(let paths): try SavedUsers(nodes: paths, report: report)
+        }
+    }
+
+    private static func scratchPath(_ shard: String, in directory: String) -> String { "\(directory)/\(shard).former" }
+
+    /// Brings the tables to the point.
+    private func prepareTables(in directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws -> Tables {
+        func rewind(_ shards: [LoggedShard], of former: ClusterDescription, named name: String, nodes: StoppedNodes? = nil) throws -> Tables
+        {
+            let rewind: Rewind = try Rewind(shards, of: former, to: point, logsMayLag: nodes != nil, allowsGaps: nodes?.salvages == true)
+            if case .until(let time) = point { report("the restore goes back to \(TimeText.of(time))") }
+            let used: [LoggedShard] = shards.filter { rewind.cut[$0.name] != nil }
+            for shard in used { try describe(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
+            let incomplete: Set<String> = try nodes.map { try Self.describeLosses(of: used, in: $0, rewind, report) } ?? []
+            for shard in rewind.keys.lagging.sorted() {
+                report("\(shard): its log ends before keys have left it, so the keys that are taken from it lack their later writes")
+            }
+            if !rewind.isWhole {
+                report("a transaction across shards is only in some of its shards: the log of another one ends before it")
+            }
+            return (name, Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }, rewind.keys, incomplete.sorted())
+        }
+        switch kind {
+        case .backup(let path):
+            let (name, tables): (String, [String: String]) = try RestorePlan.checkedTables(of: path, report: report)
+            return (name, tables, nil, (try? BackupManifest.read(path))?.incomplete ?? [])
+        case .followed(let generation):
+            try generation.checkFiles()
+            generation.notes.forEach(report)
+            if point == .end { report("the backup has all writes that were acknowledged before \(TimeText.of(generation.manifest.until))") }
+            let hasFile: Bool = FileManager.default.fileExists(atPath: "\(generation.directory)/\(SavedClusterFile.name)")
+            let former: ClusterDescription = hasFile || generation.manifest.clusterFile != nil ? try clusterFile(nil).file.cluster : cluster
+            return try rewind(
+                try generation.shards(medium: .operatingSystem()) { Self.scratchPath($0, in: directory) }, of: former,
+                named: generation.manifest.cluster)
+        case .nodes(let paths):
+            let nodes: StoppedNodes = try StoppedNodes(paths, given: cluster, salvages: salvages)
+            defer { withExtendedLifetime(nodes) {} }
+            var shards = try nodes.shards(report: report) { Self.scratchPath($0, in: directory) }
+            if point == .end, !nodes.salvaged.isEmpty {
+                // A cut can't lie before a table. Otherwise one transaction would take the sound shards back to where a damaged log ends.
+                for shard in shards { try shard.table.rollForward(shard.log, through: shard.log.last) }
+                shards = try shards.map { try LoggedShard(name: $0.name, table: $0.table, log: $0.log) }
+            }
+            return try rewind(shards, of: nodes.cluster, named: nodes.name, nodes: nodes)
+        }
+    }
+
+    /// Returns the shards that may lack acknowledged writes.
+    private static func describeLosses(of shards: [LoggedShard], in nodes: StoppedNodes, _ rewind: Rewind, _ report: (String) -> Void)
+        throws -> Set<String>
+    {
+        let minorities: [String] = try nodes.withoutMajority(upTo: rewind.ends)
+        let lost = nodes.salvages ? nodes.cluster.owners.map(\.name).filter { rewind.cut[$0] == nil } : []
+        var incomplete: Set<String> = Set(minorities + rewind.absent + nodes.salvaged + lost)
+        for name in lost { report("\(name): ITS KEYS ARE LOST, unless a former shard still has them: no directory has a table of it") }
+        for name in nodes.salvaged where !lost.contains(name) {
+            report(
+                "\(name): WRITES MAY BE MISSING, also its parts of transactions: it comes from a damaged replica, so keep that directory")
+        }
+        if !minorities.isEmpty {
+            report(
+                "\(NameList.text(minorities)): WRITES MAY BE MISSING: the replicas that were read are no majority of the last members, "
+                    + "so keep what is left of the other nodes")
+        }
+        for shard in shards {
+            let name: String = shard.name
+            let last: Slot = shard.log.last
+            if let chosen = nodes.chosenUpTo(in: name), chosen > last {
+                if rewind.ends[name] == last { incomplete.insert(name) }
+                report("\(name): ACKNOWLEDGED WRITES ARE MISSING: no directory has slot \(last.next), and \(chosen) slots were chosen")
+            }
+            if let end = rewind.ends[name], Slot(rewind.cut[name] ?? 0) < end {
+                report(
+                    "\(name): WRITES MAY BE MISSING: its log goes on to slot \(end), but another shard's log ends before "
+                        + "its part of a transaction, a split or a merge")
+            }
+        }
+        for name in rewind.absent where !lost.contains(name) {
+            report(
+                "\(name): WRITES MAY BE MISSING, also its parts of transactions: no directory has it, so its keys come from a former shard")
+        }
+        return incomplete
+    }
+
+    private func describeWrongClocks(_ shard: LoggedShard, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
+        func row(_ slot: Slot) throws(StorageError) -> SlottedEntry? {
+            try shard.log.entry(at: slot).map { SlottedEntry(slot: slot, entry: $0) }
+        }
+        if let correction = shard.times.correction(of: cut) {
+            report("\(shard.name): a leader's clock was ahead, so the slots from \(correction.slots.lowerBound) on may be later than that")
+        }
+        if let last = try row(cut), shard.times.of(last) != last.entry.stamp.rawValue, shard.times.correction(of: cut) == nil {
+            report("\(shard.name): the clocks have gone back, so slot \(cut) and some before it may be later than that")
+        }
+        guard let next = try row(cut.next) else { return }
+        let now: UInt64 = UInt64(Date().timeIntervalSince1970 * 1000)
+        if shard.times.upperBound(of: next) != nil || shard.times.of(next) > now + EntryTimes.skewMillisecondsMax {
+            report("\(shard.name): WRITES MAY BE MISSING: a leader's clock may have been ahead at slot \(cut.next); if so, use --before")
+        }
+    }
+
+    private func describe(_ shard: LoggedShard, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
+        let time: UInt64 = max(shard.time, try shard.log.entry(at: cut).map { shard.times.of(SlottedEntry(slot: cut, entry: $0)) } ?? 0)
+        report("\(shard.name): " + (cut == .none ? "has not begun" : "with its log up to slot \(cut), of \(TimeText.of(time))"))
+        if point != .end { try describeWrongClocks(shard, at: cut, report) }
+        var flush: Slot?
+        try shard.log.forEachPage(after: shard.start, through: cut) { entries in
+            flush = entries.last { shard.times.of($0) + Self.flushWarningMilliseconds >= time && $0.entry.flush != nil }?.slot ?? flush
+        }
+        if let flush { report("\(shard.name): that includes a flush; --before \(shard.name):\(flush) would leave it out") }
+    }
+}
+
+/// Gives the errors of files their exit codes.
+package func failing<Result>(_ body: () throws -> Result) throws(ExitFailure) -> Result {
+    do { return try body() } catch {
+        throw error as? ExitFailure ?? (error as? StorageError).map { ExitFailure($0) } ?? .inputOutput("\(error)")
+    }
+}

@@ -1,0 +1,50 @@
+import DecreeClusterFile
+import DecreeInvariants
+package import DecreePaxos
+import DecreeShardState
+package import DecreeSharding
+import DecreeStorage
+
+/// Brings the tables of a cluster to one instant of their logs. It has each transaction wholly or not at all, and each key in one shard.
+package struct Rewind {
+    /// The last slot of each shard's log that the point allows. The cut may lie before it.
+    package let ends: [String: Slot]
+    /// The last slot of each shard's log that its table has got. Shards that are not needed have none.
+    package let cut: [String: UInt64]
+    /// The entries that each table has got behind that.
+    package let added: [String: [SlottedEntry]]
+    package let keys: KeyHolders
+    /// See `RestoreCut.absent`.
+    package let absent: [String]
+    /// False if a table had a transaction already whose part another shard's log lacks.
+    package let isWhole: Bool
+
+    /// `cluster` has all these shards, and says how they were split and merged. With `logsMayLag`, their ends may be days apart.
+    /// With `allowsGaps`, some keys may be in no table.
+    package init(
+        _ shards: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool = false, allowsGaps: Bool = false
+    ) throws {
+        let found: RestoreCut = try RestoreCut(shards, of: cluster, to: point, logsMayLag: logsMayLag)
+        let rollForward: RollForward = found.rollForward
+        ends = found.ends
+        absent = found.absent
+        cut = rollForward.cut.slots
+        isWhole = rollForward.cut.isWhole
+        guard isWhole || point == .end else {
+            throw ExitFailure.configuration("a table has a transaction already that other shards get only later: name a later instant")
+        }
+        let added: [String: [SlottedEntry]] = try rollForward.run()
+        self.added = added
+        for shard in found.shards {
+            let slot: Slot = try shard.table.position().slot
+            let parts: [OpenTransaction] = try shard.table.parts()
+            let last: Slot = added[shard.name]?.last?.slot ?? Slot(rollForward.cut.slots[shard.name] ?? 0)
+            invariant(slot == last, "a restored table has its log up to the cut, and then only the restore's decisions")
+            invariant(!parts.contains(where: \.isUndecided), "a restore decides every transaction")
+        }
+        var transfers: [String: KeyTransfers] = [:]
+        for shard in found.shards { transfers[shard.name] = try shard.table.transfers() }
+        keys = logsMayLag || point == .end ? KeyHolders(transfers, laggingIn: cluster) : KeyHolders(transfers)
+        try keys.check(against: cluster, allowsGaps: allowsGaps)
+    }
+}

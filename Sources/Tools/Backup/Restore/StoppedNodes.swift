@@ -1,0 +1,151 @@
+import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeShardState
+import DecreeSharding
+import DecreeStorage
+import Foundation
+
+/// The directories of stopped nodes of one cluster, as a restore reads them. No node starts there while this value lives.
+struct StoppedNodes {
+    /// As the nodes knew it.
+    let cluster: ClusterDescription
+    /// The given cluster file may have another one.
+    let name: String
+    /// Whether damaged replicas are read as far as they go, and lost shards count as empty.
+    let salvages: Bool
+    private let replicas: [StoppedShard]
+    private let locks: [NodeLock]
+    /// Directories that lack a copy of the map, although others have one.
+    private let withoutMap: [String]
+    /// Replicas that are of no group, although their shard has begun.
+    private let leftOut: [StoredReplica]
+    /// Directories without a shard in common show only by their replicas of the map that they are of two clusters.
+    private let hasTwoMaps: Bool
+
+    /// `given` is the restore's cluster file. It counts where the nodes had no map that `decree apply` has written.
+    init(_ paths: [String], given: ClusterDescription, salvages: Bool) throws {
+        self.salvages = salvages
+        locks = try paths.map { try NodeLock(reading: $0) }
+        try paths.forEach(Self.requireReadable)
+        if let path = paths.first(where: ReplicaPaths.hasUnfinishedRecovery) {
+            throw ExitFailure.configuration("\(path) is in the middle of a recovery: start its node once, which finishes that")
+        }
+        let mapGroups: [[Configuration.Member]] = paths.compactMap {
+            try? StoredReplica(directory: "\($0)/\(ReplicaPaths.mapFolder)").genesis
+        }
+        hasTwoMaps = Set(mapGroups.filter { !$0.isEmpty }).count > 1
+        // A node may have only the map.
+        let others: [String] = try paths.filter { try (try? ReplicaPaths.all(in: $0)) != nil || MapCopy.read($0) == nil }
+        let directories: [String] = others.isEmpty ? paths : others
+        let (all, damaged) = try Self.read(directories.flatMap { try ReplicaPaths.all(in: $0) })
+        let mapsAlone: [ClusterMap] = try paths.filter { !directories.contains($0) }.compactMap { try MapCopy.read($0)?.map }
+        let owners: [String] = try all.map(\.owner.cluster) + mapsAlone.map { try $0.rows.cluster(source: "the map").name }
+        if let other = owners.first(where: { $0 != owners[0] }) {
+            throw ExitFailure.configuration("the directories are of two clusters, \(owners[0]) and \(other)")
+        }
+        let map: ClusterMap? = try Self.newestMap(of: paths)
+        withoutMap = map == nil ? [] : try paths.filter { try MapCopy.read($0) == nil }
+        let names: Set<String> = Set(all.map(\.owner.shardName) + damaged.keys)
+        let isGiven: Bool = map?.epoch ?? 0 <= ClusterMap.firstEpoch && Set(given.shards.map(\.name)) == names
+        let cluster: ClusterDescription = try (isGiven ? nil : map)?.rows.cluster(source: "the map") ?? given
+        if let unknown = names.subtracting((cluster.shards + cluster.removedShards).map(\.name)).min() {
+            throw ExitFailure.configuration(
+                "the directories have the shard \(unknown), which the cluster does not have: name the file that they ran with")
+        }
+        replicas = try (cluster.shards + cluster.removedShards.filter { !$0.isCalledOff }).compactMap { shard in
+            let own: [StoredReplica] = all.filter { $0.owner.shardName == shard.name && !$0.genesis.isEmpty }
+            let unusable = try damaged[shard.name, default: []] + Self.setAside(shard, in: paths, aheadOf: own)
+            let owner = ReplicaOwner(cluster, cluster.nodes[0], shard)
+            if let found = try StoppedShard(owner, members: own, damaged: unusable, salvages: salvages) { return found }
+            // A new shard may never have begun, and a merged one may be empty. `KeyHolders` finds out whether it had keys.
+            guard shard.source == nil, shard.target == nil, !salvages else { return nil }
+            if shard.isAdded, all.contains(where: { $0.owner.shardName == shard.name && $0.isUnborn }) { return nil }
+            throw ExitFailure.configuration(
+                "\(directories.joined(separator: " and ")) has no table of \(shard.name): decree restore takes the directories of several nodes. "
+                    + "If none has it, restore a backup, or save the other shards with --salvage"
+            )
+        }
+        let begun: Set<String> = Set(replicas.map(\.name))
+        leftOut = all.filter { $0.genesis.isEmpty && begun.contains($0.owner.shardName) }
+        (self.cluster, name) = (cluster, all.first?.owner.cluster ?? cluster.name)
+    }
+
+    /// The damaged replicas are listed by their shards' names.
+    private static func read(_ directories: [String]) throws -> (sound: [StoredReplica], damaged: [String: [StoppedShard.Damaged]]) {
+        var sound: [StoredReplica] = []
+        var damaged: [String: [StoppedShard.Damaged]] = [:]
+        for directory in directories {
+            do throws(StorageError) { sound.append(try StoredReplica(stopped: directory)) } catch {
+                guard error.isOfContents else { throw error }
+                damaged[(directory as NSString).lastPathComponent, default: []].append((directory, error))
+            }
+        }
+        return (sound, damaged)
+    }
+
+    /// The replicas that were set aside, and may have writes that the shard's present members lack.
+    private static func setAside(_ shard: ShardDescription, in paths: [String], aheadOf members: [StoredReplica]) throws -> [StoppedShard
+        .Damaged]
+    {
+        guard !shard.isRemoved else { return [] }
+        let last = members.filter(\.hasKeys).map(\.lastSlot).max()
+        return try paths.flatMap(ReplicaPaths.setAside).map { "\($0)/\(shard.name)" }.filter(ReplicaPaths.isReplica)
+            .filter { directory in try last.map { try ReplicaSalvage(directory: directory).lastSlot > $0 } ?? true }
+            .map { ($0, StorageError(.damaged, "\($0) has been set aside")) }
+    }
+
+    /// A replica that can't be read may have writes that the others lack.
+    private static func requireReadable(_ directory: String) throws {
+        let files: FileManager = FileManager.default
+        guard let names = try? files.contentsOfDirectory(atPath: directory) else {
+            throw ExitFailure.inputOutput("can't read \(directory): is it there, and a directory?")
+        }
+        for path in names.sorted().filter({ $0 != "lost+found" }).map({ "\(directory)/\($0)" }) {
+            var isDirectory: ObjCBool = false
+            if files.fileExists(atPath: path, isDirectory: &isDirectory), !isDirectory.boolValue { continue }
+            guard (try? files.contentsOfDirectory(atPath: path)) == nil else { continue }
+            throw ExitFailure.inputOutput(
+                "can't read \(path), which may have the newest writes: make it readable, or keep it elsewhere to go on without it")
+        }
+    }
+
+    /// Each table is a copy at its `path`, and its log lies beside it.
+    func shards(report: (String) -> Void, path: (_ shard: String) -> String) throws -> [LoggedShard] {
+        for directory in withoutMap {
+            report("\(directory) has no copy of the map: if all the others have missed a merge, leave them out, or its writes are lost")
+        }
+        if hasTwoMaps {
+            report(
+                "THE DIRECTORIES MAY BE OF TWO CLUSTERS: their maps have two histories; leave out those from before a restore or a recovery"
+            )
+        }
+        for replica in leftOut { report("\(replica.directory) is left out: that replica has never been a member of its group") }
+        for shard in cluster.shards where shard.isAdded && !replicas.contains(where: { $0.name == shard.name }) {
+            report("\(shard.name): has not begun, as far as these directories show, and counts as empty")
+        }
+        let copies = try replicas.compactMap { try $0.copy(to: path($0.name), report: report) }
+        guard !copies.isEmpty || !salvages else { throw ExitFailure.inputOutput("no shard has anything left to salvage: restore a backup") }
+        return copies
+    }
+
+    /// The shards that come from damaged replicas.
+    var salvaged: [String] { replicas.filter(\.isSalvaged).map(\.name) }
+
+    /// The shards whose absent replicas may have acknowledged writes by themselves. `ends` are the last slots that the restore wants.
+    func withoutMajority(upTo ends: [String: Slot]) throws -> [String] {
+        try replicas.filter { try ends[$0.name].map($0.lacksMajority) ?? false }.map(\.name)
+    }
+
+    /// The newest map of `paths`, with `tls` and the users of a node's `own` file. The rest of that file may be much older.
+    static func presentFile(_ own: ParsedFile, among paths: [String]) throws -> ParsedFile {
+        guard let map = try newestMap(of: paths), map.epoch > ClusterMap.firstEpoch else { return own }
+        return map.rows == own.rows ? own : try ParsedFile(text: map.rows.text(withAccessOf: own.text), name: "the map")
+    }
+
+    private static func newestMap(of paths: [String]) throws -> ClusterMap? {
+        try paths.compactMap { try MapCopy.read($0)?.map }.max { $0.epoch < $1.epoch }
+    }
+
+    func chosenUpTo(in shard: String) -> Slot? { replicas.first { $0.name == shard }?.chosenUpTo }
+}

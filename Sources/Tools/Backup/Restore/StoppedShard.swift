@@ -1,0 +1,90 @@
+import DecreeClusterFile
+import DecreePaxos
+import DecreeStorage
+
+/// The replicas of one shard in the directories of stopped nodes, and which of them a restore takes.
+struct StoppedShard {
+    typealias Damaged = (directory: String, error: StorageError)
+
+    private enum Source {
+        /// The full replica that has learnt the most, and the rest of its group.
+        case sound(ReplicaCopy, others: [StoredReplica])
+        case salvage(ReplicaSalvage)
+    }
+
+    private let owner: ReplicaOwner
+    private let source: Source
+    private let damaged: [Damaged]
+
+    /// Nil if no replica has keys. Without `salvages`, damage is refused unless the sound replicas have every acknowledged write.
+    init?(_ owner: ReplicaOwner, members: [StoredReplica], damaged: [Damaged], salvages: Bool) throws {
+        if let other = members.first(where: { $0.genesis != members[0].genesis }) {
+            throw ExitFailure.configuration(
+                "\(members[0].owner.nodeName) and \(other.owner.nodeName) have two histories of \(owner.shardName), "
+                    + "since one was restored, was recovered or began empty: restore each by itself")
+        }
+        var damaged = damaged
+        var best: ReplicaCopy?
+        for replica in members.filter(\.hasKeys).sorted(by: { $0.chosenUpTo > $1.chosenUpTo }) where best == nil {
+            do throws(StorageError) { best = try ReplicaCopy(of: replica) } catch {
+                guard error.isOfContents else { throw error }
+                damaged.append((replica.directory, error))
+            }
+        }
+        let others = members.filter { $0.directory != best?.replica.directory }
+        self.owner = owner
+        self.damaged = damaged
+        if let first = damaged.first, try best.map({ try Self.isComplete($0.replica, others) }) != true {
+            guard salvages else {
+                throw ExitFailure.inputOutput(
+                    "\(first.error.cause); that replica may have acknowledged writes: add the directories of other nodes, "
+                        + StorageError.rescueAdvice)
+            }
+            let newest = try damaged.map { try ReplicaSalvage(directory: $0.directory) }.max { $0.lastSlot < $1.lastSlot }
+            if let newest, best.map({ $0.replica.lastSlot < newest.lastSlot }) ?? true {
+                source = .salvage(newest)
+                return
+            }
+        }
+        guard let best else { return nil }
+        source = .sound(best, others: others)
+    }
+
+    var name: String { owner.shardName }
+
+    var isSalvaged: Bool { if case .salvage = source { true } else { false } }
+
+    /// A witness may know of slots that no directory has.
+    var chosenUpTo: Slot? {
+        guard case .sound(let best, let others) = source else { return nil }
+        return others.map(\.chosenUpTo).reduce(best.replica.chosenUpTo, max)
+    }
+
+    /// Whether absent replicas may have acknowledged writes up to `end` by themselves.
+    func lacksMajority(upTo end: Slot) throws(StorageError) -> Bool {
+        guard case .sound(let best, let others) = source, end >= best.replica.chosenUpTo else { return false }
+        return try !best.replica.meetsEveryQuorum(with: others)
+    }
+
+    /// Copies the table to `path`, and the log beside it. Nil if a salvage finds nothing.
+    func copy(to path: String, report: (String) -> Void) throws(StorageError) -> LoggedShard? {
+        for replica in damaged { report("\(name) has a damaged replica: \(replica.error.cause)") }
+        let table = BackupTable(path: path, medium: .operatingSystem())
+        let log =
+            switch source {
+            case .sound(let best, let others): try best.write(to: table, logPath: path + "-log", with: others)
+            case .salvage(let salvage): try salvage.write(to: table, logPath: path + "-log", as: owner, report: report)
+            }
+        guard !isSalvaged || log.last > .none else {
+            try StorageMedium.operatingSystem().fileSystem.delete(path)
+            return nil
+        }
+        return try LoggedShard(name: name, table: table, log: log)
+    }
+
+    /// A replica with a damaged table still lends its log, which has to reach back to `best`.
+    private static func isComplete(_ best: StoredReplica, _ others: [StoredReplica]) throws(StorageError) -> Bool {
+        guard others.allSatisfy({ $0.compactedUpTo <= best.chosenUpTo }) else { return false }
+        return try best.meetsEveryQuorum(with: others)
+    }
+}

@@ -1,0 +1,41 @@
+package import DecreeClusterFile
+import DecreeStorage
+import Foundation
+
+/// `decree restore --from - --data DIR`. It unpacks the stream in the node's directory, which may be the only place with room.
+package enum StreamRestore {
+    /// `prepare` gets the path of the unpacked backup. If that or the stream fails, the directory is left as it was.
+    package static func run(into directory: String, prepare: (String) throws -> NodeRestore) throws(ExitFailure) {
+        let stream: StandardStream = try StandardStream.input()
+        try RestorePlan.checkIsFree(directory)
+        let restore: NodeRestore = try failing { try unpack(stream, in: directory, prepare) }
+        defer { deleteFiles(in: directory) }
+        try restore.run()
+    }
+
+    static func deleteFiles(in directory: String) { try? FileManager.default.removeItem(atPath: folder(in: directory)) }
+
+    private static func folder(in directory: String) -> String { "\(directory)/\(RestoreMark.stream)" }
+
+    private static func unpack(_ stream: StandardStream, in directory: String, _ prepare: (String) throws -> NodeRestore) throws
+        -> NodeRestore
+    {
+        let isNew: Bool = !FileManager.default.fileExists(atPath: directory)
+        let wasMarked: Bool = RestoreMark.stands(in: directory)
+        let lock: NodeLock = try NodeLock(directory: directory)
+        defer { lock.release() }
+        let mark: RestoreMark = try RestoreMark(directory: directory)
+        deleteFiles(in: directory)
+        do {
+            guard mkdir(folder(in: directory), 0o700) == 0 else { throw OutputFile.failure("make", folder(in: directory)) }
+            return try prepare(try TarReader.unpack(stream, into: folder(in: directory)))
+        } catch {
+            deleteFiles(in: directory)
+            guard !wasMarked else { throw error }
+            try? mark.remove()
+            unlink("\(directory)/LOCK")
+            if isNew { rmdir(directory) }
+            throw error
+        }
+    }
+}

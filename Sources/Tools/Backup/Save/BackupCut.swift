@@ -1,0 +1,83 @@
+package import DecreeShardState
+
+/// A shard's record that a transaction across shards has committed.
+package struct LoggedCommit: Hashable, Sendable {
+    package let id: TransactionID
+    package let shard: String
+    /// The slot of the `commit` entry, or that of the snapshot which remembers it.
+    package let slot: UInt64
+    package let prepares: [PreparedSlot]
+
+    package init(_ id: TransactionID, in shard: String, at slot: UInt64, prepares: [PreparedSlot]) {
+        self.id = id
+        self.shard = shard
+        self.slot = slot
+        self.prepares = prepares
+    }
+}
+
+/// A step of a split or a merge, and the step in the other shard that had to come first.
+package struct MoveStep: Hashable, Sendable {
+    let own: PreparedSlot
+    let needs: PreparedSlot
+}
+
+/// The last slot of each shard that a backup includes: the latest slots at which no shard has a commit whose prepare another lacks
+/// (docs/internals/backups.md).
+package struct BackupCut: Hashable, Sendable {
+    /// Passes every commit of the snapshots and the logs to its argument. They may be too many for memory, so each pass reads them again.
+    package typealias Commits = ((LoggedCommit) -> Void) throws -> Void
+
+    package private(set) var slots: [String: UInt64]
+    /// False if a snapshot has a commit whose prepare the cut lacks. The end of a log was too early then.
+    package private(set) var isWhole: Bool = true
+
+    /// Each range goes from a shard's snapshot to the end of its log.
+    package init(within ranges: [String: ClosedRange<UInt64>], moves: [MoveStep] = [], _ forEachCommit: Commits) rethrows {
+        slots = ranges.mapValues(\.upperBound)
+        var former: [String: UInt64] = [:]
+        // A step back may leave out the prepare of a commit that this pass has accepted already.
+        while slots != former {
+            former = slots
+            try forEachCommit { commit in
+                guard let range = ranges[commit.shard], commit.slot <= slots[commit.shard] ?? 0, !includes(commit.prepares) else { return }
+                if commit.slot > range.lowerBound { slots[commit.shard] = commit.slot - 1 } else { isWhole = false }
+            }
+            for step in moves where step.own.slot <= slots[step.own.shard] ?? 0 && !includes([step.needs]) {
+                if step.own.slot > ranges[step.own.shard]?.lowerBound ?? 0 {
+                    slots[step.own.shard] = step.own.slot - 1
+                } else {
+                    isWhole = false
+                }
+            }
+        }
+    }
+
+    /// The prepared parts that the backup commits. `parts` are those of each shard's table at this cut.
+    package func commits(
+        among parts: [String: [OpenTransaction]], _ forEachCommit: Commits
+    ) rethrows -> [TransactionID: [PreparedSlot]] {
+        var prepared: [TransactionID: (participants: [String], slots: [String: UInt64])] = [:]
+        for (shard, all) in parts {
+            for part in all where part.isUndecided {
+                prepared[part.id, default: (part.participants.map(\.shard), [:])].slots[shard] = part.slot
+            }
+        }
+        guard !prepared.isEmpty else { return [:] }
+        var commits: [TransactionID: [PreparedSlot]] = [:]
+        for (id, votes) in prepared {
+            let slots: [PreparedSlot] = votes.participants.compactMap { name in
+                votes.slots[name].map { PreparedSlot(shard: name, slot: $0) }
+            }
+            if slots.count == votes.participants.count { commits[id] = slots }
+        }
+        // Another participant may have committed and forgotten. The only record may then be in a snapshot, or behind the cut.
+        try forEachCommit { commit in
+            if prepared[commit.id] != nil, includes(commit.prepares) { commits[commit.id] = commit.prepares }
+        }
+        return commits
+    }
+
+    /// A shard that the backup does not have holds nothing back. A backup during which one is added is refused for its keys.
+    private func includes(_ prepares: [PreparedSlot]) -> Bool { prepares.allSatisfy { $0.slot <= slots[$0.shard] ?? .max } }
+}

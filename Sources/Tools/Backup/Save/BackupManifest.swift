@@ -1,0 +1,126 @@
+package import DecreeClusterFile
+import DecreeNodeDirectory
+package import DecreePaxos
+import DecreeSharding
+import DecreeStatus
+import Foundation
+
+/// `backup.json`, the description of a backup. Beside it, the backup has one plain SQLite file for each shard. Fields are only ever added.
+package struct BackupManifest: Codable, Hashable, Sendable {
+    package struct Shard: Codable, Hashable, Sendable {
+        package var name: String
+        /// The shard's key range, as in the cluster file.
+        package var keys: String
+        /// The file's name, in the same directory.
+        package var file: String
+        /// The slot of the file's table. A restored group goes on behind it.
+        package var slot: UInt64
+        /// The file has the shard's log up to here. The slots behind it hold the backup's own decisions. Nil before release 0.3.0.
+        package var cut: UInt64?
+        package var bytes: UInt64
+        /// `Checksum` of the file, 16 hexadecimal digits.
+        package var hash: String
+    }
+
+    package static let name = "backup.json"
+
+    package var cluster: String
+    /// When the backup was taken, in UTC and ISO 8601.
+    package var takenAt: String
+    /// The version of the software that took the backup.
+    package var version: String
+    package var shards: [Shard]
+    /// The shards that had no majority, and whose last writes may be missing. Nil if there are none.
+    package var incomplete: [String]?
+    /// The version of `users.json`. With 0 there is no such file. Nil if the users are unknown, as before release 0.4.0.
+    package var usersVersion: Int?
+    /// The `Checksum` of the cluster file and of the users, by file name. Nil before release 0.4.0.
+    var hashes: [String: String]?
+
+    private enum CodingKeys: String, CodingKey {
+        case cluster, version, shards, incomplete, hashes
+        case takenAt = "taken_at"
+        case usersVersion = "users_version"
+    }
+
+    package var warning: String? {
+        incomplete.map { "the backup may lack the last acknowledged writes: \(NameList.text($0)) had no leader or no majority" }
+    }
+
+    /// Says of what a table's file is only a part. Nil for a backup in one file.
+    package static func whole(ofFile path: String) -> String? {
+        let file: URL = URL(fileURLWithPath: path)
+        let folder: String = file.deletingLastPathComponent().path
+        if let shards = try? read(folder).shards, shards.count > 1, shards.contains(where: { $0.file == file.lastPathComponent }) {
+            return "\(path) has only one of the \(shards.count) shards of \(folder)"
+        }
+        return lacksItsLog(path) ? "\(path) lacks the writes that are still in its log" : nil
+    }
+
+    /// True for a table of a replica, a follower or an unfinished backup.
+    static func lacksItsLog(_ path: String) -> Bool {
+        let folder: String = URL(fileURLWithPath: path).deletingLastPathComponent().path
+        return path.hasSuffix(".part")
+            || [FollowManifest.name, "ledger.sqlite"].contains { FileManager.default.fileExists(atPath: "\(folder)/\($0)") }
+    }
+
+    /// The size and the hash of a shard's file. It reads the whole file, a piece at a time.
+    static func measure(_ path: String) throws(ExitFailure) -> (byteCount: UInt64, hash: UInt64) {
+        guard let file = FileHandle(forReadingAtPath: path) else { throw OutputFile.failure("open", path) }
+        var checksum: ChecksumStream = ChecksumStream()
+        var byteCount: UInt64 = 0
+        do {
+            while let piece = try file.read(upToCount: 256 << 10), !piece.isEmpty {
+                checksum.add(Array(piece))
+                byteCount += UInt64(piece.count)
+            }
+        } catch { throw .inputOutput("can't read \(path): \(error.localizedDescription)") }
+        return (byteCount, checksum.checksum)
+    }
+
+    /// Measures the file `NAME.sqlite` of `directory`.
+    package static func shard(_ name: String, keys: String, slot: Slot, cut: Slot?, in directory: String) throws(ExitFailure) -> Shard {
+        let (byteCount, hash): (UInt64, UInt64) = try measure("\(directory)/\(name).sqlite")
+        return Shard(
+            name: name, keys: keys, file: "\(name).sqlite", slot: slot.rawValue, cut: cut?.rawValue, bytes: byteCount,
+            hash: hexadecimal(hash))
+    }
+
+    /// It comes last: without it, a directory is no backup.
+    package func write(in directory: String, users: SavedUsers?) throws(ExitFailure) {
+        var manifest: BackupManifest = self
+        manifest.usersVersion = users?.version
+        if let users, users.version > 0 { try users.write(in: directory) }
+        var hashes: [String: String] = [:]
+        for file in [SavedClusterFile.name, SavedUsers.name] where FileManager.default.fileExists(atPath: "\(directory)/\(file)") {
+            hashes[file] = hexadecimal(try Self.measure("\(directory)/\(file)").hash)
+        }
+        manifest.hashes = hashes
+        try OutputFile.write(CheckedJSON.adding(to: JSONText.of(manifest)) + "\n", to: "\(directory)/\(Self.name)")
+    }
+
+    func checkHash(of file: String, in directory: String) throws(ExitFailure) {
+        guard let hash = hashes?[file], hash != hexadecimal(try Self.measure("\(directory)/\(file)").hash) else { return }
+        throw .inputOutput(
+            "\(directory)/\(file) is not the file that was backed up: if you have changed it, take its hash and the checksum out of \(Self.name)"
+        )
+    }
+
+    package static func read(_ directory: String) throws(ExitFailure) -> BackupManifest {
+        let path = "\(directory)/\(name)"
+        guard let data = FileManager.default.contents(atPath: path) else {
+            throw .configuration("\(path) can't be read: is \(directory) a backup, and whole?")
+        }
+        guard CheckedJSON.isSound(data) else {
+            throw .inputOutput("\(path) does not match its checksum: take another backup or, if you have edited it, take the checksum out")
+        }
+        let manifest: BackupManifest
+        do { manifest = try JSONDecoder().decode(BackupManifest.self, from: data) } catch {
+            throw .configuration("\(path) is no backup's description that this decree knows: \(error)")
+        }
+        if let shard = manifest.shards.first(where: { ($0.file + $0.name).contains("/") }) {
+            throw .configuration("\(directory): '\(shard.file)' is no file's name in it")
+        }
+        return manifest
+    }
+}

@@ -1,0 +1,161 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreeStorage
+import Foundation
+
+/// `decree verify` of a backup in any form. It reads all files that a restore reads, and prints a line for each finding.
+package struct BackupVerification {
+    private let root: String
+    /// Stands for `root` in the output: the files of a stream have temporary paths.
+    private let shownRoot: String
+    private let medium: StorageMedium = .operatingSystem()
+    private var problemCount: Int = 0
+
+    /// Also true for a backup that lacks files.
+    package static func isBackup(_ path: String) -> Bool {
+        guard path != StandardStream.path, !isFile(path) else { return true }
+        guard !ReplicaPaths.isReplica(path), (try? ReplicaPaths.all(in: path)) == nil, !RestoreMark.stands(in: path) else { return false }
+        return ((try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []).contains {
+            [BackupManifest.name, FollowManifest.name].contains($0) || $0.contains(".sqlite") || FollowManifest.isGeneration($0)
+        }
+    }
+
+    /// Returns whether the backup is sound.
+    package static func run(_ path: String) throws -> Bool {
+        try ScratchDirectory.withBackup(at: path) { root in
+            var verification: BackupVerification = BackupVerification(root, shownAs: path == StandardStream.path ? "stream" : path)
+            let subject: String = try failing { try verification.checkAll() }
+            let count: Int = verification.problemCount
+            printNow("\(subject): \(count == 0 ? "sound" : count == 1 ? "1 problem" : "\(count) problems")")
+            return count == 0
+        }
+    }
+
+    private init(_ root: String, shownAs shownRoot: String) {
+        self.root = root
+        self.shownRoot = shownRoot
+    }
+
+    private static func isFile(_ path: String) -> Bool {
+        var isDirectory: ObjCBool = false
+        return FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) && !isDirectory.boolValue
+    }
+
+    /// Returns what the backup is.
+    private mutating func checkAll() throws -> String {
+        if Self.isFile(root) { return checkFile(root) }
+        let isFollowed: Bool = Self.isFile("\(root)/\(FollowManifest.name)") || !FollowManifest.generations(in: root).isEmpty
+        return try isFollowed ? checkFollowed() : checkPlain(root)
+    }
+
+    private mutating func checkFile(_ path: String) -> String {
+        if let part = BackupManifest.whole(ofFile: path) { fail("INCOMPLETE", part) }
+        check(path) {
+            try Self.checkRows(path)
+            _ = try SavedUsers(backup: path)
+        }
+        return "a backup in one file"
+    }
+
+    private mutating func checkPlain(_ directory: String) throws -> String {
+        let manifest: BackupManifest
+        do { manifest = try BackupManifest.read(directory) } catch {
+            throw ExitFailure.inputOutput(error.description.replacing(root, with: shownRoot))
+        }
+        for shard in manifest.shards {
+            let path: String = "\(directory)/\(shard.file)"
+            check(path) {
+                try RestorePlan.check(path, shard)
+                try Self.checkRows(path)
+            }
+        }
+        if manifest.usersVersion ?? 0 > 0 { check("\(directory)/\(SavedUsers.name)") { _ = try SavedUsers(backup: directory) } }
+        checkClusterFile(in: directory, of: manifest)
+        if let warning = manifest.warning { say("note", warning) }
+        return "a backup of cluster \(manifest.cluster), taken at \(manifest.takenAt)"
+    }
+
+    private mutating func checkFollowed() throws -> String {
+        let listed: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(inCopy: root)
+        for path in FollowManifest.generations(in: root) where !listed.contains(where: { $0.directory == path }) {
+            if listed.isEmpty || FollowManifest.isCutShort(in: path) {
+                fail("INCOMPLETE", "\(path) has no whole \(FollowManifest.name)")
+            } else {
+                say("note", "\(path) has not begun, and a restore leaves it out")
+            }
+        }
+        let until: UInt64? = try listed.compactMap { try checkGeneration($0.manifest, in: $0.directory) }.max()
+        return "a followed backup that reaches \(until.map(TimeText.of) ?? "no instant")"
+    }
+
+    /// Returns the last instant that it reaches.
+    private mutating func checkGeneration(_ listed: FollowManifest, in directory: String) throws -> UInt64? {
+        for path in try RoundFiles(in: directory, medium.fileSystem).damagedPaths() {
+            fail("DAMAGED", "\(path) has a line that is no round")
+        }
+        if FollowManifest.first(in: directory, medium.fileSystem) == nil {
+            let path: String = "\(directory)/\(FollowManifest.name)"
+            fail(Self.isFile(path) && !FollowManifest.isCutShort(in: directory) ? "DAMAGED" : "INCOMPLETE", "\(path) can't be read")
+        }
+        let copy: GenerationCopy = try GenerationCopy(listed, in: directory, medium: medium)
+        if let shortfall = copy.shortfall {
+            fail(copy.isDamaged ? "DAMAGED" : "INCOMPLETE", "\(directory) does not reach \(TimeText.of(listed.until)): \(shortfall)")
+        }
+        guard let held = copy.manifest else { return nil }
+        let formerCount: Int = problemCount
+        for shard in held.shards where shard.slot > 0 {
+            let path: String = FollowManifest.tablePath(of: shard.name, in: directory)
+            check(path) {
+                try FollowedGeneration(held, in: directory).checkSnapshot(of: shard)
+                try Self.checkRows(path)
+            }
+        }
+        if let version = held.usersVersion { checkUsers(SavedUsers.name(ofVersion: version), in: directory) }
+        if let text = held.clusterFile {
+            do { _ = try ParsedFile(text: text, name: "the cluster file of \(directory)") } catch { fail("DAMAGED", "\(error)") }
+        } else {
+            checkClusterFile(in: directory)
+        }
+        guard problemCount == formerCount else { return nil }
+        say("ok", "\(directory): its logs reach from \(TimeText.of(held.since)) to \(TimeText.of(held.until))")
+        return held.until
+    }
+
+    private mutating func checkUsers(_ name: String, in directory: String) {
+        check("\(directory)/\(name)") { _ = try SavedUsers(in: directory, named: name) }
+    }
+
+    private mutating func checkClusterFile(in directory: String, of manifest: BackupManifest? = nil) {
+        let path: String = "\(directory)/\(SavedClusterFile.name)"
+        guard Self.isFile(path) || manifest?.hashes?[SavedClusterFile.name] != nil else {
+            return say("note", "\(path) is not there: a restore needs --config")
+        }
+        check(path) {
+            _ = try ParsedFile(path: path)
+            try manifest?.checkHash(of: SavedClusterFile.name, in: directory)
+        }
+    }
+
+    private static func checkRows(_ path: String) throws(ExitFailure) {
+        guard let problem = SnapshotVerification.findings(inSnapshot: path).first(where: { $0.severity != .sound }) else { return }
+        throw .inputOutput(problem.line)
+    }
+
+    private mutating func check(_ path: String, _ body: () throws -> Void) {
+        guard access(path, R_OK) == 0 else {
+            return fail(errno == ENOENT ? "INCOMPLETE" : "UNCHECKED", OutputFile.failure("read", path).description)
+        }
+        do { try body() } catch { return fail("DAMAGED", "\(error)") }
+        say("ok", "\(path): sound")
+    }
+
+    private mutating func fail(_ label: String, _ line: String) {
+        problemCount += 1
+        say(label, line)
+    }
+
+    private func say(_ label: String, _ line: String) {
+        printNow(label.padding(toLength: 12, withPad: " ", startingAt: 0) + line.replacing(root, with: shownRoot))
+    }
+}

@@ -1,0 +1,103 @@
+package import DecreeClient
+import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreeSharding
+import DecreeStatus
+import DecreeStorage
+import Foundation
+import Glibc
+
+/// `decree backup`: makes a plain SQLite file of each shard, and saves the cluster file. The nodes keep serving.
+package struct ClusterBackup {
+    private typealias Copies = (shards: [ShardCopies.Copy], users: SavedUsers?)
+
+    private let access: NodeAccess
+    private let out: String
+    private let needsLeaders: Bool
+    private let source: ConnectedNodes
+    private let medium: StorageMedium = .operatingSystem()
+
+    /// `out` is a new or empty directory, or `-`. For a cluster with a single shard it may also be a file whose name ends in `.sqlite`.
+    package init(access: NodeAccess, out: String, needsLeaders: Bool) {
+        (self.access, self.out, self.needsLeaders, source) = (access, out, needsLeaders, ConnectedNodes(access))
+    }
+
+    package func run() throws {
+        let status: ClusterStatus = try source.status()
+        let shardCount: Int = status.newestShards.count
+        let began: UInt64 = source.wallMilliseconds
+        if out.hasSuffix(".sqlite") {
+            guard !FileManager.default.fileExists(atPath: out) else { throw BackupOutput.taken(out) }
+            guard shardCount == 1 else {
+                throw ExitFailure.configuration("the cluster has \(shardCount) shards: name a directory, which gets a file for each")
+            }
+            let directory: String = out.lastIndex(of: "/").map { String(out[...$0]) } ?? "."
+            guard Glibc.access(directory, W_OK | X_OK) == 0 else { throw OutputFile.failure("write into", directory) }
+            _ = try copy(status, in: directory) { [out] _ in out }
+            return finish(status, began: began)
+        }
+        try BackupOutput.write(to: out) { try fill($0, status) }
+        finish(status, began: began)
+    }
+
+    /// A backup that needs leaders has asked them for the logs that it fetches. Otherwise it takes what the nodes that answer have.
+    private func incomplete(_ status: ClusterStatus) -> [String] {
+        status.shardNames.filter { status.leader(of: $0) == nil && !(needsLeaders && status.backupNeedsLog(of: $0)) }
+    }
+
+    private func finish(_ status: ClusterStatus, began: UInt64) {
+        let out: String = BackupOutput.name(of: out)
+        let incomplete: [String] = incomplete(status)
+        guard incomplete.isEmpty else {
+            return printNow("\(out) is written, and may lack the last acknowledged writes: \(NameList.text(incomplete)) had no leader")
+        }
+        source.noteBackup(until: began, in: status)
+        printNow("\(out) is \(needsLeaders ? "whole" : "written"): \(status.shardNames.count) shards")
+    }
+
+    private func fill(_ directory: String, _ status: ClusterStatus) throws {
+        let takenAt: String = Date().formatted(.iso8601)
+        let clusterFile: Result<ParsedFile, QueryError> = try SavedClusterFile.fetch(status, source)
+        let (copies, users): Copies = try copy(status, in: directory) { "\(directory)/\($0).sqlite" }
+        let shards: [BackupManifest.Shard] = try copies.map {
+            try BackupManifest.shard($0.shard.name, keys: $0.shard.keys, slot: $0.slot, cut: $0.cut, in: directory)
+        }
+        switch clusterFile {
+        case .success(let file): try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
+        case .failure(let reason): printNow("the backup gets no cluster file (\(reason)): keep yours for decree restore --config")
+        }
+        let incomplete: [String] = incomplete(status)
+        try BackupManifest(
+            cluster: status.cluster, takenAt: takenAt, version: Version.text, shards: shards,
+            incomplete: incomplete.isEmpty ? nil : incomplete
+        ).write(in: directory, users: users)
+    }
+
+    /// The files get their names once all of them are finished.
+    private func copy(_ status: ClusterStatus, in directory: String, to path: @escaping (String) -> String) throws -> Copies {
+        let shards: ShardCopies = ShardCopies(source, status, endpoint: access.endpoint, medium: medium) { path($0) + ".part" }
+        let copies: [ShardCopies.Copy] = try shards.take(needsLeaders: needsLeaders)
+        defer { for name in status.shardNames { try? medium.fileSystem.delete(path(name) + ".part") } }
+        let users: SavedUsers? = try failing { try fetchUsers(scratchPath: path(ClusterDescription.mapName) + ".users.part") }
+        if out.hasSuffix(".sqlite") { try failing { try users?.write(intoFile: out + ".part") } }
+        do throws(StorageError) {
+            for name in status.shardNames {
+                try medium.fileSystem.sync(path(name) + ".part")
+                try medium.fileSystem.rename(path(name) + ".part", to: path(name))
+            }
+            try medium.fileSystem.syncDirectory(directory)
+        } catch { throw ExitFailure(error) }
+        return (copies, users)
+    }
+
+    private func fetchUsers(scratchPath: String) throws -> SavedUsers? {
+        var download: UsersDownload = UsersDownload(source, scratchPath: scratchPath)
+        var reason: String = "the cluster has no map yet"
+        do { try download.catchUp(with: try source.status()) } catch let error as ExitFailure where error.isUnavailable {
+            guard !needsLeaders else { throw ExitFailure.unavailable("\(error); --without-majority saves the keys without the users") }
+            reason = "\(error)"
+        }
+        if download.users == nil { printNow("the backup gets no users of ACL SETUSER: \(reason)") }
+        return download.users
+    }
+}

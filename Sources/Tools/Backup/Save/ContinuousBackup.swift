@@ -1,0 +1,237 @@
+package import DecreeClient
+import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeSharding
+import DecreeStatus
+import DecreeStorage
+import Foundation
+
+/// `decree backup --follow`: keeps generations of a backup, so that a restore reaches every instant of the retention. It may be killed at any time.
+package final class ContinuousBackup {
+    private let access: NodeAccess
+    private let out: String
+    private let keptMilliseconds: UInt64
+    private let source: ConnectedNodes
+    private var current: LogFollower?
+    private var progress: LogFollower.Progress = .current
+    /// Why the last attempt has failed, so that the same line does not come each second.
+    private var obstacle: String?
+    /// When the cluster is told next how far the backup reaches. Wall clocks may go back, so these two are monotonic.
+    private var notesAt: Int64 = 0
+    /// No other generation begins before this, unless the current one ends.
+    private var retriesAt: Int64 = 0
+    /// Generations that stand in for no older one.
+    private var damaged: Set<String> = []
+    /// Generations of which a line has said that they stay.
+    private var announced: Set<String> = []
+    private var isFutureReported: Bool = false
+
+    private static let notingMilliseconds: Int64 = 10_000
+    private static let retryMilliseconds: Int64 = 600_000
+    /// A generation whose first round is not complete after so many is begun again.
+    private static let firstRoundsMax: Int = 30
+
+    package init(access: NodeAccess, out: String, keptSeconds: Int) {
+        (self.access, self.out, keptMilliseconds, source) = (access, out, UInt64(keptSeconds) * 1000, ConnectedNodes(access))
+    }
+
+    /// Returns only with an error that waiting can't mend.
+    package func run() throws {
+        let status: ClusterStatus = try source.status()
+        if let old = status.nodes.first(where: { $0.status.map { $0.supportedFeatureLevel ?? 0 < FeatureLevel.v3.rawValue } ?? false }) {
+            throw ExitFailure.configuration("\(old.name) runs a release that does not give its log: upgrade all nodes first")
+        }
+        if let other = names.first(where: {
+            !["LOCK", "lost+found"].contains($0) && !FollowManifest.isGeneration($0) && !MacMetadata.matches($0)
+        }) {
+            throw ExitFailure.configuration("\(out) has \(other): name a new directory, or one that --follow has made")
+        }
+        do {
+            let lock: NodeLock = try NodeLock(directory: out)
+            defer { lock.release() }
+            try resume(status)
+            // They may be what has filled the disk.
+            try deleteOldGenerations()
+            while true {
+                let next: Int64 = source.milliseconds + 1_000 + 10 * Int64(current?.manifest.shards.count ?? 0)
+                try step()
+                usleep(1000 * UInt32(clamping: max(0, next - source.milliseconds)))
+            }
+        } catch let error as StorageError {
+            throw error.kind == .inUse ? ExitFailure.unavailable("another decree backup --follow writes into \(out)") : ExitFailure(error)
+        }
+    }
+
+    private var names: [String] { (try? FileManager.default.contentsOfDirectory(atPath: out)) ?? [] }
+
+    private func resume(_ status: ClusterStatus) throws {
+        guard let (directory, manifest) = try FollowManifest.all(in: out).last else { return }
+        guard manifest.cluster == status.cluster else {
+            throw ExitFailure.configuration(
+                "\(out) follows cluster \(manifest.cluster), and this is \(status.cluster): name another directory")
+        }
+        guard manifest.isAbandoned != true else { return }
+        current = follower(manifest, in: directory, status)
+        guard !endIfDamaged() else { return }
+        printNow("\(directory) reaches from \(TimeText.of(manifest.since)) to \(TimeText.of(manifest.until)), and goes on")
+    }
+
+    private func step() throws {
+        do {
+            try advance()
+            if let current {
+                if needsSuccessor(current.manifest), source.milliseconds >= retriesAt, progress == .current { try rollOver() }
+            } else {
+                try beginGeneration()
+            }
+            guard let current, progress == .current else { return }
+            report(nil)
+            reportIfOfFuture(current)
+            guard source.milliseconds >= notesAt, !endIfDamaged() else { return }
+            notesAt = source.milliseconds + Self.notingMilliseconds
+            source.noteBackup(until: current.manifest.until, in: current.status)
+            try deleteOldGenerations()
+        } catch let error as ExitFailure where error.isUnavailable {
+            report("\(error)")
+        } catch let error as StorageError where error.kind == .busy {
+            report("\(error)")
+        }
+    }
+
+    /// A generation of release 0.3.0 can't be copied safely while it grows.
+    private func needsSuccessor(_ manifest: FollowManifest) -> Bool {
+        manifest.round == nil || source.wallMilliseconds >= manifest.since + keptMilliseconds
+    }
+
+    /// The follower can't tell whether the clocks were ahead then, or are behind now. In the second case a successor would claim wrong instants.
+    private func reportIfOfFuture(_ generation: LogFollower) {
+        let isOfFuture: Bool = generation.manifest.since > source.wallMilliseconds + EntryTimes.skewMillisecondsMax
+        guard isOfFuture, !exchange(&isFutureReported, with: true) else { return }
+        printNow(
+            "\(generation.directory) has begun in the future of the nodes' clocks, so --until reaches nothing of it: "
+                + "if the clocks are right now, follow into a new directory")
+    }
+
+    private func advance() throws {
+        guard let follower = current else { return }
+        progress = try follower.round()
+        switch progress {
+        case .current: break
+        case .waiting(let reason): report(reason)
+        case .broken(let reason):
+            printNow("\(follower.directory) ends at \(TimeText.of(follower.manifest.until)): \(reason)")
+            current = nil
+        }
+    }
+
+    private func endIfDamaged() -> Bool {
+        guard let follower = current, let damage = follower.damage() else { return false }
+        printNow("\(follower.directory) can't be restored, and another generation begins: \(damage)")
+        damaged.insert(follower.directory)
+        current = nil
+        return true
+    }
+
+    private func report(_ new: String?) {
+        guard new != obstacle else { return }
+        printNow(new.map { "waits: \($0)" } ?? "is current again")
+        obstacle = new
+    }
+
+    /// A disk without room for two generations still has room for the log of one.
+    private func rollOver() throws {
+        do { try beginGeneration() } catch let error where (error as? ExitFailure)?.isUnavailable != true {
+            try deleteOldGenerations()
+            guard let current else { throw error }
+            printNow("\(current.directory) goes on, since no other generation can begin: \(error)")
+            retriesAt = source.milliseconds + Self.retryMilliseconds
+        }
+    }
+
+    /// The former generation goes on until the new one has begun, so that no instant lies between them.
+    private func beginGeneration() throws {
+        try deleteOldGenerations()
+        let status: ClusterStatus = try source.status()
+        if let shard = status.shardNames.first(where: { status.leader(of: $0) == nil && !status.hasNotBegun($0) }) {
+            throw ExitFailure.unavailable("\(shard) has no leader")
+        }
+        let directory: String = "\(out)/\(TimeText.of(source.wallMilliseconds).filter { !"-:".contains($0) })"
+        try StorageMedium.operatingSystem().fileSystem.makeDirectory(directory)
+        let next: LogFollower = follower(nil, in: directory, status)
+        try next.copySnapshots(askingFirst: access.endpoint, meanwhile: advance)
+        for _ in 0..<Self.firstRoundsMax {
+            let first: LogFollower.Progress = try next.round()
+            if case .broken(let reason) = first { throw ExitFailure.unavailable(reason) }
+            try advance()
+            guard first != .current else {
+                current = next
+                progress = .current
+                return printNow("\(directory) reaches every instant from \(TimeText.of(next.manifest.since)) on")
+            }
+            source.pause()
+        }
+        throw ExitFailure.unavailable("not every shard gives its log")
+    }
+
+    private func follower(_ manifest: FollowManifest?, in directory: String, _ status: ClusterStatus) -> LogFollower {
+        var known: (state: [String], cluster: ClusterDescription)?
+        var text: String?
+        let watch: ListingWatch? = ListingWatch(directory)
+        if watch == nil { printNow("inotify can't watch \(directory), so its newest files may grow while you copy them") }
+        let copyCount: () -> Int = { watch?.count() ?? 0 }
+        let follower: LogFollower = LogFollower(manifest, in: directory, source, status, medium: .operatingSystem(), copyCount: copyCount) {
+            [source] status, followed in
+            let state: [String] = status.newestShards.flatMap { [$0.name, $0.keys] } + [String(status.newestMap?.epoch ?? 0)]
+            if let known, known.state == state { return known.cluster }
+            switch try SavedClusterFile.fetch(status, source) {
+            case .success(let file):
+                guard file.cluster.hasLines(of: followed) else { return file.cluster }
+                try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
+                known = (state, file.cluster)
+                text = SavedClusterFile.text(of: file)
+                return file.cluster
+            case .failure(let error):
+                guard error.code == .noperm else { return nil }
+                throw ExitFailure.configuration("\(error); --follow needs a user with +decree|config")
+            }
+        }
+        var download: UsersDownload = UsersDownload(source, scratchPath: "\(directory)/\(ClusterDescription.mapName).part")
+        follower.complete = { manifest, status in
+            manifest.clusterFile = text
+            do { try download.catchUp(with: status) } catch let error as ExitFailure where error.isUnavailable {
+                return "goes on without the last changes of users: \(error)"
+            }
+            guard let users = download.users, users.version > manifest.usersVersion ?? -1 else { return nil }
+            try users.write(in: directory, named: SavedUsers.name(ofVersion: users.version))
+            manifest.usersVersion = users.version
+            return nil
+        }
+        return follower
+    }
+
+    /// A generation has the newest state until one that continues it begins, and it stays for `--keep` from then on. Generations that were
+    /// never finished go too.
+    private func deleteOldGenerations() throws {
+        let all: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(in: out, running: current)
+        let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+        for path in FollowManifest.generations(in: out) where path != current?.directory {
+            if let index = all.firstIndex(where: { $0.directory == path }) {
+                let own: FollowManifest = all[index].manifest
+                let later: [FollowManifest] = all[(index + 1)...].filter {
+                    !damaged.contains($0.directory) && $0.manifest.missingSnapshot(in: $0.directory, fileSystem) == nil
+                }.map(\.manifest)
+                // During a pause the nodes may have come back with older files, and compacted the entries that would show it.
+                guard let next = later.first(where: { $0.continues(own) && ($0.since <= own.until || damaged.contains(path)) }) else {
+                    if let current, current.manifest.since < current.manifest.until, announced.insert(path).inserted {
+                        printNow("\(path) stays beyond --keep: no generation continues it, so it may be the only copy of its keys")
+                    }
+                    continue
+                }
+                guard max(own.until, next.since) + keptMilliseconds < source.wallMilliseconds else { continue }
+            }
+            if unlink("\(path)/\(FollowManifest.name)") == 0 { printNow("\(path) is older than --keep, and is deleted") }
+            try? FileManager.default.removeItem(atPath: path)
+        }
+    }
+}

@@ -1,0 +1,168 @@
+package import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeStatus
+package import DecreeStorage
+import Foundation
+
+/// The description of one generation of a followed backup: a snapshot of each shard, and the log behind it. Fields are only ever added.
+///
+/// `follow.json` has it as of the first round, and `RoundFiles` as of each round.
+package struct FollowManifest: Codable, Hashable, Sendable {
+    package struct Shard: Codable, Hashable, Sendable {
+        package var name: String
+        /// That of its group (`StatusDocument.Shard.genesis`).
+        var genesis: String?
+        /// The slot of `NAME.sqlite`. A shard that has begun during this generation has 0, and no such file.
+        package var slot: UInt64 = 0
+        var bytes: UInt64?
+        var hash: String?
+        /// The log counts up to here.
+        package var end: UInt64 = 0
+    }
+
+    package static let name: String = "follow.json"
+
+    package var cluster: String
+    var version: String
+    /// The generation reaches every instant between these two, in milliseconds since 1970.
+    package var since: UInt64 = 0
+    package var until: UInt64 = 0
+    package var shards: [Shard] = []
+    /// The removed shards of which nothing is missing.
+    var removed: [String] = []
+    /// The number of the round. Nil in a generation of release 0.3.0: its logs are SQLite files, and each round replaces `follow.json`.
+    var round: UInt64?
+    /// The text of `cluster.yaml`. In a copy of the directory that file may be older, and lack a split or a merge.
+    var clusterFile: String?
+    /// The version of `users.json`. Nil if the users are unknown.
+    var usersVersion: Int?
+    /// True if the cluster has gone on from older files, without the last writes of this generation.
+    var isAbandoned: Bool?
+
+    var ends: [String: UInt64] { Dictionary(shards.map { ($0.name, $0.end) }) { $1 } }
+
+    var isValid: Bool {
+        since <= until && until < Int64.max && round ?? 0 < Int64.max
+            && shards.allSatisfy { !$0.name.contains("/") && $0.slot <= $0.end && $0.end < Int64.max }
+    }
+
+    /// The paths of the generations in the directory of a follower, also of unfinished ones.
+    static func generations(in directory: String) -> [String] {
+        ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).filter(isGeneration).sorted().map { "\(directory)/\($0)" }
+    }
+
+    static func isGeneration(_ name: String) -> Bool { name.wholeMatch(of: /\d{8}T\d{6}\.\d{3}Z/) != nil }
+
+    package static func tablePath(of shard: String, in directory: String) -> String { "\(directory)/\(shard).sqlite" }
+
+    func log(of shard: Shard, in directory: String, _ medium: StorageMedium, copyCount: @escaping () -> Int = { 0 }) -> BackupLog {
+        let prefix: String = "\(directory)/\(shard.name)"
+        let start: Slot = Slot(shard.slot)
+        let end: Slot = Slot(shard.end)
+        guard round == nil else { return BackupLog(segments: prefix, after: start, through: end, medium: medium, copyCount: copyCount) }
+        return BackupLog(path: prefix + ".log.sqlite", after: start, through: end, isDurable: true, medium: medium)
+    }
+
+    /// Says which snapshot is gone, or has another size.
+    func missingSnapshot(in directory: String, _ fileSystem: any StorageFileSystem) -> String? {
+        shards.first { $0.slot > 0 && (try? fileSystem.byteCount(of: Self.tablePath(of: $0.name, in: directory))) != $0.bytes }.map {
+            "\(Self.tablePath(of: $0.name, in: directory)) is gone, or has another size"
+        }
+    }
+
+    /// Whether this has a later state of the same groups. A cluster that was restored, or has begun again empty, has others.
+    func continues(_ former: FollowManifest) -> Bool {
+        let begun: [Shard] = former.shards.filter { $0.genesis != nil }
+        let kept: [Shard] = begun.filter { !removed.contains($0.name) }
+        // A new cluster's file may name the same removed shards, so some group has to be in both.
+        return former.isAbandoned != true && begun.contains { old in shards.contains { $0.genesis == old.genesis } }
+            && kept.allSatisfy { old in shards.contains { $0.name == old.name && $0.genesis == old.genesis && $0.end >= old.end } }
+    }
+
+    /// The finished generations in the directory of a follower, oldest first. It does not list the directory of `running`,
+    /// which would take that for a copy.
+    package static func all(in directory: String, running: LogFollower? = nil) throws(ExitFailure) -> [(
+        directory: String, manifest: FollowManifest
+    )] {
+        var all: [(directory: String, manifest: FollowManifest)] = []
+        for path in places(in: directory) {
+            guard FileManager.default.fileExists(atPath: "\(path)/\(name)") else { continue }
+            if path == running?.directory, let written = running?.written {
+                all.append((path, written))
+            } else {
+                all.append((path, try last(in: path)))
+            }
+        }
+        return inOrder(all)
+    }
+
+    /// The same for a reader. An interrupted copy may have the rounds of a generation without `follow.json`, or only half of that file.
+    package static func all(inCopy directory: String) throws -> [(directory: String, manifest: FollowManifest)] {
+        var all: [(directory: String, manifest: FollowManifest)] = []
+        let named: [String] = generations(in: directory)
+        for path in places(in: directory) {
+            let isListed: Bool = FileManager.default.fileExists(atPath: "\(path)/\(name)")
+            if isListed, path == directory || !isCutShort(in: path) {
+                all.append((path, try last(in: path)))
+            } else if isListed || named.contains(path),
+                let manifest = try RoundFiles(in: path, StorageMedium.operatingSystem().fileSystem).last()
+            {
+                all.append((path, manifest))
+            }
+        }
+        return inOrder(all)
+    }
+
+    static func isCutShort(in directory: String) -> Bool { JSONText.isCutShort(at: "\(directory)/\(name)") }
+
+    private static func places(in directory: String) -> [String] {
+        [directory] + ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).map { "\(directory)/\($0)" }
+    }
+
+    private static func inOrder(_ all: [(directory: String, manifest: FollowManifest)]) -> [(directory: String, manifest: FollowManifest)] {
+        // One that began while the clocks were ahead has too late a time. Slots give the order, unless the nodes have used them again.
+        all.sorted { $0.manifest.since < $1.manifest.since }.reduce(into: []) { ordered, next in
+            let first: Int = ordered.lastIndex { $0.manifest.isAbandoned == true }.map { $0 + 1 } ?? 0
+            ordered.insert(next, at: ordered[first...].firstIndex { next.manifest.begins(before: $0.manifest) } ?? ordered.endIndex)
+        }
+    }
+
+    /// The contents of `follow.json`. Nil if it can't be read.
+    package static func first(in directory: String, _ fileSystem: any StorageFileSystem) -> FollowManifest? {
+        let path: String = "\(directory)/\(name)"
+        guard let byteCount = try? fileSystem.byteCount(of: path), let bytes = try? fileSystem.read(path, at: 0, count: Int(byteCount)),
+            CheckedJSON.isSound(bytes),
+            let manifest = try? JSONDecoder().decode(FollowManifest.self, from: Data(bytes)), manifest.isValid
+        else { return nil }
+        return manifest
+    }
+
+    private static func last(in directory: String) throws(ExitFailure) -> FollowManifest {
+        let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+        // An interrupted copy may have cut `follow.json` short.
+        let last: FollowManifest? = try failing { try RoundFiles(in: directory, fileSystem).last() }
+        guard let manifest = last ?? first(in: directory, fileSystem) else {
+            throw .configuration("\(directory)/\(name) is no description that this decree can read: move that directory away")
+        }
+        return manifest
+    }
+
+    /// Whether the other one continues this one, from newer snapshots.
+    private func begins(before other: FollowManifest) -> Bool {
+        let slots: [(own: UInt64, other: UInt64)] = shards.filter { $0.genesis != nil }.compactMap { own in
+            other.shards.first { $0.name == own.name && $0.genesis == own.genesis }.map { (own.slot, $0.slot) }
+        }
+        return other.continues(self) && slots.allSatisfy { $0.own <= $0.other } && slots.contains { $0.own < $0.other }
+    }
+
+    /// Durable on return, and with it the names of the other files.
+    package func write(in directory: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
+        let path: String = "\(directory)/\(Self.name)"
+        try fileSystem.delete(path + ".part")
+        try fileSystem.write(Array((CheckedJSON.adding(to: JSONText.of(self)) + "\n").utf8), to: path + ".part", at: 0)
+        try fileSystem.sync(path + ".part")
+        try fileSystem.rename(path + ".part", to: path)
+        try fileSystem.syncDirectory(directory)
+    }
+}

@@ -1,0 +1,118 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreePaxos
+import DecreeRESP
+import DecreeReplica
+import DecreeRows
+import DecreeStorage
+
+/// Fetches the chosen entries of one shard into a `BackupLog`. All replicas have the same ones, so any of them may continue.
+final class LogDownload {
+    private static let answerSeconds: Int = 10
+    /// Longer than an election.
+    private static let retryMilliseconds: Int64 = 15_000
+
+    let shard: String
+    let log: BackupLog
+    private let source: any BackupSource
+    /// The nodes with a replica. The first is asked first, and keeps its log for this backup.
+    private var nodes: [String]
+    /// Why each node has failed last.
+    private var reasons: [String: String] = [:]
+
+    init(_ shard: String, into log: BackupLog, from nodes: [String], _ source: any BackupSource) {
+        self.shard = shard
+        self.log = log
+        self.nodes = nodes
+        self.source = source
+    }
+
+    /// The first node stays the first, if it is among them.
+    func use(_ hosts: [String]) {
+        nodes = hosts.filter { $0 == nodes.first } + hosts.filter { $0 != nodes.first }
+        reasons = [:]
+    }
+
+    /// Whether a node has said that its log is compacted beyond what this one needs next.
+    var isCompacted: Bool { hasCompacted(through: log.last.next) }
+
+    func hasCompacted(through slot: Slot) -> Bool { reasons.values.contains { $0.contains("does not have slot \(slot) ") } }
+
+    /// Nil if no node gives it.
+    func chosenEntry(at slot: Slot) throws -> Entry? {
+        for node in nodes {
+            guard case .bulk(let bytes)? = try ask(node, ["READ", shard, String(slot.rawValue)]) else { continue }
+            if let row = try? LogPage(bytes: bytes).entries.first, row.slot == slot { return row.entry }
+        }
+        return nil
+    }
+
+    /// Fetches what one node has now. If no node answers, a later call catches up.
+    func keepUp() throws {
+        for _ in nodes.indices {
+            if try fetchAvailable(from: nodes[0]) { return }
+            nodes.append(nodes.removeFirst())
+        }
+    }
+
+    /// Fetches all that any node has now.
+    func fetchFromAll() throws { for node in nodes { _ = try fetchAvailable(from: node) } }
+
+    /// Returns a slot at or above all that were chosen before the call. Nil if no leader answers.
+    func end(askingFirst leader: String?, retries: Bool) throws -> Slot? {
+        var end: Slot?
+        _ = try retrying(nodes.filter { $0 == leader } + nodes.filter { $0 != leader }, for: retries ? Self.retryMilliseconds : 0) { node in
+            if case .integer(let slot)? = try ask(node, ["END", shard]), slot >= 0 { end = Slot(UInt64(slot)) }
+            return end != nil
+        }
+        return end
+    }
+
+    func fetch(through end: Slot) throws {
+        guard log.last < end,
+            try !retrying(nodes, for: Self.retryMilliseconds, { try fetchAvailable(from: $0, through: end) && log.last >= end })
+        else { return }
+        throw ExitFailure.unavailable(
+            "no node gives the log of \(shard) from slot \(log.last.next) on (\(problems)): run this again, and raise log-bytes if the logs "
+                + "were compacted meanwhile")
+    }
+
+    var problems: String { nodes.compactMap { node in reasons[node].map { "\(node): \($0)" } }.joined(separator: "; ") }
+
+    /// Asks the nodes in turn until `attempt` returns true, or the time is over.
+    private func retrying(_ nodes: [String], for milliseconds: Int64, _ attempt: (String) throws -> Bool) throws -> Bool {
+        let deadline: Int64 = source.milliseconds + milliseconds
+        while try !nodes.contains(where: attempt) {
+            guard source.milliseconds < deadline else { return false }
+            try source.pause()
+        }
+        return true
+    }
+
+    /// False if the node fails. A busy log never ends, so the first page says how far to go.
+    private func fetchAvailable(from node: String, through end: Slot = Slot(.max)) throws -> Bool {
+        var goal: Slot = end
+        repeat {
+            guard let reply = try ask(node, ["READ", shard, String(log.last.next.rawValue)]) else { return false }
+            guard case .bulk(let bytes) = reply, let available = try log.append(page: bytes) else {
+                reasons[node] = "the answer is no page of a log that this decree knows"
+                return false
+            }
+            goal = min(goal, available)
+        } while log.last < goal
+        reasons[node] = "its log ends at slot \(goal)"
+        return true
+    }
+
+    private func ask(_ node: String, _ words: [String]) throws -> Reply? {
+        switch try source.ask(node, ["LOG"] + words, seconds: Self.answerSeconds, meanwhile: {}) {
+        case .success(let reply): return reply
+        case .failure(let error):
+            if error.code == .noperm {
+                throw ExitFailure.configuration("\(node): \(error); a backup of several shards needs a user with +decree|log")
+            }
+            reasons[node] = "\(error)"
+            return nil
+        }
+    }
+}

@@ -1,0 +1,270 @@
+import DecreeClusterFile
+import DecreePaxos
+import DecreeShardState
+package import DecreeSharding
+package import DecreeStatus
+package import DecreeStorage
+
+/// Keeps one generation of a followed backup: it copies the snapshots, and then adds to their logs in rounds (docs/internals/backups.md, "Going back").
+package final class LogFollower {
+    package enum Progress: Hashable, Sendable {
+        /// The generation has all that was acknowledged before the round.
+        case current
+        case waiting(String)
+        /// It can't go on, and another one has to begin.
+        case broken(String)
+    }
+
+    /// Returns the description of the cluster that has this status, or nil if that is unknown for now. One that lacks any of the
+    /// `followed` shards is that of another cluster.
+    package typealias Describe = (ClusterStatus, _ followed: [String]) throws -> ClusterDescription?
+
+    package let directory: String
+    /// As of the last round. It is on disk once `since` is set.
+    package private(set) var manifest: FollowManifest
+    package private(set) var status: ClusterStatus
+    /// Adds what is in no shard's log to the manifest of a round. Returns why it can't for now.
+    var complete: (inout FollowManifest, ClusterStatus) throws -> String? = { _, _ in nil }
+    /// The manifest on disk.
+    package private(set) var written: FollowManifest?
+    /// The last result of `complete`, so that the same line does not come each second.
+    private var reported: String?
+    private let source: any BackupSource
+    private let medium: StorageMedium
+    private let describe: Describe
+    private let copyCount: () -> Int
+    private var rounds: RoundFiles
+    private var logs: [String: LogDownload] = [:]
+    /// The logs of removed shards. To open one again would list the directory, which counts as a copy.
+    private var endedLogs: [String: BackupLog] = [:]
+    /// The source's `connectionCount` at which the nodes last had the same log as this generation, by shard.
+    private var comparedAt: [String: Int] = [:]
+
+    /// Continues `manifest`, or begins a generation in an empty directory. `copyCount` grows when a copy of the directory begins.
+    package init(
+        _ manifest: FollowManifest?, in directory: String, _ source: any BackupSource, _ status: ClusterStatus, medium: StorageMedium,
+        copyCount: @escaping () -> Int = { 0 }, describe: @escaping Describe
+    ) {
+        self.manifest = manifest ?? FollowManifest(cluster: status.cluster, version: Version.text, round: 0)
+        written = manifest
+        self.directory = directory
+        self.source = source
+        self.status = status
+        self.medium = medium
+        self.describe = describe
+        self.copyCount = copyCount
+        rounds = RoundFiles(in: directory, medium.fileSystem)
+        for shard in self.manifest.shards where !self.manifest.removed.contains(shard.name) { follow(shard, at: nil) }
+    }
+
+    /// Comes before the first round of a new generation. It calls `meanwhile` about once a second.
+    package func copySnapshots(askingFirst endpoint: String, meanwhile: () throws -> Void) throws {
+        guard let cluster = try describe(status, []) else { throw ExitFailure.unavailable("no node gives the cluster file") }
+        manifest.removed = cluster.removedShards.map(\.name)
+        var keptUpAt: Int64 = source.milliseconds
+        func keepUp() throws {
+            guard source.milliseconds >= keptUpAt + 1_000 else { return }
+            for name in logs.keys.sorted() { try logs[name]?.keepUp() }
+            try meanwhile()
+            keptUpAt = source.milliseconds
+        }
+        for name in status.shardNames {
+            if status.hasNotBegun(name), cluster.shards.contains(where: { $0.name == name && ($0.source != nil || $0.isAdded) }) {
+                add(name)
+                continue
+            }
+            var shard: FollowManifest.Shard = FollowManifest.Shard(name: name, genesis: status.geneses(of: name).first)
+            let path: String = FollowManifest.tablePath(of: name, in: directory)
+            let snapshot: SnapshotDownload = try SnapshotDownload.copy(
+                name, of: status, askingFirst: endpoint, to: path + ".part", source, medium.fileSystem,
+                began: {
+                    shard.slot = $0.slot.rawValue
+                    shard.end = $0.slot.rawValue
+                    follow(shard, at: $0.node)
+                }, meanwhile: keepUp)
+            try medium.fileSystem.sync(path + ".part")
+            try medium.fileSystem.rename(path + ".part", to: path)
+            (shard.bytes, shard.hash) = (snapshot.byteCount, hexadecimal(snapshot.hash))
+            manifest.shards.append(shard)
+        }
+    }
+
+    /// A shard that is followed from its first slot.
+    private func add(_ name: String) {
+        manifest.shards.append(FollowManifest.Shard(name: name))
+        follow(FollowManifest.Shard(name: name), at: nil)
+    }
+
+    /// It has acknowledged nothing, so it holds no other shard back.
+    private func isWaitingToBegin(_ shard: FollowManifest.Shard) -> Bool {
+        shard.genesis == nil && shard.end == 0 && status.hasNotBegun(shard.name)
+    }
+
+    /// Why no restore could use the files, as far as their sizes and ends show.
+    func damage() -> String? {
+        if let missing = manifest.missingSnapshot(in: directory, medium.fileSystem) { return missing }
+        for shard in manifest.shards {
+            let log: BackupLog = logs[shard.name]?.log ?? endedLogs[shard.name] ?? manifest.log(of: shard, in: directory, medium)
+            if logs[shard.name] == nil { endedLogs[shard.name] = log }
+            do throws(StorageError) {
+                try log.checkEnds()
+            } catch {
+                if error.kind != .busy { return "\(error)" }
+            }
+        }
+        return nil
+    }
+
+    private func follow(_ shard: FollowManifest.Shard, at node: String?) {
+        let hosts: [String] = status.hosts(of: shard.name)
+        logs[shard.name] = LogDownload(
+            shard.name, into: manifest.log(of: shard, in: directory, medium, copyCount: copyCount),
+            from: hosts.filter { $0 == node } + hosts.filter { $0 != node }, source)
+    }
+
+    /// Entries count only once a later status has shown that they are of the same groups, and that no unknown shard has begun.
+    package func round() throws -> Progress {
+        let began: UInt64 = source.wallMilliseconds
+        var progress: Progress = .current
+        let unborn: [String] = manifest.shards.filter(isWaitingToBegin).map(\.name)
+        for name in logs.keys.sorted() {
+            guard let download = logs[name], status.shardNames.contains(name), !unborn.contains(name) else { continue }
+            let own: Progress = try fetch(download)
+            if case .broken = progress { continue }
+            if own != .current { progress = own }
+        }
+        let asked: [String] = status.shardNames
+        status = try source.status()
+        guard status.cluster == manifest.cluster else { return .broken("the nodes are of cluster \(status.cluster) now") }
+        for shard in manifest.shards where status.geneses(of: shard.name).contains(where: { $0 != shard.genesis ?? $0 }) {
+            return .broken("\(shard.name) has been restored or recovered")
+        }
+        for shard in written?.shards ?? [] {
+            guard let isLost = try hasLostEnd(of: shard) else { return .waiting("no node gives slot \(shard.end) of \(shard.name)") }
+            guard isLost else { continue }
+            manifest = written ?? manifest
+            manifest.isAbandoned = true
+            try save()
+            return .broken("\(shard.name) runs from older files, without the entry that it had at slot \(shard.end)")
+        }
+        let followed: [String] = manifest.shards.map(\.name)
+        guard let cluster = try describe(status, followed) else { return .waiting("no node gives the cluster file") }
+        guard cluster.hasLines(of: followed) else { return .broken("the cluster has been restored into other shards") }
+        if let name = try acceptRemovals(of: cluster) { return .broken("\(name) was removed before its log had been fetched") }
+        let new: [String] = status.shardNames.filter { logs[$0] == nil && !manifest.removed.contains($0) }
+        new.forEach(add)
+        guard new.isEmpty, logs.keys.allSatisfy(asked.contains) else { return .waiting("the shards have changed") }
+        for (index, shard) in manifest.shards.enumerated() where !isWaitingToBegin(shard) {
+            if progress == .current, unborn.contains(shard.name) { progress = .waiting("\(shard.name) may have begun") }
+            guard let genesis = status.geneses(of: shard.name).first, let log = logs[shard.name]?.log else {
+                if progress == .current, logs[shard.name] != nil { progress = .waiting("no replica of \(shard.name) answers") }
+                continue
+            }
+            manifest.shards[index].genesis = genesis
+            try count(log, at: index)
+        }
+        let obstacle: String? = try complete(&manifest, status)
+        if progress == .current {
+            if manifest.since == 0 { manifest.since = began }
+            manifest.until = max(began, manifest.since)
+        }
+        if manifest.since > 0 { try save() }
+        if let obstacle, obstacle != reported { source.report(obstacle) }
+        reported = obstacle
+        return progress
+    }
+
+    /// Nodes with older files choose other entries for the same slots. Nil if new entries can't count until that is known.
+    private func hasLostEnd(of shard: FollowManifest.Shard) throws -> Bool? {
+        if status.hasLost(slot: shard.end, of: shard.name) { return true }
+        let end: Slot = Slot(shard.end)
+        let connectionCount: Int = source.connectionCount
+        guard shard.end > 0, comparedAt[shard.name] != connectionCount, status.shardNames.contains(shard.name),
+            let download = logs[shard.name]
+        else { return false }
+        if let chosen = try download.chosenEntry(at: end) {
+            // A file that can't be read is found by `damage`.
+            if let own = try? download.log.entry(at: end), own != chosen { return true }
+            let table: BackupTable = BackupTable(path: FollowManifest.tablePath(of: shard.name, in: directory), medium: medium)
+            if shard.end == shard.slot, let stamp = try? table.position().stamp, stamp != chosen.stamp { return true }
+        } else if !download.hasCompacted(through: end) {
+            return download.log.last > end ? nil : false
+        }
+        comparedAt[shard.name] = connectionCount
+        return false
+    }
+
+    private func save() throws {
+        guard manifest != written else { return }
+        if let former = manifest.round {
+            manifest.round = former + 1
+            try rounds.append(manifest, number: former + 1, copyCount: copyCount)
+        }
+        if written == nil || manifest.round == nil { try manifest.write(in: directory, medium.fileSystem) }
+        written = manifest
+    }
+
+    /// Lets the entries count that have been fetched since the last round.
+    private func count(_ log: BackupLog, at index: Int) throws(StorageError) {
+        let first: Slot = Slot(manifest.shards[index].end).next
+        if first <= log.last, log.lastStamp.rawValue > source.wallMilliseconds + EntryTimes.skewMillisecondsMax {
+            try log.add(EntryTimes.Correction(slots: first...log.last, time: min(manifest.until, source.wallMilliseconds)))
+        }
+        manifest.shards[index].end = log.last.rawValue
+    }
+
+    private func fetch(_ download: LogDownload) throws -> Progress {
+        download.use(status.hosts(of: download.shard))
+        let end: Slot? = try download.end(askingFirst: status.hosts(of: download.shard).first, retries: false)
+        try download.keepUp()
+        if download.log.last < end ?? Slot(.max) { try download.fetchFromAll() }
+        guard let end else { return .waiting("\(download.shard) has no leader") }
+        guard download.log.last < end else { return .current }
+        guard download.isCompacted else { return .waiting("no node gives the end of the log of \(download.shard)") }
+        return .broken("no node has slot \(download.log.last.next) of \(download.shard) any more; a larger log-slots allows longer pauses")
+    }
+
+    /// Returns a removed shard that may have had writes which this generation lacks.
+    private func acceptRemovals(of cluster: ClusterDescription) throws -> String? {
+        for shard in cluster.removedShards where !manifest.removed.contains(shard.name) {
+            var isEmptied: Bool = shard.isCalledOff
+            if let index = manifest.shards.firstIndex(where: { $0.name == shard.name }), let log = logs[shard.name]?.log {
+                let own: FollowManifest.Shard = manifest.shards[index]
+                let table: BackupTable = BackupTable(path: FollowManifest.tablePath(of: own.name, in: directory), medium: medium)
+                let steps: MoveLog = try MoveLog(log, before: own.slot == 0 ? KeyTransfers() : try table.transfers())
+                isEmptied = isEmptied || steps.hasMerged
+                if isEmptied { try count(log, at: index) }
+            }
+            guard isEmptied else { return shard.name }
+            manifest.removed.append(shard.name)
+            logs[shard.name] = nil
+        }
+        return nil
+    }
+}
+
+extension ClusterStatus {
+    fileprivate func geneses(of shard: String) -> [String] { replicas(of: shard).compactMap(\.replica.genesis) }
+
+    /// A majority keeps a chosen slot, unless the nodes have got older copies of their directories.
+    fileprivate func hasLost(slot: UInt64, of shard: String) -> Bool {
+        guard let leader = leader(of: shard), let own = replica(of: shard, on: leader), own.voters.allSatisfy(answers) else { return false }
+        return replicas(of: shard).allSatisfy { max($0.replica.lastSlot, $0.replica.chosenUpTo) < slot }
+    }
+
+    /// A replica that has not bootstrapped votes for nothing.
+    func hasNotBegun(_ shard: String) -> Bool {
+        let own: [StatusDocument.Shard] = replicas(of: shard).map(\.replica)
+        return own.allSatisfy { $0.genesis == nil } && 2 * own.count { $0.role == "unborn" } >= max(own.first?.nodes?.count ?? .max, 1)
+    }
+
+    /// The leader comes first.
+    fileprivate func hosts(of shard: String) -> [String] {
+        let all: [(node: Answer, replica: StatusDocument.Shard)] = replicas(of: shard)
+        return (all.filter { $0.replica.role == "leader" } + all.filter { $0.replica.role != "leader" }).map(\.node.client)
+    }
+}
+
+extension ClusterDescription {
+    func hasLines(of names: [String]) -> Bool { Set((shards + removedShards).map(\.name)).isSuperset(of: names) }
+}

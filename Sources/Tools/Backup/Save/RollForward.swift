@@ -1,0 +1,69 @@
+package import DecreePaxos
+import DecreeRows
+import DecreeShardState
+package import DecreeStorage
+
+/// Brings the snapshots of several shards to one cut of their logs, and decides the transactions that are prepared there. It asks no node.
+package struct RollForward {
+    package struct Shard {
+        package let name: String
+        package let table: BackupTable
+        let log: BackupLog
+        /// The slot of the table. The log may begin earlier.
+        let start: Slot
+        /// The cut lies here or before. It is a slot from `start` to the last one of `log`.
+        let end: Slot
+
+        package init(name: String, table: BackupTable, log: BackupLog, start: Slot? = nil, end: Slot) {
+            (self.name, self.table, self.log, self.start) = (name, table, log, start ?? log.start)
+            self.end = min(max(end, self.start), log.last)
+        }
+    }
+
+    package let cut: BackupCut
+    private let shards: [Shard]
+    /// The commits that the snapshots remember. The tables forget them as they go on.
+    private let remembered: [LoggedCommit]
+
+    /// Finds the cut, and changes no file.
+    package init(_ shards: [Shard], moves: [MoveStep] = []) throws {
+        self.shards = shards
+        let remembered: [LoggedCommit] = try shards.flatMap { shard in
+            try shard.table.parts().filter { $0.state == .committed }.map {
+                LoggedCommit($0.id, in: shard.name, at: shard.start.rawValue, prepares: $0.participants)
+            }
+        }
+        self.remembered = remembered
+        let ranges: [(String, ClosedRange<UInt64>)] = shards.map { ($0.name, $0.start.rawValue...$0.end.rawValue) }
+        cut = try BackupCut(within: Dictionary(ranges) { $1 }, moves: moves) { try Self.forEachCommit(of: shards, remembered, $0) }
+    }
+
+    /// Returns the entries that each table has got behind its cut.
+    package func run() throws -> [String: [SlottedEntry]] {
+        var parts: [String: [OpenTransaction]] = [:]
+        for shard in shards {
+            try shard.table.rollForward(shard.log, through: Slot(cut.slots[shard.name] ?? 0))
+            parts[shard.name] = try shard.table.parts()
+        }
+        // All decisions come first. Applying one lets waiting prepares through, and those are no votes.
+        let commits: [TransactionID: [PreparedSlot]] = try cut.commits(among: parts) { try Self.forEachCommit(of: shards, remembered, $0) }
+        var added: [String: [SlottedEntry]] = [:]
+        for shard in shards { added[shard.name] = try shard.table.settle(committing: commits) }
+        return added
+    }
+
+    /// An entry that its session drops counts too: a `commit` is only ever sent once all participants have prepared.
+    private static func forEachCommit(of shards: [Shard], _ remembered: [LoggedCommit], _ body: (LoggedCommit) -> Void) throws {
+        remembered.forEach(body)
+        for shard in shards {
+            try shard.log.forEachPage(through: shard.log.last) { entries in
+                for row in entries {
+                    guard case .command(let bytes) = row.entry.content, SessionCommand.isCommit(bytes),
+                        case .twoPhase(.commit(let id, let prepares))? = try? SessionCommand(bytes: bytes).mutation
+                    else { continue }
+                    body(LoggedCommit(id, in: shard.name, at: row.slot.rawValue, prepares: prepares))
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,103 @@
+import DecreeNodeDirectory
+import DecreeStorage
+import Foundation
+
+/// The files `rounds.NUMBER.jsonl` of a generation, with a line for each round from that number on.
+///
+/// A line is a whole `FollowManifest`, or a `Step` from the line before. Each file begins with a whole one, since a copy may lack any other file.
+struct RoundFiles {
+    private struct Step: Codable {
+        let until: UInt64
+        /// The shards whose logs have grown.
+        let ends: [String: UInt64]
+
+        func applied(to former: FollowManifest) -> FollowManifest {
+            var next: FollowManifest = former
+            next.round = former.round.map { $0 + 1 }
+            next.until = until
+            for (index, shard) in former.shards.enumerated() { next.shards[index].end = ends[shard.name] ?? shard.end }
+            return next
+        }
+    }
+
+    private struct OpenFile {
+        let first: UInt64
+        let copyCount: Int
+        var byteCount: UInt64 = 0
+        var last: FollowManifest?
+    }
+
+    private let directory: String
+    private let fileSystem: any StorageFileSystem
+    /// The file that this value has begun. An earlier process may have left half a line in its own.
+    private var current: OpenFile?
+
+    private static let roundsPerFileMax: UInt64 = 600
+    private static let lineFeed: UInt8 = UInt8(ascii: "\n")
+
+    init(in directory: String, _ fileSystem: any StorageFileSystem) {
+        self.directory = directory
+        self.fileSystem = fileSystem
+    }
+
+    /// Durable on return. A new file begins when `copyCount` has changed.
+    mutating func append(_ manifest: FollowManifest, number: UInt64, copyCount: () -> Int) throws {
+        // The names of new segments have to be durable before a round counts them.
+        try fileSystem.syncDirectory(directory)
+        var file: OpenFile = OpenFile(first: number, copyCount: copyCount())
+        if let current, current.copyCount == file.copyCount, number < current.first + Self.roundsPerFileMax { file = current }
+        let line: [UInt8] = try Self.line(from: file.last, to: manifest)
+        if file.byteCount == 0 { try fileSystem.delete(path(file.first)) }
+        try fileSystem.write(line, to: path(file.first), at: file.byteCount)
+        try fileSystem.sync(path(file.first))
+        if file.byteCount == 0 { try fileSystem.syncDirectory(directory) }
+        file.byteCount += UInt64(line.count)
+        file.last = manifest
+        current = file
+    }
+
+    func last(where isWanted: (FollowManifest) -> Bool = { _ in true }) throws(StorageError) -> FollowManifest? {
+        for first in try firstNumbers().reversed() {
+            if let found = try read(first).rounds.last(where: isWanted) { return found }
+        }
+        return nil
+    }
+
+    /// The damaged files that may have had a later round than this one.
+    func damagedPaths(after round: UInt64 = 0) throws -> [String] {
+        let all = try firstNumbers()
+        return try all.dropFirst(all.lastIndex { $0 <= round } ?? 0).filter { try read($0).isDamaged }.map(path)
+    }
+
+    private func path(_ first: UInt64) -> String { "\(directory)/rounds.\(first).jsonl" }
+
+    private func firstNumbers() throws(StorageError) -> [UInt64] {
+        let names: [String] = try fileSystem.names(in: directory).filter { $0.hasPrefix("rounds.") && $0.hasSuffix(".jsonl") }
+        return names.compactMap { UInt64($0.dropFirst("rounds.".count).dropLast(".jsonl".count)) }.sorted()
+    }
+
+    /// A last line that is cut short is no damage.
+    private func read(_ first: UInt64) throws(StorageError) -> (rounds: [FollowManifest], isDamaged: Bool) {
+        let bytes: [UInt8] = try fileSystem.read(path(first), at: 0, count: Int(try fileSystem.byteCount(of: path(first)) ?? 0))
+        let decoder: JSONDecoder = JSONDecoder()
+        var rounds: [FollowManifest] = []
+        for line in bytes.split(separator: Self.lineFeed, omittingEmptySubsequences: false).dropLast() {
+            guard CheckedJSON.isSound(line) else { return (rounds, true) }
+            let stepped: FollowManifest? = rounds.last.flatMap { try? decoder.decode(Step.self, from: Data(line)).applied(to: $0) }
+            guard let next = stepped ?? (try? decoder.decode(FollowManifest.self, from: Data(line))), next.isValid, next.round != nil else {
+                return (rounds, true)
+            }
+            rounds.append(next)
+        }
+        return (rounds, false)
+    }
+
+    private static func line(from former: FollowManifest?, to manifest: FollowManifest) throws -> [UInt8] {
+        let encoder: JSONEncoder = JSONEncoder()
+        encoder.outputFormatting = .sortedKeys
+        let before: [String: UInt64] = former?.ends ?? [:]
+        let step: Step = Step(until: manifest.until, ends: manifest.ends.filter { before[$0.key] != $0.value })
+        let text: Data = try former.map(step.applied) == manifest ? encoder.encode(step) : encoder.encode(manifest)
+        return Array(CheckedJSON.adding(to: String(decoding: text, as: UTF8.self)).utf8) + [lineFeed]
+    }
+}

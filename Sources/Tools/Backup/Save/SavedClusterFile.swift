@@ -1,0 +1,51 @@
+import DecreeClient
+package import DecreeClusterFile
+import DecreeRESP
+import DecreeSharding
+import DecreeStatus
+
+/// `cluster.yaml` in a backup: the cluster file without its comments and its users. Anybody who reads the backup would get their passwords.
+package enum SavedClusterFile {
+    package static let name: String = "cluster.yaml"
+    /// It takes the place of users that stood in the cluster file. So a restored node does not start without users.
+    private static let usersFile: String = "users.acl"
+
+    /// The file of a node that has the shards of `status`, and of those the newest map. The error says why there is none.
+    static func fetch(_ status: ClusterStatus, _ source: any BackupSource) throws -> Result<ParsedFile, QueryError> {
+        let shards: [[String]] = status.newestShards.map { [$0.name, $0.keys] }
+        let nodes: [ClusterStatus.Answer] = status.nodes.filter { $0.status != nil }
+        var reason: QueryError = QueryError("no node's file has these shards")
+        for node in nodes.sorted(by: { $0.status?.map?.epoch ?? 0 > $1.status?.map?.epoch ?? 0 }) {
+            switch try source.ask(node.client, ["CONFIG"], seconds: 5, meanwhile: {}) {
+            case .success(let reply):
+                if let file = try? ParsedFile(text: reply.text ?? ""), file.cluster.shards.map({ [$0.name, $0.keys.text] }) == shards {
+                    return .success(file)
+                }
+            case .failure(let error): reason = error
+            }
+        }
+        return .failure(reason)
+    }
+
+    package static func text(of file: ParsedFile) -> String {
+        var text: String = file.rows.text
+        if let tls = file.cluster.encryption {
+            let plain: String = tls.acceptsPlain ? "accept" : "refuse"
+            let clients: String = tls.clientsNeedCertificates ? "certified" : "anybody"
+            text += "tls: { certificates: \(JSONText.of(tls.folder)), plain: \(plain), clients: \(clients) }\n"
+        }
+        switch file.cluster.users {
+        case .file(let path)?: return text + "users-file: \(JSONText.of(path))\n"
+        case .text(Secret.users, _)?: return text + Secret.usersField
+        case .text?: return text + "# A backup does not have the users. Put their lines into this file.\nusers-file: \(usersFile)\n"
+        case nil: return text
+        }
+    }
+
+    /// What a node needs besides the file, and no backup has.
+    static func missingFiles(of cluster: ClusterDescription) -> [String] {
+        var files: [String] = cluster.encryption.map { ["its certificates in \($0.folder)"] } ?? []
+        if case .file(let path)? = cluster.users { files.append("its users in \(path)") }
+        return files
+    }
+}

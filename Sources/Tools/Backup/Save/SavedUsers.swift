@@ -1,0 +1,114 @@
+package import DecreeClusterFile
+import DecreeGateway
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeSharding
+import DecreeStatus
+import DecreeStorage
+import Foundation
+
+/// What `ACL SETUSER` and `ACL DELUSER` have changed, on its way from one cluster's map to another's. It has the hashes of passwords, so only
+/// the owner may read its file.
+package struct SavedUsers {
+    private var changes: UserChanges = UserChanges()
+
+    package static let name: String = "users.json"
+
+    /// 0 if no user has ever been changed.
+    var version: Int { changes.version }
+    package var names: [String] { changes.names }
+
+    package init() {}
+
+    /// Reads the file of a backup or of a node's map.
+    package init(in directory: String, named name: String = SavedUsers.name) throws(ExitFailure) {
+        let path: String = "\(directory)/\(name)"
+        guard let text = try? FileText.read(path) else {
+            throw .inputOutput(
+                "can't read \(path), which has the users of ACL SETUSER: run this as its owner, or see \"Users in backups\" in docs/security.md"
+            )
+        }
+        try take(text, from: path)
+    }
+
+    /// The newest users of a followed backup.
+    package init(generation directory: String) throws(ExitFailure) {
+        try self.init(in: directory, named: Self.name(ofVersion: Self.newestVersion(inGeneration: directory) ?? 0))
+    }
+
+    /// A generation has a file for each version: rclone deletes its copy of a file that is replaced during the upload.
+    package static func name(ofVersion version: Int) -> String { "users.\(version).json" }
+
+    static func newestVersion(inGeneration directory: String) -> Int? {
+        let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
+        let versions: [Int] = names.filter { $0.hasPrefix("users.") && $0.hasSuffix(".json") }.compactMap {
+            Int($0.split(separator: ".")[1])
+        }
+        return versions.sorted().last { !JSONText.isCutShort(at: "\(directory)/\(name(ofVersion: $0))") }
+    }
+
+    /// Nil if the backup, a directory or a single file, does not say which users there were.
+    package init?(backup path: String) throws {
+        var isDirectory: ObjCBool = false
+        if FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory), isDirectory.boolValue {
+            let manifest: BackupManifest = try BackupManifest.read(path)
+            guard let version = manifest.usersVersion else { return nil }
+            guard version > 0 else { return }
+            changes = try SavedUsers(in: path).changes
+            try manifest.checkHash(of: Self.name, in: path)
+        } else {
+            guard let text = try StoredUsers.text(inBackup: path) else { return nil }
+            try take(text, from: path)
+        }
+    }
+
+    /// The newest users of stopped nodes. A node's copy may be a second behind its replica of the map. Nil if there is neither.
+    package init?(nodes directories: [String], report: (String) -> Void) throws {
+        let folders: [String] = directories.map { "\($0)/\(ClusterDescription.mapName)" }
+        guard folders.contains(where: { FileManager.default.fileExists(atPath: $0) }) else { return nil }
+        for folder in folders where FileManager.default.fileExists(atPath: "\(folder)/\(Self.name)") {
+            take(try SavedUsers(in: folder).changes)
+        }
+        for path in directories.map({ "\($0)/\(ReplicaPaths.mapFolder)" }) where ReplicaPaths.isReplica(path) {
+            do {
+                let replica: StoredReplica = try StoredReplica(directory: path)
+                try take(table: replica.tablePath)
+                try replica.log.forEachPage { take($0) }
+            } catch { report("the last change of the users may be missing: \(error)") }
+        }
+    }
+
+    /// Takes the users of a table of the map, if they are newer.
+    mutating func take(table path: String) throws {
+        if let text = try StoredUsers.text(inMap: path) { try take(text, from: path) }
+    }
+
+    /// Follows the map's log.
+    mutating func take(_ entries: [SlottedEntry]) {
+        for text in StoredUsers.texts(in: entries) {
+            if let next = try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) { take(next) }
+        }
+    }
+
+    private mutating func take(_ text: String, from path: String) throws(ExitFailure) {
+        guard CheckedJSON.isSound(text.utf8), let next = try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) else {
+            throw .inputOutput(
+                "\(path) can't be read as the users of ACL SETUSER: take that file from another backup or node. In a node's directory, you may rename it instead"
+            )
+        }
+        take(next)
+    }
+
+    private mutating func take(_ next: UserChanges) { if next.version > version { changes = next } }
+
+    package func write(in directory: String, named name: String = SavedUsers.name) throws(ExitFailure) {
+        let file: OutputFile = try OutputFile("\(directory)/\(name)", mode: names.isEmpty ? 0o644 : 0o600)
+        try file.write(Array(CheckedJSON.adding(to: JSONText.of(changes)).utf8))
+        try file.finish()
+    }
+
+    package func write(intoFile path: String) throws {
+        guard names.isEmpty || chmod(path, 0o600) == 0 else { throw OutputFile.failure("protect", path) }
+        try StoredUsers.add(CheckedJSON.adding(to: JSONText.of(changes)), toBackup: path)
+    }
+}

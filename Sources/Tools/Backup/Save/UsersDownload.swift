@@ -1,0 +1,70 @@
+import DecreeClusterFile
+import DecreePaxos
+import DecreeRESP
+import DecreeReplica
+import DecreeRows
+import DecreeSharding
+import DecreeStatus
+import DecreeStorage
+import Foundation
+
+/// Fetches the users from the map's group as a shard is fetched: a snapshot, and later its log. So it needs no majority and no further rights.
+struct UsersDownload {
+    /// Nil while no map has been read.
+    private(set) var users: SavedUsers?
+    private var slot: Slot = .none
+    private let source: any BackupSource
+    private let scratchPath: String
+
+    private static let map: String = ClusterDescription.mapName
+    /// A replica's table may be a moment behind its status.
+    private static let attemptsMax: Int = 5
+
+    init(_ source: any BackupSource, scratchPath: String) {
+        self.source = source
+        self.scratchPath = scratchPath
+    }
+
+    /// Gets all changes that were acknowledged before `status`. Does nothing if the cluster has no map yet.
+    mutating func catchUp(with status: ClusterStatus) throws {
+        let status: ClusterStatus = status.withMap
+        let chosen: Slot = Slot(status.chosenMax(Self.map))
+        guard chosen > .none else {
+            guard status.newestMap?.epoch ?? 0 > 0 else { return }
+            throw ExitFailure.unavailable("no replica of the map answers, which has the users of ACL SETUSER")
+        }
+        for node in status.replicas(of: Self.map).map(\.node.client) where users != nil {
+            while slot < chosen, try readLog(at: node) {}
+        }
+        for attempt in 1...Self.attemptsMax where slot < chosen {
+            do { try readSnapshot(status) } catch let error as ExitFailure where error.isUnavailable && attempt < Self.attemptsMax {
+                try source.pause()
+            }
+        }
+    }
+
+    private mutating func readLog(at node: String) throws -> Bool {
+        let words: [String] = ["LOG", "READ", Self.map, String(slot.next.rawValue)]
+        guard case .success(.bulk(let bytes)) = try source.ask(node, words, seconds: 5, meanwhile: {}),
+            let entries = try? LogPage(bytes: bytes).entries, entries.first?.slot == slot.next
+        else { return false }
+        users?.take(entries)
+        slot = slot.advanced(by: entries.count)
+        return true
+    }
+
+    private mutating func readSnapshot(_ status: ClusterStatus) throws {
+        let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+        // The snapshot has the hashes of passwords.
+        try? FileManager.default.removeItem(atPath: scratchPath)
+        guard mkdir(scratchPath, 0o700) == 0 else { throw OutputFile.failure("make", scratchPath) }
+        defer { try? FileManager.default.removeItem(atPath: scratchPath) }
+        let path: String = scratchPath + "/table.part"
+        let snapshot: SnapshotDownload = try SnapshotDownload.copy(
+            Self.map, of: status, askingFirst: "", to: path, source, fileSystem, began: { _ in }, meanwhile: {})
+        var found: SavedUsers = users ?? SavedUsers()
+        try found.take(table: path)
+        users = found
+        slot = snapshot.slot
+    }
+}

@@ -1,0 +1,84 @@
+// Several modules include the header of `stat`, and the compiler may assign its fields to this one.
+import CDispatch
+import CoreFoundation
+import DecreeClient
+package import DecreeClusterFile
+import Foundation
+
+/// Standard input or output, where a command has got `-` for a path.
+package struct StandardStream {
+    package static let path: String = "-"
+    static let pieceBytes: Int = 256 << 10
+
+    private let descriptor: Int32
+
+    package init(descriptor: Int32) { self.descriptor = descriptor }
+
+    static func input() throws(ExitFailure) -> StandardStream {
+        guard isatty(STDIN_FILENO) == 0 else { throw .usage("standard input is a terminal: pipe the backup in, or add < backup.tar") }
+        return StandardStream(descriptor: STDIN_FILENO)
+    }
+
+    /// From now on, all that the process prints goes to standard error.
+    static func takeOutput() throws(ExitFailure) -> StandardStream {
+        guard isatty(STDOUT_FILENO) == 0 else {
+            throw .usage("standard output is a terminal: redirect it to a file or a pipe, and give docker, kubectl or ssh no -t")
+        }
+        guard !sharesFileWithMessages else { throw .usage("standard error goes into the stream, and would damage it: leave out 2>&1") }
+        signal(SIGPIPE, SIG_IGN)
+        StandardOutput.reserveForData()
+        return StandardStream(descriptor: STDOUT_FILENO)
+    }
+
+    private static var sharesFileWithMessages: Bool {
+        var output: stat = stat()
+        var messages: stat = stat()
+        guard fstat(STDOUT_FILENO, &output) == 0, fstat(STDERR_FILENO, &messages) == 0 else { return false }
+        return output.st_mode & S_IFMT != S_IFCHR && output.st_dev == messages.st_dev && output.st_ino == messages.st_ino
+    }
+
+    /// Returns fewer bytes only at the end.
+    package func read(_ count: Int) throws(ExitFailure) -> [UInt8] {
+        var bytes: [UInt8] = Array(repeating: 0, count: count)
+        var filled: Int = 0
+        while filled < count {
+            let got: Int = bytes.withUnsafeMutableBytes { Glibc.read(descriptor, $0.baseAddress?.advanced(by: filled), count - filled) }
+            if got == 0 { break }
+            if got > 0 { filled += got } else { try wait(for: POLLIN, to: "read") }
+        }
+        bytes.removeLast(count - filled)
+        return bytes
+    }
+
+    package func write(_ bytes: [UInt8]) throws(ExitFailure) {
+        var sent: Int = 0
+        while sent < bytes.count {
+            let put: Int = bytes.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress?.advanced(by: sent), bytes.count - sent) }
+            if put >= 0 { sent += put } else { try wait(for: POLLOUT, to: "write") }
+        }
+    }
+
+    package func write(fileAt path: String) throws(ExitFailure) {
+        guard let file = FileHandle(forReadingAtPath: path) else { throw OutputFile.failure("open", path) }
+        try failing { while let piece = try file.read(upToCount: Self.pieceBytes), !piece.isEmpty { try write(Array(piece)) } }
+    }
+
+    /// Leaves the output to its owner, if it is a file of this user.
+    func protect() {
+        var status = stat()
+        if fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG { fchmod(descriptor, status.st_mode & 0o700) }
+    }
+
+    /// Makes the output durable, if it is a file. A pipe or a socket answers `EINVAL`.
+    package func finish() throws(ExitFailure) {
+        guard fsync(descriptor) == 0 || errno == EINVAL else { throw OutputFile.failure("sync", "the stream") }
+    }
+
+    /// Follows a failed call. Another process that shares the descriptor may have made it non-blocking.
+    private func wait(for event: Int32, to verb: String) throws(ExitFailure) {
+        guard errno != EPIPE else { throw .inputOutput("the reader has closed the stream before its end: discard what it has got") }
+        guard errno == EAGAIN || errno == EINTR else { throw OutputFile.failure(verb, "the stream") }
+        var request: pollfd = pollfd(fd: descriptor, events: Int16(event), revents: 0)
+        _ = poll(&request, 1, -1)
+    }
+}

@@ -1,0 +1,164 @@
+import DecreeClient
+package import DecreeClusterFile
+import Foundation
+
+/// Unpacks what `decree backup --out -` or `tar` has made of a backup. It makes only files and directories, and none outside of its directory.
+package struct TarReader {
+    private let stream: StandardStream
+    private let directory: String
+    private var offset: Int = 0
+    /// What extension headers have said of the next member.
+    private var attributes: [String: String] = [:]
+
+    private static let attributeBytesMax: UInt64 = 1 << 20
+    private static let compressors: [(name: String, magic: [UInt8])] = [
+        ("gzip", [0x1F, 0x8B]), ("zstd", [0x28, 0xB5, 0x2F, 0xFD]), ("xz", [0xFD, 0x37, 0x7A, 0x58]), ("bzip2", [0x42, 0x5A, 0x68]),
+        ("lz4", [0x04, 0x22, 0x4D, 0x18]),
+    ]
+
+    /// `directory` is empty. Returns the path of the backup, which the archive may have wrapped in directories.
+    package static func unpack(_ stream: StandardStream, into directory: String) throws(ExitFailure) -> String {
+        var reader: TarReader = TarReader(stream: stream, directory: directory)
+        while let header = try reader.nextHeader() { try reader.take(header) }
+        try reader.readEnd()
+        var path: String = directory
+        while let names = try? FileManager.default.contentsOfDirectory(atPath: path), names.count == 1 { path += "/\(names[0])" }
+        return path
+    }
+
+    /// Says how to read an archive that was named like a backup in one file.
+    package static func refuseArchive(at path: String) throws(ExitFailure) {
+        guard let start = try? FileHandle(forReadingAtPath: path)?.read(upToCount: TarHeader.blockBytes) else { return }
+        guard TarHeader(Array(start)) == nil else { throw .usage("\(path) is a tar archive: write - in its place, and add < \(path)") }
+        guard let name = compressor(of: Array(start)) else { return }
+        throw .usage("\(path) is compressed: write - in its place, and pipe it in with \(name) -dc")
+    }
+
+    private init(stream: StandardStream, directory: String) {
+        self.stream = stream
+        self.directory = directory
+    }
+
+    private static func compressor(of start: [UInt8]) -> String? { compressors.first { start.starts(with: $0.magic) }?.name }
+
+    /// Nil at the first of the two empty blocks that end an archive.
+    private mutating func nextHeader() throws(ExitFailure) -> TarHeader? {
+        guard offset > 0 else { return try firstHeader() }
+        let block: [UInt8] = try read(TarHeader.blockBytes, in: "a header")
+        if block.allSatisfy({ $0 == 0 }) { return nil }
+        guard let header = TarHeader(block) else { throw damage }
+        return header
+    }
+
+    private mutating func firstHeader() throws(ExitFailure) -> TarHeader {
+        let block: [UInt8] = try stream.read(TarHeader.blockBytes)
+        offset = block.count
+        if let header = TarHeader(block) { return header }
+        guard !block.isEmpty else {
+            throw .inputOutput("the stream is empty: check the command that writes it; docker and kubectl need -i")
+        }
+        if let name = Self.compressor(of: block) { throw .inputOutput("the stream is compressed: pipe it through \(name) -d") }
+        guard !block.starts(with: "SQLite format".utf8) else {
+            throw .inputOutput("the stream is a SQLite file: name that file instead of -")
+        }
+        guard block.count == TarHeader.blockBytes else { throw truncation(in: "a header") }
+        throw .inputOutput("the stream is no tar archive: pipe in what decree backup --out - has written")
+    }
+
+    private mutating func take(_ listed: TarHeader) throws(ExitFailure) {
+        var header: TarHeader = listed
+        switch header.kind {
+        case .file?, .directory?:
+            header.name = attributes["path"] ?? header.name
+            header.byteCount = attributes["size"].flatMap { UInt64($0) } ?? header.byteCount
+            attributes = [:]
+            guard header.kind == .file else { return }
+            let isMetadata: Bool = header.name.split(separator: "/").contains { MacMetadata.matches($0) }
+            if isMetadata { try readContents(of: header) { _ in } } else { try writeFile(header) }
+        case .longName?: attributes["path"] = TarHeader.text(try readAttributes(header)[...])
+        case .attributes?: try takeRecords(try readAttributes(header).prefix(Int(header.byteCount)))
+        case .globalAttributes?: _ = try readAttributes(header)
+        case nil: throw .inputOutput("the stream has '\(header.name)', a link or a special file: pack only the files of a backup")
+        }
+    }
+
+    /// A record of pax is `LENGTH NAME=VALUE\n`. The value of an extended attribute may have any bytes.
+    private mutating func takeRecords(_ bytes: ArraySlice<UInt8>) throws(ExitFailure) {
+        var rest: ArraySlice<UInt8> = bytes
+        while rest.first ?? 0 != 0 {
+            let digits: ArraySlice<UInt8> = rest.prefix { $0 != UInt8(ascii: " ") }
+            guard let length = Int(TarHeader.text(digits)), length > digits.count, length <= rest.count else { throw damage }
+            let record: ArraySlice<UInt8> = rest.prefix(length - 1).dropFirst(digits.count + 1)
+            let name: String = TarHeader.text(record.prefix { $0 != UInt8(ascii: "=") })
+            guard !name.hasPrefix("GNU.sparse.") else {
+                throw .inputOutput("the stream has a sparse file: unpack it with tar, and name that directory")
+            }
+            if name == "path" || name == "size" { attributes[name] = String(decoding: record.dropFirst(name.count + 1), as: UTF8.self) }
+            rest = rest.dropFirst(length)
+        }
+    }
+
+    private mutating func readAttributes(_ header: TarHeader) throws(ExitFailure) -> [UInt8] {
+        guard header.byteCount <= Self.attributeBytesMax else { throw damage }
+        return try read(Int(header.byteCount) + header.paddingBytes, in: "a header")
+    }
+
+    private mutating func writeFile(_ header: TarHeader) throws(ExitFailure) {
+        let path: String = try makeParents(of: header.name)
+        let file: Int32 = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard file >= 0 else { throw OutputFile.failure("make", path) }
+        defer { close(file) }
+        try readContents(of: header) { (piece) throws(ExitFailure) in try OutputFile.write(piece, to: file, named: path) }
+    }
+
+    private mutating func readContents(of header: TarHeader, _ take: ([UInt8]) throws(ExitFailure) -> Void) throws(ExitFailure) {
+        var rest: UInt64 = header.byteCount
+        while rest > 0 {
+            let piece: [UInt8] = try read(Int(min(rest, UInt64(StandardStream.pieceBytes))), in: header.name)
+            try take(piece)
+            rest -= UInt64(piece.count)
+        }
+        _ = try read(header.paddingBytes, in: header.name)
+    }
+
+    /// Returns the member's path. It splits bytes, as the system does: a slash and a combining mark are one `Character`.
+    private func makeParents(of name: String) throws(ExitFailure) -> String {
+        let slash: UInt8 = UInt8(ascii: "/")
+        let parts: [String] = name.utf8.split(separator: slash).map { String(decoding: $0, as: UTF8.self) }
+        guard name.utf8.first != slash, !name.utf8.contains(0), !parts.contains(".."), let last = parts.last else {
+            throw .inputOutput("the stream has '\(name)', which leads out of its directory: pack a backup with tar -C DIRECTORY -c .")
+        }
+        var path: String = directory
+        for part in parts.dropLast() {
+            path += "/\(part)"
+            guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw OutputFile.failure("make", path) }
+        }
+        return "\(path)/\(last)"
+    }
+
+    /// Reads all padding too, or the writer would fail on a closed pipe.
+    private mutating func readEnd() throws(ExitFailure) {
+        var piece: [UInt8] = try read(TarHeader.blockBytes, in: "its end mark")
+        while !piece.isEmpty {
+            guard piece.allSatisfy({ $0 == 0 }) else {
+                throw .inputOutput("the stream goes on behind its end mark: pipe in only one backup")
+            }
+            piece = try stream.read(StandardStream.pieceBytes)
+        }
+    }
+
+    private mutating func read(_ count: Int, in part: String) throws(ExitFailure) -> [UInt8] {
+        let bytes: [UInt8] = try stream.read(count)
+        offset += bytes.count
+        guard bytes.count == count else { throw truncation(in: part) }
+        return bytes
+    }
+
+    private func truncation(in part: String) -> ExitFailure {
+        .inputOutput("the stream is truncated after \(offset) bytes, in \(part): fetch it again, or take another backup")
+    }
+
+    private var damage: ExitFailure {
+        .inputOutput("the stream has a damaged header at byte \(offset - TarHeader.blockBytes): fetch it again, or take another backup")
+    }
+}

@@ -1,0 +1,25 @@
+// Several modules include the header of `stat`, and the compiler may assign its fields to this one.
+import CDispatch
+import CoreFoundation
+package import DecreeClusterFile
+import Foundation
+
+/// Writes a plain backup as a tar archive.
+package enum TarWriter {
+    package static func pack(_ directory: String, into stream: StandardStream) throws(ExitFailure) {
+        let names: [String] = try failing { try FileManager.default.contentsOfDirectory(atPath: directory).sorted() }
+        if names.contains(SavedUsers.name), try !SavedUsers(in: directory).names.isEmpty { stream.protect() }
+        // The manifest comes last, so what tar unpacks of a truncated stream is no backup.
+        for name in names.filter({ $0 != BackupManifest.name }) + [BackupManifest.name] {
+            let path: String = "\(directory)/\(name)"
+            var status: stat = stat()
+            guard stat(path, &status) == 0 else { throw OutputFile.failure("look at", path) }
+            let header: TarHeader = TarHeader(file: name, byteCount: UInt64(status.st_size))
+            try stream.write(header.fileBlock(mode: UInt64(status.st_mode & 0o777), modifiedAt: UInt64(clamping: status.st_mtim.tv_sec)))
+            try stream.write(fileAt: path)
+            try stream.write(Array(repeating: 0, count: header.paddingBytes))
+        }
+        try stream.write(Array(repeating: 0, count: 2 * TarHeader.blockBytes))
+        try stream.finish()
+    }
+}

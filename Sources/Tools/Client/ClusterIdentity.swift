@@ -1,0 +1,52 @@
+import DecreeSharding
+package import DecreeStatus
+
+/// Tells a cluster from others. An address that a node advertises may lead elsewhere from this machine, as beside a tunnel or a container.
+package struct ClusterIdentity {
+    package let name: String
+    /// By the name of the group. Two clusters may have the same name, and never the same genesis.
+    private var geneses: [String: String]
+
+    package init(_ node: StatusDocument) { self.init(node.cluster, [node]) }
+
+    package init(_ status: ClusterStatus) { self.init(status.cluster, status.nodes.compactMap(\.status)) }
+
+    private init(_ name: String, _ nodes: [StatusDocument]) {
+        let groups: [StatusDocument.Shard] = nodes.flatMap(\.shards) + nodes.compactMap { $0.map?.replica }
+        self.name = name
+        geneses = Dictionary(groups.compactMap { group in group.genesis.map { (group.name, $0) } }) { $1 }
+    }
+
+    package func fits(_ other: ClusterIdentity) -> Bool { name == other.name && geneses.allSatisfy { other.geneses[$0] ?? $1 == $1 } }
+
+    /// Adds the groups that have begun since.
+    mutating func learn(from other: ClusterIdentity) { geneses.merge(other.geneses) { own, _ in own } }
+
+    /// Throws unless the connection leads to a node of this cluster.
+    package func check(_ client: NodeClient, seconds: Int) throws(QueryError) {
+        try check(client.status(seconds: seconds), at: client.address.description)
+    }
+
+    package func check(_ node: StatusDocument, at address: String) throws(QueryError) {
+        guard fits(ClusterIdentity(node)) else { throw QueryError("\(address) leads to another cluster, named \(node.cluster)") }
+    }
+}
+
+extension StatusDocument {
+    func isOfSameProcess(as other: StatusDocument) -> Bool {
+        node == other.node && processID == other.processID && ClusterIdentity(self).fits(ClusterIdentity(other))
+    }
+}
+
+extension ClusterStatus {
+    /// An answer of another cluster or another node counts as none.
+    package var withoutOtherNodes: ClusterStatus {
+        var checked: ClusterStatus = self
+        for (index, answer) in nodes.enumerated() {
+            guard let found = answer.status, found.cluster != cluster || found.node != answer.name else { continue }
+            checked.nodes[index].status = nil
+            checked.nodes[index].error = "\(answer.client) leads to node \(found.node) of cluster \(found.cluster)"
+        }
+        return checked
+    }
+}

@@ -1,0 +1,120 @@
+package import DecreeClusterFile
+package import DecreeRESP
+package import DecreeSharding
+package import DecreeStatus
+import Foundation
+import Synchronization
+
+/// Collects the status over the nodes' client ports.
+extension ClusterStatus {
+    /// Asks one node which nodes there are, and then asks each of them.
+    package static func gather(from access: NodeAccess) throws(ExitFailure) -> ClusterStatus {
+        let address: Address
+        do {
+            address = try Address(text: access.endpoint)
+        } catch {
+            throw .configuration("--endpoint: \(error)")
+        }
+        let first: StatusDocument
+        do {
+            first = try NodeRoutes(access: access).enter(at: address)
+        } catch {
+            throw .unavailable("\(error)" + (error.isAnswer ? "" : "; name another node with --endpoint HOST:PORT"))
+        }
+        let entry: RouteTable.Entry? = access.routes.entry
+        // The endpoint may be a load balancer. So the advertised address is better, if it leads to the same node. No two nodes get one address.
+        let showsEndpoint: Bool = entry?.advertised != .sameNode && !first.nodes.contains { $0.client == address.description }
+        let answers: [Answer] = concurrently(first.nodes) { member in
+            let client: String = showsEndpoint && member.name == entry?.status.node ? address.description : member.client
+            guard member.name == first.node else { return answer(of: member.name, in: member.datacenter, at: client, access) }
+            var own: Answer = Answer(name: member.name, datacenter: member.datacenter, client: client, Result<_, QueryError>.success(first))
+            if entry?.advertised != .sameNode, client != address.description { own.via = address.description }
+            return own
+        }
+        return ClusterStatus(cluster: first.cluster, nodes: answers).withoutOtherNodes
+    }
+
+    package static func gather(configurationPath: String, _ access: NodeAccess) throws(ExitFailure) -> ClusterStatus {
+        let status: ClusterStatus = gather(try ClusterFile.cluster(at: configurationPath), access).withoutOtherNodes
+        guard status.nodes.allSatisfy({ $0.status == nil }) else { return status }
+        throw .unavailable("no node of \(configurationPath) answers: \(status.nodes.first?.error ?? "")")
+    }
+
+    /// Asks every node that a cluster file names. `addresses` are those of nodes that still listen elsewhere.
+    package static func gather(_ cluster: ClusterDescription, _ access: NodeAccess, at addresses: [String: Address] = [:]) -> ClusterStatus
+    {
+        let answers: [Answer] = concurrently(cluster.nodes) { node in
+            answer(of: node.name, in: node.datacenter, at: (addresses[node.name] ?? node.client).description, access)
+        }
+        return ClusterStatus(cluster: cluster.name, nodes: answers)
+    }
+
+    package static func gather(
+        _ cluster: ClusterDescription, ask: (NodeDescription, Address) throws -> Result<StatusDocument, QueryError>
+    ) rethrows -> ClusterStatus {
+        let answers = try cluster.nodes.map { node in
+            Answer(name: node.name, datacenter: node.datacenter, client: node.client.description, try ask(node, node.client))
+        }
+        return ClusterStatus(cluster: cluster.name, nodes: answers)
+    }
+
+    /// The report of the one node at `address`.
+    package static func status(of address: Address, _ access: NodeAccess) throws(QueryError) -> StatusDocument {
+        try NodeClient(address, access).status(seconds: 1)
+    }
+
+    /// Otherwise a command would work on either cluster, as it happens.
+    package func requireOneHistory() throws(ExitFailure) {
+        for (ordinal, shard) in shardNames.enumerated() {
+            guard case let sides = row(ordinal).histories(of: shard), sides.count > 1 else { continue }
+            throw .unavailable(
+                "\(sides[0][0]) and \(sides[1][0]) are of two clusters, since one was restored, was recovered or began empty: decree status says what each has, and what to do"
+            )
+        }
+    }
+
+    /// Sends one of Decree's own commands to a node, at the address where it was asked for its status.
+    package func ask(_ node: String, _ arguments: [String], _ access: NodeAccess, seconds: Int = 5) throws(QueryError) -> Reply {
+        guard let answer = nodes.first(where: { $0.name == node }) else { throw QueryError("the cluster file does not have it") }
+        let target: RouteTable.Target = RouteTable.Target(name: node, address: try Address(client: answer.client))
+        return try NodeRoutes(access: access).ask(target, ["DECREE"] + arguments, seconds: seconds)
+    }
+
+    private static func answer(of name: String, in datacenter: String, at client: String, _ access: NodeAccess) -> Answer {
+        var isRelayed: Bool = false
+        let result: Result<StatusDocument, QueryError> = Result { () throws(QueryError) -> StatusDocument in
+            let target: RouteTable.Target = RouteTable.Target(name: name, address: try Address(client: client))
+            let status: StatusDocument = try NodeRoutes(access: access).status(of: target)
+            isRelayed = access.routes.way(to: target) == .throughEndpoint
+            return status
+        }
+        var answer: Answer = Answer(name: name, datacenter: datacenter, client: client, result)
+        if isRelayed, client != access.endpoint { answer.via = access.endpoint }
+        return answer
+    }
+
+    /// Each node gets a thread, so that distances and timeouts do not add up.
+    private static func concurrently<Member: Sendable>(_ nodes: [Member], _ ask: @escaping @Sendable (Member) -> Answer) -> [Answer] {
+        let answers: Mutex<[Answer?]> = Mutex(nodes.map { _ in nil })
+        let group: DispatchGroup = DispatchGroup()
+        for (index, node) in nodes.enumerated() {
+            group.enter()
+            Thread.detachNewThread {
+                let answer: Answer = ask(node)
+                answers.withLock { $0[index] = answer }
+                group.leave()
+            }
+        }
+        group.wait()
+        return answers.withLock { $0.compactMap(\.self) }
+    }
+}
+
+extension NodeClient {
+    package func status(seconds: Int) throws(QueryError) -> StatusDocument {
+        guard case .bulk(let bytes) = try ask(["DECREE", "STATUS"], timeoutSeconds: seconds),
+            let status = try? JSONDecoder().decode(StatusDocument.self, from: Data(bytes))
+        else { throw QueryError("\(address) does not answer as a Decree node of this version does") }
+        return status
+    }
+}

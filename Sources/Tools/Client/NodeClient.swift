@@ -1,0 +1,286 @@
+package import DecreeEncryption
+package import DecreeRESP
+import DecreeRESPWriter
+package import DecreeSharding
+package import Foundation
+import NIOCore
+import NIOPosix
+package import NIOSSL
+import Synchronization
+
+/// The endpoint and credentials with which the operator's commands connect.
+package struct NodeAccess: Sendable {
+    /// The client address of any node.
+    package let endpoint: String
+    /// Nil for a cluster without users.
+    package let user: String?
+    package let password: String?
+    /// The certificate of the cluster's authority. Nil for a cluster that does not encrypt.
+    package let authorityPath: String?
+    /// Nil unless the cluster lets only certified clients in.
+    package let certificate: ClientCertificate?
+    /// A server that is reached by its IP address may show a certificate for this name instead. The nodes of a hosted cluster share one.
+    package let serverName: String?
+    /// Copies share what has been found out from this endpoint.
+    package let routes: RouteTable = RouteTable()
+
+    package init(
+        endpoint: String, user: String? = nil, password: String? = nil, authorityPath: String? = nil, certificate: ClientCertificate? = nil,
+        serverName: String? = nil
+    ) {
+        self.endpoint = endpoint
+        self.user = user
+        self.password = password
+        self.authorityPath = authorityPath
+        self.certificate = certificate
+        self.serverName = serverName
+    }
+
+    package func at(_ other: String) -> NodeAccess {
+        guard other != endpoint else { return self }
+        return NodeAccess(
+            endpoint: other, user: user, password: password, authorityPath: authorityPath, certificate: certificate, serverName: serverName)
+    }
+}
+
+/// A `BlockingClient` with TLS, a login and the operator's error messages. It connects to a node, or to another server that speaks RESP.
+package final class NodeClient: Sendable {
+    package let address: Address
+    /// Sending does not take the client's lock, so it never waits for a reader.
+    private let stream: ChannelStream
+    private let client: Mutex<BlockingClient<ChannelStream>>
+    /// Nil without a password.
+    private let login: [String]?
+    /// The login is sent before the next request of `ask`.
+    private let isLoginDue: Mutex<Bool> = Mutex(true)
+    private let passwordHint: String
+
+    private static let connectTimeout = TimeAmount.seconds(1)
+
+    package init(
+        _ address: Address, _ access: NodeAccess, replyBytesMax: Int = 16 << 20,
+        passwordHint: String = "Name a user with --user, and the password in DECREE_PASSWORD."
+    ) throws(QueryError) {
+        let inbox = Inbox()
+        stream = ChannelStream(channel: try Self.connected(to: address, access, inbox), inbox: inbox)
+        self.address = address
+        self.passwordHint = passwordHint
+        client = Mutex(BlockingClient(stream, replyBytesMax: replyBytesMax))
+        // Before version 6, Redis takes no name.
+        login = access.password.map { ["AUTH"] + (access.user.map { [$0] } ?? []) + [$0] }
+    }
+
+    deinit {
+        stream.channel.close(promise: nil)
+    }
+
+    var isConnected: Bool { stream.channel.isActive }
+    /// The error that has ended the connection, as the library has reported it.
+    package var channelError: (any Error)? { stream.inbox.firstError.withLock { $0 } }
+
+    /// Turns the connection into one to another node of the same cluster. TLS and the login begin again, with that node.
+    func relay(to node: String, _ access: NodeAccess, seconds: Int) throws(QueryError) {
+        _ = try ask(["DECREE", "RELAY", node], timeoutSeconds: seconds)
+        isLoginDue.withLock { $0 = true }
+        guard let tls = try Self.context(of: access, comparesHosts: false) else { return }
+        let added: EventLoopFuture<Void> = stream.channel.eventLoop.submit { [stream] in
+            let handler: any ChannelHandler = try tls.authority.handler(tls.context, relayedTo: node)
+            try stream.channel.pipeline.syncOperations.addHandler(handler, position: .before(stream.inbox))
+        }
+        do { try added.wait() } catch { throw failure(.closed) }
+    }
+
+    /// Returns the answer to one command. Throws if the node answers with an error; the text includes its code.
+    package func ask(_ arguments: [String], timeoutSeconds: Int = 1) throws(QueryError) -> Reply {
+        try request(arguments, timeoutSeconds: timeoutSeconds)
+        do throws(QueryError) { return try answer(by: .now() + .seconds(timeoutSeconds)) } catch {
+            guard login != nil, arguments != login, error.code == .noauth else { throw error }
+        }
+        // A new node may have learnt the cluster's users between the login and the command.
+        isLoginDue.withLock { $0 = true }
+        try request(arguments, timeoutSeconds: timeoutSeconds)
+        return try answer(by: .now() + .seconds(timeoutSeconds))
+    }
+
+    /// The first half of `ask`. It waits only for the login.
+    package func request(_ arguments: [String], timeoutSeconds: Int) throws(QueryError) {
+        if let login, isLoginDue.withLock({ exchange(&$0, with: false) }) {
+            do throws(QueryError) { _ = try ask(login, timeoutSeconds: timeoutSeconds) } catch {
+                guard error.description.contains("without any password configured") else { throw error }
+            }
+        }
+        send(Reply.request(arguments))
+    }
+
+    /// The second half of `ask`. After a silence it may be called again.
+    package func answer(by deadline: DispatchTime) throws(QueryError) -> Reply {
+        let reply = try reply(by: deadline)
+        guard case .error(let text) = reply else { return reply }
+        let error = QueryError(reply: text)
+        throw error.code == .noauth ? QueryError("\(text) \(passwordHint)", error.kind) : error
+    }
+
+    package func send(_ bytes: [UInt8]) { stream.send(bytes) }
+
+    /// An error is a reply too.
+    package func reply(by deadline: DispatchTime) throws(QueryError) -> Reply {
+        do throws(ClientFailure) {
+            return try client.withLock { (client) throws(ClientFailure) -> Reply in
+                client.stream.deadline = deadline
+                return try client.reply()
+            }
+        } catch {
+            throw failure(error)
+        }
+    }
+
+    /// What has come, without looking for replies. Nil if nothing comes in time.
+    package func receive(by deadline: DispatchTime) throws(QueryError) -> [UInt8]? {
+        do throws(ClientFailure) { return try stream.inbox.take(by: deadline, from: stream.channel) } catch {
+            guard error == .timedOut else { throw failure(error) }
+            return nil
+        }
+    }
+
+    private func failure(_ failure: ClientFailure) -> QueryError {
+        switch failure {
+        case .timedOut: QueryError("\(address) does not answer in time", .silence)
+        case .closed: QueryError("\(address): it has closed the connection")
+        case .failed(let reason): QueryError("\(address): \(reason)")
+        case .malformed(let reply): QueryError("\(address) answers '\(reply.start)': is it a Decree node?")
+        case .tooLarge: QueryError("\(address) sends too much")
+        }
+    }
+
+    private static func connected(to address: Address, _ access: NodeAccess, _ inbox: Inbox) throws(QueryError) -> any Channel {
+        let bootstrap = Self.bootstrap(to: address, try context(of: access), on: MultiThreadedEventLoopGroup.singleton, handler: inbox)
+        do { return try bootstrap.connect(host: address.host, port: address.port).wait() } catch {
+            throw QueryError("\(address): \(reason(error))")
+        }
+    }
+
+    package struct TLS: Sendable {
+        package let context: NIOSSLContext
+        package let authority: Authority
+        package let serverName: String?
+    }
+
+    /// `handler` gets what the node sends, decrypted if there is a `context`.
+    static func bootstrap(
+        to address: Address, _ context: TLS?, on group: any EventLoopGroup, handler: any ChannelHandler & Sendable
+    ) -> ClientBootstrap {
+        ClientBootstrap(group: group)
+            .connectTimeout(connectTimeout)
+            .channelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    if let context {
+                        let name: String? = address.hostName ?? context.serverName
+                        try channel.pipeline.syncOperations.addHandler(try context.authority.handler(context.context, serverName: name))
+                    }
+                    try channel.pipeline.syncOperations.addHandler(handler)
+                }
+            }
+    }
+
+    /// Nil for a cluster that does not encrypt.
+    package static func context(of access: NodeAccess, comparesHosts: Bool = true) throws(QueryError) -> TLS? {
+        guard let path = access.authorityPath else { return nil }
+        var configuration = TLSConfiguration.makeClientConfiguration()
+        configuration.minimumTLSVersion = .tlsv12
+        if !comparesHosts { configuration.certificateVerification = .noHostnameVerification }
+        access.certificate?.add(to: &configuration)
+        do {
+            let authority: Authority = Authority(try NIOSSLCertificate.fromPEMFile(path))
+            authority.add(to: &configuration)
+            return TLS(context: try NIOSSLContext(configuration: configuration), authority: authority, serverName: access.serverName)
+        } catch {
+            throw QueryError("\(path) has no certificate in PEM form that could be read")
+        }
+    }
+
+    fileprivate static func reason(_ error: any Error) -> String {
+        switch error {
+        case let error as NIOConnectionError:
+            if let first = error.connectionErrors.first { return reason(first.error) }
+            return "there is no such host"
+        case let error as IOError: return String(cString: strerror(error.errnoCode))
+        case ChannelError.connectTimeout: return "no answer in time"
+        // The library names TLS alerts only in its texts.
+        case _ where "\(error)".contains("CERTIFICATE_REQUIRED"):
+            return "the node lets only certified clients in: name a certificate with --certificate; decree certificates --client makes one"
+        case _ where ["ALERT_UNKNOWN_CA", "ALERT_CERTIFICATE_", "ALERT_DECRYPT_ERROR"].contains(where: { "\(error)".contains($0) }):
+            return "the node refuses this client's certificate: it has expired, or is not from the cluster's authority"
+        case _ where "\(error)".contains("CERTIFICATE_VERIFY_FAILED"):
+            return
+                "no encrypted connection: the node's certificate has expired, or is not from this authority; decree check there says which"
+        case let error as NIOSSLExtraError where error == .failedToValidateHostname:
+            return "no encrypted connection: the node's certificate is not for this address; use one of its names, or issue it for this one"
+        case is NIOSSLExtraError: return "no encrypted connection: TLS can't use this host name"
+        case NIOSSLError.uncleanShutdown, is NIOSSLCloseTimedOutError, is ChannelError: return "it has closed the connection"
+        case _ where "\(error)".contains("WRONG_VERSION_NUMBER"):
+            return "no encrypted connection: it answers without TLS; check the port, or leave --tls out"
+        case is NIOSSLError, is BoringSSLError:
+            let code: Substring? = "\(error)".firstMatch(of: /OPENSSL_internal:(\w+)/)?.1
+            let cause: String = code?.lowercased().replacing("_", with: " ") ?? "it has closed the connection"
+            return "no encrypted connection (\(cause)): does the node use TLS 1.2 or 1.3 at this port?"
+        default: return "\(error)"
+        }
+    }
+}
+
+extension Address {
+    /// The host, unless it is an IP address.
+    package var hostName: String? { (try? SocketAddress(ipAddress: host, port: 0)) == nil ? host : nil }
+
+    /// A client address as a status reports it.
+    package init(client: String) throws(QueryError) {
+        do { try self.init(text: client) } catch { throw QueryError("no address: \(client)") }
+    }
+}
+
+private struct ChannelStream: BlockingStream, Sendable {
+    let channel: any Channel
+    let inbox: Inbox
+    var deadline: DispatchTime = .now()
+
+    func send(_ bytes: [UInt8]) { channel.writeAndFlush(ByteBuffer(bytes: bytes), promise: nil) }
+    func receive() throws(ClientFailure) -> [UInt8] { try inbox.take(by: deadline, from: channel) }
+}
+
+/// Queues a connection's input for the thread that waits for it. Nothing is read while that thread is far behind.
+private final class Inbox: ChannelDuplexHandler, Sendable {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundIn = ByteBuffer
+
+    private static let eventsMax: Int = 256
+
+    private typealias Event = Result<ByteBuffer, ClientFailure>
+
+    let firstError: Mutex<(any Error)?> = Mutex(nil)
+    private let events = Mutex<[Event]>([])
+    private let count = DispatchSemaphore(value: 0)
+
+    func take(by deadline: DispatchTime, from channel: any Channel) throws(ClientFailure) -> [UInt8] {
+        guard count.wait(timeout: deadline) == .success else { throw .timedOut }
+        let (event, count): (Event, Int) = events.withLock { ($0.removeFirst(), $0.count) }
+        if count == Self.eventsMax / 2 { channel.read() }
+        return Array(try event.get().readableBytesView)
+    }
+
+    func read(context: ChannelHandlerContext) { if events.withLock({ $0.count }) < Self.eventsMax { context.read() } }
+
+    private func add(_ event: Event) {
+        events.withLock { $0.append(event) }
+        count.signal()
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) { add(.success(unwrapInboundIn(data))) }
+
+    func channelInactive(context: ChannelHandlerContext) { add(.failure(.closed)) }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        firstError.withLock { $0 = $0 ?? error }
+        add(.failure(.failed(NodeClient.reason(error))))
+        context.close(promise: nil)
+    }
+}

@@ -1,0 +1,180 @@
+import DecreePaxos
+package import DecreeRESP
+package import DecreeSharding
+package import DecreeStatus
+import Synchronization
+
+/// Connects the operator's commands to a node: at its advertised address, or through the endpoint (`DECREE RELAY`).
+///
+/// The advertised address of the endpoint's own node shows whether this machine is inside the cluster's network. Inside, the direct way comes
+/// first. Outside, advertised addresses may hang or lead to another cluster, so the endpoint comes first.
+package struct NodeRoutes: Sendable {
+    package typealias Target = RouteTable.Target
+
+    package struct Connection {
+        package let client: NodeClient
+        package let status: StatusDocument
+        let way: RouteTable.Way
+    }
+
+    package let access: NodeAccess
+    package var replyBytesMax: Int = 16 << 20
+    /// The timeout for a status at an advertised address.
+    package var seconds: Int = 1
+
+    private var table: RouteTable { access.routes }
+    /// A tunnel accepts a connection first, and only then makes its own.
+    private var endpointSeconds: Int { seconds + 2 }
+
+    /// Returns the report of the node that answers at the endpoint now. From then on, the endpoint is a way to all nodes.
+    func enter(at endpoint: Address) throws(QueryError) -> StatusDocument {
+        let status: StatusDocument = try NodeClient(endpoint, access).status(seconds: endpointSeconds)
+        let identity: ClusterIdentity = ClusterIdentity(status)
+        if let known = table.entry, known.identity.fits(identity), status.nodes.contains(where: { $0.name == known.status.node }) {
+            note(status)
+            return status
+        }
+        let entry: RouteTable.Entry = RouteTable.Entry(
+            endpoint: endpoint, advertised: probe(status, at: endpoint), identity: identity, status: status)
+        table.contents.withLock { $0 = RouteTable.Contents(entry: entry) }
+        return status
+    }
+
+    /// The report may be of another node or cluster, if nothing better answers.
+    package func status(of target: Target) throws(QueryError) -> StatusDocument {
+        if let kept = table.takeConnection(to: target) {
+            do throws(QueryError) {
+                let status: StatusDocument = try kept.status(seconds: table.way(to: target) == .direct ? seconds : endpointSeconds)
+                table.keep(kept, to: target)
+                note(status)
+                return status
+            } catch {
+                guard error.kind != .silence else { throw error }
+            }
+        }
+        let connection: Connection = try connect(to: target)
+        if fits(connection.status, target) { table.keep(connection.client, to: target) }
+        return connection.status
+    }
+
+    package func ask(_ target: Target, _ words: [String], seconds: Int) throws(QueryError) -> Reply {
+        let client: NodeClient
+        if let kept = table.takeConnection(to: target) {
+            client = kept
+        } else {
+            let connection: Connection = try connect(to: target)
+            guard fits(connection.status, target) else { throw Self.mismatch(connection.status, at: target.address) }
+            client = connection.client
+        }
+        do throws(QueryError) {
+            let reply: Reply = try client.ask(words, timeoutSeconds: seconds)
+            table.keep(client, to: target)
+            return reply
+        } catch {
+            if error.isAnswer { table.keep(client, to: target) }
+            throw error
+        }
+    }
+
+    /// A new connection, which belongs to the caller.
+    package func connect(to target: Target) throws(QueryError) -> Connection {
+        let connection: Connection
+        if let entry = table.entry {
+            let way: RouteTable.Way = table.way(to: target) ?? (entry.advertised == .sameNode ? .direct : .throughEndpoint)
+            connection = if way == .direct { try directFirst(target, entry) } else { try endpointFirst(target, entry) }
+        } else {
+            connection = try direct(target)
+        }
+        guard fits(connection.status, target) else { return connection }
+        table.contents.withLock { $0.ways[target] = connection.way }
+        note(connection.status)
+        return connection
+    }
+
+    // MARK: Choosing a way
+
+    private func probe(_ status: StatusDocument, at endpoint: Address) -> RouteTable.Entry.Advertised {
+        guard let own = status.nodes.first(where: { $0.name == status.node }), let address = try? Address(client: own.client) else {
+            return .nowhere
+        }
+        guard address != endpoint else { return .sameNode }
+        guard let found = try? direct(Target(name: own.name, address: address)).status else { return .nowhere }
+        return found.isOfSameProcess(as: status) ? .sameNode : .otherNode
+    }
+
+    private func directFirst(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
+        let found: Connection
+        do throws(QueryError) { found = try direct(target) } catch let failure {
+            // A node that is down must not cost a second timeout.
+            let isDown: Bool =
+                table.way(to: target) == .direct || entry.status.peers.contains { $0.node == target.name && $0.path == "down" }
+            guard !isDown else { throw failure }
+            do throws(QueryError) { return try throughEndpoint(target, entry) } catch {
+                throw error.kind == .behindRelay ? failure : QueryError("\(failure); \(error)")
+            }
+        }
+        guard !fits(found.status, target) else { return found }
+        do throws(QueryError) { return try throughEndpoint(target, entry) } catch {
+            guard error.kind != .behindRelay else { throw error }
+            return found
+        }
+    }
+
+    private func endpointFirst(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
+        do throws(QueryError) { return try throughEndpoint(target, entry) } catch {
+            guard entry.advertised != .otherNode, target.address != entry.endpoint,
+                error.kind != .behindRelay || table.way(to: target) == nil, let found = try? direct(target), fits(found.status, target)
+            else { throw error }
+            return found
+        }
+    }
+
+    private func direct(_ target: Target) throws(QueryError) -> Connection {
+        let client: NodeClient = try NodeClient(target.address, access, replyBytesMax: replyBytesMax)
+        return Connection(client: client, status: try client.status(seconds: seconds), way: .direct)
+    }
+
+    private func throughEndpoint(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
+        let client: NodeClient = try NodeClient(entry.endpoint, access, replyBytesMax: replyBytesMax)
+        let first: StatusDocument = try client.status(seconds: endpointSeconds)
+        guard entry.identity.fits(ClusterIdentity(first)) else { throw Self.mismatch(first, at: entry.endpoint) }
+        guard first.node != target.name else { return Connection(client: client, status: first, way: .throughEndpoint) }
+        guard first.supportedFeatureLevel ?? 0 >= FeatureLevel.v4.rawValue else {
+            throw QueryError("\(first.node) at \(entry.endpoint) runs decree \(first.version), which can't relay: name an upgraded node")
+        }
+        do throws(QueryError) {
+            try client.relay(to: target.name, access, seconds: endpointSeconds)
+            return Connection(client: client, status: try client.status(seconds: endpointSeconds), way: .throughEndpoint)
+        } catch {
+            // The connection's errors name the endpoint, which has just answered.
+            let reason: String =
+                error.isAnswer
+                ? String(error.reason.trimmingPrefix("UNAVAILABLE ")) : error.reason.replacing("\(entry.endpoint)", with: target.name)
+            let isUnreachable: Bool = error.code == .unavailable || error.kind == .silence
+            throw QueryError("through \(first.node): \(reason)", isUnreachable ? .behindRelay : .disconnected)
+        }
+    }
+
+    private func fits(_ status: StatusDocument, _ target: Target) -> Bool {
+        status.node == target.name && table.entry?.identity.fits(ClusterIdentity(status)) != false
+    }
+
+    private func note(_ status: StatusDocument) {
+        table.contents.withLock { contents in
+            guard contents.entry?.status.node == status.node else { return }
+            contents.entry?.status = status
+            contents.entry?.identity.learn(from: ClusterIdentity(status))
+        }
+    }
+
+    private static func mismatch(_ found: StatusDocument, at address: Address) -> QueryError {
+        QueryError("\(address) leads to another node or cluster now: \(found.node) of \(found.cluster)")
+    }
+}
+
+extension NodeAccess {
+    package func connect(to node: String, at address: Address, replyBytesMax: Int, seconds: Int) throws(QueryError) -> NodeRoutes.Connection
+    {
+        try NodeRoutes(access: self, replyBytesMax: replyBytesMax, seconds: seconds).connect(to: .init(name: node, address: address))
+    }
+}

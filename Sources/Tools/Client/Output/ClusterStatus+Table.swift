@@ -1,0 +1,87 @@
+import DecreeSharding
+import DecreeStatus
+
+/// The status as a table, with a row for each shard, a column for each datacenter, and a star at each leader.
+extension ClusterStatus {
+    /// More shards are only counted, unless `listsAll`.
+    private static let listedMax: Int = 24
+
+    package func table(listsAll: Bool = false) -> String {
+        var table = TextTable()
+        table.append(
+            [["cluster \(cluster)", ""]]
+                + nodes.map { [$0.datacenter, "\($0.name) \($0.client)", $0.status.map { "decree \($0.version)" } ?? ""] })
+        let rows: [(name: String, status: ClusterStatus)] = shardNames.enumerated().map { ($1, row($0)) }
+        if listsAll || rows.count <= Self.listedMax {
+            for (shard, row) in rows {
+                let details: [String] = [row.readsLine(of: shard), row.size(of: shard)?.text].compactMap(\.self)
+                let head: [String] = [shard, "keys: \(row.keys(of: shard))", "level \(row.level(of: shard))"] + details + [""]
+                table.append([head] + row.nodes.map { row.cell($0, shard) })
+            }
+        } else {
+            let counts: [[String]] = nodes.indices.map { node in
+                let states: [String] = rows.map { $1.cell($1.nodes[node], $0)[0].replacing(/\s\d+ %/, with: "") }
+                return Dictionary(grouping: states, by: \.self).sorted { $0.key > $1.key }.map { "\($1.count) \($0)" } + [""]
+            }
+            table.append([["\(rows.count) shards", "--all lists them", ""]] + counts)
+        }
+        table.append([["peers"]] + nodes.map { $0.status?.peers.map(text) ?? [""] })
+        let unreachable = nodes.compactMap { node in node.error.map { "\(node.datacenter) (\(node.name)) does not answer: \($0)" } }
+        let findings: [ClusterFinding] = ClusterDiagnosis(self).findingsBesideTable
+        let causes: [String] = findings.filter { $0.weight == .failure }.flatMap { [$0.text, $0.advice, ""] }
+        let sums: String? = totals.isEmpty ? nil : totals.joined(separator: "; ")
+        let lines: [String] =
+            [sums, mapLine, upgrade].compactMap(\.self) + findings.filter { $0.weight != .failure }.map { "\($0.text) \($0.advice)" }
+        func joined(_ lines: [String]) -> String { lines.map { PrintableText.line($0) + "\n" }.joined() }
+        return joined(causes) + table.text() + joined(lines + withMap.disputes + unreachable + withMap.olderCopies)
+    }
+
+    /// The replicas whose directories are older copies, with what to do. Many of one node share a line.
+    private var olderCopies: [String] {
+        nodes.flatMap { node -> [String] in
+            let all: [(name: String, advice: String)] = (node.status?.shards ?? []).compactMap { shard in
+                shard.olderCopy.map { (shard.name, $0) }
+            }
+            let lines: [(name: String, advice: String)] =
+                all.count > Self.listedMax ? [(NameList.text(all.map(\.name)), all[0].advice)] : all
+            return lines.map { "\(node.name), \($0): \($1)" }
+        }
+    }
+
+    private var disputes: [String] {
+        shardNames.compactMap { shard in
+            guard let dispute = dispute(in: shard) else { return nil }
+            let names = dispute.tables.map(\.node).joined(separator: " and ")
+            return "\(shard): the tables of \(names) differ, and no majority has the same: run decree trust --node with the right one"
+        }
+    }
+
+    private var mapLine: String? {
+        guard let map = newestMap else { return nil }
+        guard !mapVoters.isEmpty else { return "map: begins once all nodes run this release and reach each other" }
+        let leader = withMap.leader(of: ClusterDescription.mapName).map { ", led by \($0)" } ?? ""
+        return "map: epoch \(map.epoch), on \(mapVoters.joined(separator: ", "))\(leader)"
+    }
+
+    /// The shard's feature level, as its replicas report it. Release 0.1.0 reports none, and knows only level 1.
+    private func level(of shard: String) -> UInt16 {
+        nodes.compactMap { $0.status?.shards.first { $0.name == shard }?.featureLevel }.max() ?? 1
+    }
+
+    /// What an upgrade still waits for; nil if none is under way.
+    private var upgrade: String? {
+        let answers = nodes.compactMap(\.status)
+        guard let newest = answers.max(by: { $0.supportedLevel < $1.supportedLevel }) else { return nil }
+        let old = answers.filter { $0.supportedLevel < newest.supportedLevel }
+        if !old.isEmpty {
+            let names = old.map { "\($0.node) (\($0.version))" }.joined(separator: ", ")
+            return "half upgraded: \(names) still to come; what is new in \(newest.version) is used once every node has it"
+        }
+        guard shardNames.contains(where: { level(of: $0) < newest.supportedLevel }) else { return nil }
+        return "upgraded to \(newest.version); shards use what is new in it once every node has answered their leaders"
+    }
+}
+
+extension StatusDocument {
+    fileprivate var supportedLevel: UInt16 { supportedFeatureLevel ?? 1 }
+}

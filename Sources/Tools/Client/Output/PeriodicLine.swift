@@ -1,0 +1,23 @@
+import Foundation
+
+/// Prints a line of progress every two seconds at most, and only if it has changed.
+package struct PeriodicLine {
+    private var last: (line: String, time: ContinuousClock.Instant) = ("", .now)
+
+    package init() {}
+
+    package mutating func print(_ line: @autoclosure () -> String) {
+        guard last.time.duration(to: .now) >= .seconds(2) else { return }
+        let next: String = line()
+        if next != last.line { printNow(next) }
+        last = (next, .now)
+    }
+
+    package static func size(_ byteCount: Int) -> String {
+        byteCount < 100_000 ? "\(byteCount) bytes" : String(format: "%.1f MB", Double(byteCount) / 1e6)
+    }
+
+    package static func time(_ duration: Duration) -> String { String(format: "%.1f s", duration / .seconds(1)) }
+
+    package static func share(_ part: Int, of whole: Int) -> String { "\(100 * part / max(whole, 1)) % of \(size(whole))" }
+}

@@ -1,0 +1,40 @@
+import DecreeSharding
+import DecreeStatus
+import Foundation
+import Synchronization
+
+/// The output of the `decree` commands. Control characters are escaped. With `--log-format json`, each line becomes an object.
+///
+/// Writes are unbuffered. `print` would buffer output to a file or a pipe, and flushing all streams would wait for the thread that reads standard input.
+package enum StandardOutput {
+    private static let isReserved: Atomic<Bool> = Atomic(false)
+
+    /// Begins each line of `printNow`, where several threads report on work of the same kind.
+    @TaskLocal package static var prefix: String = ""
+
+    /// Sends all later lines to standard error.
+    package static func reserveForData() { isReserved.store(true, ordering: .relaxed) }
+
+    /// `lines` has its own line feeds, also at its end.
+    package static func write(lines: String) {
+        let events: [String] = lines.split(separator: "\n").compactMap { LogLine.json(String($0)) }
+        put(events.isEmpty ? PrintableText.lines(lines) : events.joined(separator: "\n") + "\n")
+    }
+
+    fileprivate static func put(_ text: String) {
+        let stream: FileHandle = isReserved.load(ordering: .relaxed) ? .standardError : .standardOutput
+        try? stream.write(contentsOf: Data(text.utf8))
+    }
+}
+
+/// Prints one line at once, even if standard output is a pipe.
+package func printNow(_ text: String) {
+    let line: String = StandardOutput.prefix + text
+    StandardOutput.put((LogLine.json(line) ?? PrintableText.line(line)) + "\n")
+}
+
+/// Prints one line to standard error.
+package func printWarning(_ line: String) {
+    let text: String = LogLine.json(line, isWarning: true) ?? "decree: \(PrintableText.line(line))"
+    try? FileHandle.standardError.write(contentsOf: Data((text + "\n").utf8))
+}

@@ -1,0 +1,46 @@
+package import DecreeSharding
+package import DecreeStatus
+package import Synchronization
+
+/// What `NodeRoutes` remembers while a command runs. May be used on any thread.
+package final class RouteTable: Sendable {
+    package struct Target: Hashable {
+        package let name: String
+        package let address: Address
+    }
+
+    /// The node that has first answered at the endpoint. Behind a load balancer, others answer there too.
+    package struct Entry {
+        /// Where the node's advertised address leads from this machine.
+        package enum Advertised { case sameNode, nowhere, otherNode }
+
+        package let endpoint: Address
+        package let advertised: Advertised
+        package var identity: ClusterIdentity
+        /// The node's latest report.
+        package var status: StatusDocument
+    }
+
+    enum Way { case direct, throughEndpoint }
+
+    package struct Contents {
+        /// Nil without an endpoint, and until it has answered.
+        var entry: Entry?
+        /// The way that has last led to each node.
+        var ways: [Target: Way] = [:]
+        /// A relayed connection takes up to eight round trips to open, so one is kept for each node. No answer is due on these.
+        var idle: [Target: NodeClient] = [:]
+    }
+
+    package let contents: Mutex<Contents> = Mutex(Contents())
+
+    package var entry: Entry? { contents.withLock { $0.entry } }
+
+    func way(to target: Target) -> Way? { contents.withLock { $0.ways[target] } }
+
+    func takeConnection(to target: Target) -> NodeClient? {
+        contents.withLock { $0.idle.removeValue(forKey: target) }.flatMap { $0.isConnected ? $0 : nil }
+    }
+
+    package func keep(_ client: NodeClient, to target: Target) { contents.withLock { $0.idle[target] = client } }
+}

@@ -1,0 +1,146 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeRows
+import DecreeSharding
+import Foundation
+import Synchronization
+
+/// Writes a running server's changes into the cluster, until the cut-over.
+struct ChangeFollower {
+    /// The part of the positions that come after the snapshot.
+    static let firstPart: Int = 1
+
+    private let reader: ImportReader
+    private let writer: ImportWriter
+    private let spool: ChangeSpool
+    private let snapshotPath: String
+    private let repairs: ExpiryRepair
+    private var commands: CommandReader
+    private var progress: PeriodicLine = PeriodicLine()
+    private var changeCount: Int = 0
+    /// Counts no deletions, which go on in a source without clients, as its keys expire.
+    private var writeCount: Int = 0
+    private var slotCheckAt: ContinuousClock.Instant = .now
+
+    init(_ reader: ImportReader, _ writer: ImportWriter, _ spool: ChangeSpool, snapshotPath: String) throws {
+        self.reader = reader
+        self.writer = writer
+        self.spool = spool
+        self.snapshotPath = snapshotPath
+        repairs = ExpiryRepair(reader: reader, writer: writer, spool: spool)
+        try repairs.returnToStream()
+        commands = CommandReader(
+            name: "the source's stream", at: writer.state.done.offset, database: writer.state.database, read: spool.bytes)
+    }
+
+    /// Returns once the cut-over is wanted, the source has taken no write for a second, and the cluster has all its changes.
+    mutating func follow(_ link: ReplicaLink, _ cutOver: CutOver) throws {
+        var busyRounds: Int = 0
+        while true {
+            let count: Int = writeCount
+            let start: ContinuousClock.Instant = .now
+            let isWanted: Bool = cutOver.isWanted
+            try follow(link) { _ in start.duration(to: .now) > .milliseconds(isWanted ? 1000 : 100) }
+            if link.status.withLock({ $0.trouble == nil }) { try repair(link) }
+            if isWanted {
+                let end: Int = try Self.end(of: link)
+                try follow(link) { $0 >= end }
+            }
+            let isQuiet: Bool = isWanted && writeCount == count && writer.state.repair == nil
+            if isQuiet, writer.state.share != nil { try writer.checkSlots(try link.server.share(), of: link.server) }
+            if cutOver.isDue(isQuiet: isQuiet) { return }
+            guard isWanted, writeCount != count else { continue }
+            busyRounds += 1
+            if busyRounds == 3 { printNow("the cut-over waits: \(link.server.address) still takes writes. Stop its clients") }
+        }
+    }
+
+    private mutating func repair(_ link: ReplicaLink) throws {
+        guard let repair = writer.state.repair else { return }
+        let end: Int = try Self.end(of: link)
+        try follow(link) { $0 >= end }
+        if try !repairs.changedKeys(since: repair, before: commands.offset).isEmpty {
+            printNow("keys may have expired while the import stood still, so it copies the changed keys again")
+            let taken: ImportState.Replication? = try link.server.snapshot(to: snapshotPath) { [writer] _ in try writer.reviewTimes() }?.1
+            defer { unlink(snapshotPath) }
+            guard let taken, let own = writer.state.replication, taken.id == own.id, taken.offset - own.offset >= commands.offset else {
+                throw ExitFailure.unavailable("\(link.server.address) gives no snapshot that fits its changes. Run the command again")
+            }
+            let offset: Int = taken.offset - own.offset
+            try follow(link, before: offset) { $0 >= offset }
+            try repairs.rewrite(try repairs.changedKeys(since: repair, before: offset), from: try SourceFile(snapshotPath))
+        }
+        // After another lapse, the repair begins again.
+        if writer.state.repair == repair { writer.state.repair = nil }
+        try writer.save()
+    }
+
+    /// The offset in the spool that the source has reached.
+    private static func end(of link: ReplicaLink) throws -> Int {
+        let (own, trouble): (ImportState.Replication, String?) = link.status.withLock { ($0.replication, $0.trouble) }
+        do throws(QueryError) {
+            let current: ImportState.Replication = try link.server.replication()
+            guard trouble == nil, current.id == own.id else { throw QueryError(trouble ?? "it has another replication ID") }
+            return current.offset - own.offset
+        } catch {
+            throw ExitFailure.unavailable(
+                "the source does not say whether all changes have come: \(error). Try again, or keep what has come with --without-source")
+        }
+    }
+
+    private mutating func follow(_ link: ReplicaLink, before end: Int = .max, until isOver: (_ offset: Int) -> Bool) throws {
+        repeat {
+            if let failure = link.status.withLock({ $0.failure }) { throw failure }
+            if writer.state.share != nil, slotCheckAt <= .now {
+                // This check only tells the operator early. The one at the cut-over needs an answer.
+                if let share = try? link.server.share() { try writer.checkSlots(share, of: link.server) }
+                slotCheckAt = .now + .seconds(2)
+            }
+            if case let name = link.server.address.description, !writer.state.isOf(name) {
+                writer.state.promotedSource = name
+                try writer.save()
+                printNow("goes on at the promoted replica \(name)")
+            }
+            let hasMore: Bool = try takeSome(before: end)
+            let offset: Int = commands.offset
+            let trouble: String? = link.status.withLock { status in
+                writer.state.replication = status.replication
+                return status.trouble
+            }
+            let lag: Duration = spool.age(of: offset)
+            let count: Int = changeCount
+            let behind: Int = spool.end - offset
+            progress.print(
+                trouble.map { "has lost the source, and tries again: \($0)" }
+                    ?? "follows: \(count) changes written, \(PeriodicLine.size(behind)) behind, lag \(PeriodicLine.time(lag))")
+            if !hasMore, !isOver(offset) { spool.wait() }
+        } while !isOver(commands.offset)
+    }
+
+    /// Writes all that the spool has.
+    mutating func drain() throws {
+        while try takeSome(before: .max) {}
+        guard let repair = writer.state.repair, case let count = try repairs.changedKeys(since: repair, before: .max).count, count > 0
+        else { return }
+        try reader.refuse(
+            "the last changes of \(count) keys", "these may have expired while the import stood still, and only the source has them")
+    }
+
+    /// Returns whether more may be there.
+    private mutating func takeSome(before end: Int) throws -> Bool {
+        let limit: Int = min(commands.offset + (1 << 20), end)
+        let part: Int = writer.state.done.part
+        while commands.offset < limit, let ready = try commands.next() {
+            for command in ready {
+                let requests: [ImportRequest] = try reader.requests(for: command, part: part) ?? []
+                try requests.forEach(writer.add)
+                changeCount += requests.isEmpty ? 0 : 1
+                writeCount += requests.count { !["DEL", "HDEL"].contains($0.words[0].uppercasedText) }
+            }
+        }
+        try writer.flush()
+        try writer.reached(ImportPosition(part: part, offset: commands.offset), database: commands.database)
+        spool.removeFiles(before: writer.neededOffset)
+        return commands.offset >= limit
+    }
+}

@@ -1,0 +1,377 @@
+package import DecreeClient
+package import DecreeClusterFile
+import DecreeRows
+import DecreeSharding
+import Foundation
+import Synchronization
+
+/// `decree import`: copies the data of Redis or Valkey into a cluster, as one of its clients.
+package final class ClusterImport {
+    package enum Source {
+        case files(String)
+        case server(SourceServer)
+    }
+
+    private let source: Source
+    private let options: ImportOptions
+    private let folderPath: String
+    private let target: ImportTarget
+    private let startedAt: ContinuousClock.Instant = .now
+    private var progress: PeriodicLine = PeriodicLine()
+    private var writer: ImportWriter?
+    /// Set if the source is one primary of a Redis Cluster that is imported as a whole.
+    private var member: PrimaryGroup.Member?
+    private var refusedCount: Int = 0
+
+    package init(from source: Source, into access: NodeAccess, folder: String, waitSeconds: Int, _ options: ImportOptions)
+        throws(ExitFailure)
+    {
+        self.source = source
+        folderPath = folder
+        self.options = options
+        target = try ImportTarget(access, waitSeconds: waitSeconds)
+    }
+
+    // MARK: - Without writing
+
+    /// Returns false if the cluster can't take everything.
+    package func plan() throws -> Bool {
+        _ = try survey(try currentFiles().flatMap(\.self), by: reader(isHolding: false, isMerging: options.merges))
+        printNow(refusedCount == 0 ? "the cluster can take all of it" : "the cluster can't take \(refusedCount) of them")
+        return refusedCount == 0
+    }
+
+    /// Returns false if the two sides differ, or if an import has been left unfinished.
+    package func check() throws -> Bool {
+        let comparison: ImportComparison = ImportComparison(target, allowsOtherKeys: options.merges)
+        let isSame: Bool = try comparison.run(try currentFiles())
+        guard comparison.isUnfinished else { return isSame }
+        printNow("an import has not been cut over: its markers are there, and keys may not expire until --cut-over has ended")
+        return isSame && ImportFolder.isInUse(folderPath)
+    }
+
+    /// The files of each server.
+    private func currentFiles() throws -> [[SourceFile]] {
+        switch source {
+        case .files(let path): return [try SourceFile.all(at: path)]
+        case .server(let server):
+            guard options.takesAllPrimaries, let share = try server.share(), !share.others.isEmpty else {
+                return [[try currentFile(of: server)]]
+            }
+            printNow("reads the Redis Cluster of the primaries \(SlotShare.list(share.primaries))")
+            return try share.primaries.map { [try currentFile(of: try server.server(of: $0))] }
+        }
+    }
+
+    /// The snapshot has no name, so it goes with the process.
+    private func currentFile(of server: SourceServer) throws -> SourceFile {
+        _ = try share(of: server)
+        let path: String = try ImportFolder(folderPath).path + "/check-\(getpid()).rdb"
+        defer {
+            unlink(path)
+            rmdir(folderPath)
+        }
+        let scan: SourceScan? = try snapshot(of: server, to: path) == nil ? SourceScan.first(of: server, to: path) : nil
+        let file: SourceFile = try SourceFile(path, name: "the snapshot of \(server.address)")
+        file.hasExactTimes = scan?.hasExactTimes ?? true
+        return file
+    }
+
+    private func share(of server: SourceServer) throws -> SlotShare? {
+        guard let share = try server.share() else { return nil }
+        guard !share.isMigrating else {
+            throw ExitFailure.unavailable("slots of a Redis Cluster are moving to or from \(server.address): let the resharding end first")
+        }
+        if !share.others.isEmpty, !options.takesAllPrimaries, member == nil {
+            printNow(
+                "\(server.address) has only a part of a Redis Cluster, whose other primaries are \(SlotShare.list(share.others)): "
+                    + "run this for each, or once with --all-primaries")
+        }
+        return share
+    }
+
+    private func snapshot(of server: SourceServer, to path: String) throws -> (ReplicationStream, ImportState.Replication)? {
+        if let taken = try server.snapshot(to: path, progress: { progress.print("has received \(PeriodicLine.size($0))") }) { return taken }
+        // Scans would overwrite the cluster's keys with their older values.
+        guard !target.includes(server) else {
+            throw ExitFailure.usage("--from: \(server.address) leads to the same cluster as --endpoint. Name the server of Redis")
+        }
+        return nil
+    }
+
+    /// The import owns its writer, which keeps the reader's closure. No reader is used after the import has ended.
+    private func reader(isHolding: Bool, isMerging: Bool) -> ImportReader {
+        ImportReader(limits: ImportLimits(target, isMerging: isMerging), times: HeldTimes(isHolding: isHolding)) { [unowned self] in
+            try refuse($0, $1)
+        }
+    }
+
+    private static func stop(at failure: String) -> ExitFailure {
+        .configuration("can't take \(failure). To go on without it, run this again with --skip-unsupported")
+    }
+
+    private func refuse(_ subject: String, _ reason: String) throws {
+        guard options.skipsUnsupported || writer == nil else { throw Self.stop(at: "\(subject): \(reason)") }
+        printNow("can't take \(subject): \(reason)")
+        refusedCount += 1
+        writer?.state.skippedCount += 1
+    }
+
+    private func survey(_ files: [SourceFile], by reader: ImportReader) throws -> [ImportReader.Survey] {
+        let surveys: [ImportReader.Survey] = try files.map { file in
+            try reader.survey(file) { progress.print("has read \(PeriodicLine.share($0, of: file.byteCount))") }
+        }
+        func sum(_ count: KeyPath<ImportReader.Survey, Int>) -> Int { surveys.reduce(0) { $0 + $1[keyPath: count] } }
+        let commands: String = sum(\.commandCount) > 0 ? ", and \(sum(\.commandCount)) commands after them" : ""
+        printNow("the source has \(sum(\.keyCount)) keys and \(sum(\.libraryCount)) function libraries\(commands)")
+        return surveys
+    }
+
+    // MARK: - Importing
+
+    package func run() throws {
+        let folder: ImportFolder = try ImportFolder(folderPath)
+        if try !folder.tryToLock() {
+            guard options.cutsOver else { throw ExitFailure.unavailable("another import is using \(folderPath)") }
+            if case .server(let server) = source, !options.isWithoutSource, let state = try folder.readState() {
+                try SourceHistory(named: server, state: state).checkRunningImport()
+            }
+            printNow("waits for the running import to cut over")
+            try folder.askForCutOver()
+            guard folder.hasImport else { throw ExitFailure.unavailable("the other import has ended: see its output") }
+        }
+        do {
+            if case .server(let server) = source, var whole = try RedisClusterImport(server, folder, target, options) {
+                return try report(skippedCount: try whole.run(), missing: [])
+            }
+            try RedisClusterImport.vacate(folder, options)
+            let missing: [SlotShare.Primary] = try run(from: try options.state(in: folder), folder)
+            // The process that has asked finds the result in the state.
+            if options.cutsOver || !folder.isCutOverAskedFor { folder.remove() }
+            try report(skippedCount: writer?.state.skippedCount ?? 0, missing: missing)
+        } catch {
+            // Nothing has been written, and nothing was there before.
+            if !folder.hasImport { folder.remove() }
+            throw error
+        }
+    }
+
+    /// Imports one primary of a whole Redis Cluster. Returns the number of skipped keys and commands.
+    func run(as member: PrimaryGroup.Member) throws -> Int {
+        self.member = member
+        let folder: ImportFolder = try ImportFolder(folderPath)
+        _ = try run(from: try folder.readState(), folder)
+        return writer?.state.skippedCount ?? 0
+    }
+
+    /// Returns the primaries of the source's Redis Cluster that are not cut over yet.
+    private func run(from state: ImportState?, _ folder: ImportFolder) throws -> [SlotShare.Primary] {
+        switch source {
+        case .files(let path): try load(try SourceFile.all(at: path), state, folder)
+        case .server(let server): try follow(server, state, folder)
+        }
+        let missing: [SlotShare.Primary] = try writer.map(ImportEnding(target: target).finish) ?? []
+        folder.removeData()
+        return missing
+    }
+
+    /// The state with which the import begins or goes on.
+    private func checked(_ state: ImportState?, source: String) throws -> ImportState {
+        if let state {
+            guard state.isOf(source), state.cluster == target.cluster.name else {
+                throw ExitFailure.configuration(
+                    "\(folderPath) has an unfinished import of \(state.source) into \(state.cluster), and this one is of \(source): "
+                        + "name another --data, or end that one with --cut-over or --abandon")
+            }
+            if state.hasMovedSlots == true { throw SlotShare.moved(at: source) }
+            if let failure = state.failure, !options.skipsUnsupported { throw Self.stop(at: failure) }
+            if state.phase != .finished { printNow("goes on with the import in \(folderPath)") }
+            return state
+        }
+        try options.checkBeginning(in: folderPath, target)
+        return ImportState(
+            id: String(UInt32.random(in: .min ... .max), radix: 16), source: source, cluster: target.cluster.name,
+            isMerging: options.merges,
+            phase: options.flushes ? .flushing : .writing)
+    }
+
+    private func begin(_ state: ImportState, _ folder: ImportFolder, _ reader: ImportReader) throws -> ImportWriter {
+        guard refusedCount == 0 || options.skipsUnsupported || state.done > ImportPosition() else {
+            throw ExitFailure.configuration(
+                "the cluster can't take \(refusedCount) keys or commands, so nothing was written. --skip-unsupported leaves them out")
+        }
+        member?.waitForStart()
+        let writer: ImportWriter = try ImportWriter(state, folder, target, times: reader.times, refuse: reader.refuse)
+        self.writer = writer
+        writer.state.skippedCount = max(state.skippedCount, refusedCount) + (state.failure == nil ? 0 : 1)
+        writer.state.failure = nil
+        if state.phase == .flushing {
+            try target.deleteEverything()
+            writer.state.phase = .writing
+            try writer.save()
+        }
+        do {
+            if writer.state.phase == .writing { try writer.claimBand() }
+        } catch let refusal as ExitFailure where !refusal.isUnavailable && state.layouts.isEmpty {
+            // Nothing has been written, so the next run may have other options.
+            folder.remove()
+            throw refusal
+        }
+        if writer.state.phase != .finished { try writer.watchTimes() }
+        return writer
+    }
+
+    private static func name(of files: [SourceFile]) -> String {
+        files.map { "\(URL(fileURLWithPath: $0.name).lastPathComponent) (\($0.identity))" }.joined(separator: ", ")
+    }
+
+    private func load(_ files: [SourceFile], _ earlier: ImportState?, _ folder: ImportFolder) throws {
+        let name: String = Self.name(of: files)
+        let state: ImportState = try checked(earlier, source: name)
+        let surveys: [ImportReader.Survey] = try survey(files, by: reader(isHolding: false, isMerging: state.isMerging))
+        let reader: ImportReader = reader(isHolding: surveys.contains { $0.commandCount > 0 }, isMerging: state.isMerging)
+        let writer: ImportWriter = try begin(state, folder, reader)
+        if writer.state.phase == .writing { try copy(files, surveys, reader, writer) }
+    }
+
+    private func copy(_ files: [SourceFile], _ surveys: [ImportReader.Survey], _ reader: ImportReader, _ writer: ImportWriter) throws {
+        let whole: Int = files.reduce(0) { $0 + $1.byteCount }
+        for part in files.indices where part >= writer.state.done.part {
+            let before: Int = files[..<part].reduce(0) { $0 + $1.byteCount }
+            try reader.read(files[part], part: part, surveys[part], into: writer) { offset in
+                progress.print("has copied \(PeriodicLine.share(before + offset, of: whole))")
+            }
+        }
+        try writer.flush()
+    }
+
+    /// Lets a server take the source's place if it has the source's history, or its slots in the same Redis Cluster.
+    private func adopting(_ server: SourceServer, _ state: ImportState) throws -> ImportState {
+        guard member != nil else { return try SourceHistory(named: server, state: state).adopted() }
+        var adopted: ImportState = state
+        if !state.isOf(server.address.description) { adopted.promotedSource = server.address.description }
+        return adopted
+    }
+
+    /// Gets the snapshot of a new import. Returns the stream of the changes after it, unless the server had to be scanned.
+    private func fetch(from server: SourceServer, for state: inout ImportState, _ folder: ImportFolder) throws -> ReplicationStream? {
+        state.share = try share(of: server)
+        if state.share == nil { state.migrationCount = try? server.migrationCount() }
+        folder.removeState()
+        guard let (stream, replication) = try snapshot(of: server, to: folder.snapshotPath) else {
+            try SourceScan.first(of: server, to: folder.snapshotPath).found.save(to: folder.digestsPath(ofScan: 1))
+            state.scanCount = 1
+            state.replication = try? server.replication()
+            return nil
+        }
+        if server.demandsReplicas { printNow("\(server.address) counts the import for min-replicas-to-write: raise that by 1 meanwhile") }
+        state.replication = replication
+        state.listsAllHeldKeys = true
+        return stream
+    }
+
+    private func follow(_ server: SourceServer, _ earlier: ImportState?, _ folder: ImportFolder) throws {
+        var state: ImportState = try checked(try earlier.map { try adopting(server, $0) }, source: server.address.description)
+        let start: ScanFollower.Start? = earlier == nil ? ScanFollower.Start(server) : nil
+        let stream: ReplicationStream? = earlier == nil ? try fetch(from: server, for: &state, folder) : nil
+        let reader: ImportReader = reader(isHolding: state.scanCount == nil, isMerging: state.isMerging)
+        guard state.phase == .flushing || state.phase == .writing else {
+            _ = try begin(state, folder, reader)
+            return
+        }
+        let cutOver: CutOver = CutOver(isOwnOption: options.cutsOver, folder: member?.group.folder ?? folderPath, member: member)
+        let current: SourceServer = options.isWithoutSource || member != nil ? server : SourceHistory(named: server, state: state).current
+        let writer: ImportWriter
+        if state.scanCount == nil, let replication = state.replication {
+            let offset: Int = state.done.part < ChangeFollower.firstPart ? 0 : state.repair?.offset ?? state.done.offset
+            let spool: ChangeSpool = try ChangeSpool(folder: folder.path, from: offset)
+            let link: ReplicaLink? = options.isWithoutSource ? nil : ReplicaLink(current, replication, spool: spool, stream: stream)
+            writer = try copySnapshot(of: current, state, folder, reader)
+            var follower: ChangeFollower = try ChangeFollower(reader, writer, spool, snapshotPath: folder.snapshotPath)
+            guard let link else { return try follower.drain() }
+            try follower.follow(link, cutOver)
+            if writer.state.share == nil { try checkMigrations(of: link.server, writer.state) }
+        } else {
+            writer = try copySnapshot(of: current, state, folder, reader)
+            let follower: ScanFollower = ScanFollower(server: current, folder: folder, reader: reader, writer: writer)
+            try follower.drain()
+            guard !options.isWithoutSource else { return }
+            try follower.follow(cutOver, first: start)
+            if writer.state.share == nil { try checkMigrations(of: current, writer.state) }
+        }
+    }
+
+    private func copySnapshot(of server: SourceServer, _ state: ImportState, _ folder: ImportFolder, _ reader: ImportReader) throws
+        -> ImportWriter
+    {
+        let isCopied: Bool = state.done.part >= ChangeFollower.firstPart
+        let files: [SourceFile] = isCopied ? [] : [try SourceFile(folder.snapshotPath)]
+        let surveys: [ImportReader.Survey] = isCopied ? [] : try survey(files, by: reader)
+        let writer: ImportWriter = try begin(state, folder, reader)
+        if !isCopied {
+            try copy(files, surveys, reader, writer)
+            writer.state.repair?.database = files[0].streamDatabase
+            try writer.reached(ImportPosition(part: ChangeFollower.firstPart), database: files[0].streamDatabase)
+            try writer.save()
+            unlink(folder.snapshotPath)
+            printNow("has copied the snapshot in \(PeriodicLine.time(startedAt.duration(to: .now)))")
+        }
+        if !options.cutsOver, !options.isWithoutSource {
+            printNow("follows \(server.address). To end: stop its clients, and run the same command with --cut-over")
+        }
+        return writer
+    }
+
+    /// This import may have deleted a migrated key after the import of its new server has written it.
+    private func checkMigrations(of server: SourceServer, _ state: ImportState) throws {
+        let claims: [ImportClaims.Claim] = try ImportClaims(target, key: state.claimsKey).all()
+        guard state.isMerging || claims.contains(where: { $0.id != state.id }) else { return }
+        guard let before = state.migrationCount, let count = try? server.migrationCount() else {
+            return printNow("it is unknown whether MIGRATE has moved keys from \(server.address): run --check --merge for each source")
+        }
+        // After a failover or `CONFIG RESETSTAT`, the count begins again.
+        guard count != before, count > 0 else { return }
+        try refuse(
+            "MIGRATE at \(server.address)",
+            "its keys may be missing. If they went to another source, import that one again with --merge after all cut-overs")
+    }
+
+    // MARK: - Ending
+
+    private func report(skippedCount: Int, missing: [SlotShare.Primary]) throws {
+        let skipped: String = skippedCount > 0 ? ", without \(skippedCount) keys or commands" : ""
+        let count: Int64 = try target.keyCount()
+        let outcome: String = "after \(PeriodicLine.time(startedAt.duration(to: .now)))\(skipped)"
+        guard !missing.isEmpty else { return printNow("the import is complete \(outcome): the cluster has \(count) keys") }
+        printNow("this part of the Redis Cluster is imported \(outcome). These primaries are not cut over yet: \(SlotShare.list(missing))")
+    }
+
+    /// Ends an import that can't be cut over. Without its folder, the cluster's claims say which import the source has.
+    package func abandon() throws {
+        let folder: ImportFolder = try ImportFolder(folderPath)
+        guard try folder.tryToLock() else { throw ExitFailure.unavailable("an import is using \(folderPath): stop it first") }
+        let state: ImportState? = try? folder.readState()
+        let ending: ImportEnding = ImportEnding(target: target)
+        var name: String
+        var share: SlotShare?
+        switch source {
+        case .server(let server):
+            name = server.address.description
+            if options.wantsAllPrimaries { share = try? server.share() }
+        // The files may have changed since, or be gone.
+        case .files(let path): name = try (state?.isOfServer == false ? state?.source : nil) ?? Self.name(of: SourceFile.all(at: path))
+        }
+        if let state {
+            try ending.abandon(state, of: name, in: folder)
+        } else if case let parts = try RedisClusterImport.parts(of: folder), !parts.isEmpty {
+            try RedisClusterImport.check(source, fits: folder)
+            for part in parts { if let state = try part.readState() { try ending.abandon(state, of: state.source, in: part) } }
+            try RedisClusterImport.remove(from: folder)
+            name = "the Redis Cluster"
+        } else if try !ending.abandonClaims(where: { $0.source == name || $0.isInCluster(of: share) }) {
+            throw ExitFailure.configuration("neither \(folderPath) nor the cluster has an import of \(name)")
+        }
+        folder.remove()
+        printNow("the import of \(name) is abandoned. The keys that it has written stay, with their TTLs, and may be incomplete")
+    }
+}

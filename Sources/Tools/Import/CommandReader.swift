@@ -1,0 +1,113 @@
+import DecreeClusterFile
+import DecreeRESP
+import DecreeRows
+
+/// Reads the commands of an AOF or of a replication stream. Those of a transaction come only once it is complete.
+struct CommandReader {
+    struct Command {
+        let offset: Int
+        let database: Int64
+        let words: [Bytes]
+    }
+
+    /// Everything before this has been returned, and `database` is the one that is selected there.
+    private(set) var offset: Int
+    private(set) var database: Int64
+
+    private let name: String
+    /// Returns some bytes from an offset on, or none for now.
+    private let read: (Int) throws -> Bytes
+    private var buffer: Bytes = []
+    private var start: Int = 0
+    /// The offset of `start`, and the database there.
+    private var scanned: (offset: Int, database: Int64)
+    private var scanner: RequestScanner
+    private var transaction: [Command]?
+
+    init(name: String, at offset: Int, database: Int64 = 0, read: @escaping (Int) throws -> Bytes) {
+        (self.name, self.offset, self.database, self.read, scanned) = (name, offset, database, read, (offset, database))
+        var limits: RequestScanner.Limits = RequestScanner.Limits()
+        limits.requestBytesMax = 1 << 30
+        limits.argumentsMax = 1 << 30
+        scanner = RequestScanner(limits: limits)
+    }
+
+    /// A command or a transaction. Nil if no whole one is there.
+    mutating func next() throws -> [Command]? {
+        while case let begin = scanned.offset, let words = try nextWords() {
+            var ready: [Command] = []
+            switch words.first?.uppercasedText {
+            case nil, "PING", "REPLCONF": break
+            case "MULTI": transaction = transaction ?? []
+            case "EXEC": ready = transaction.take() ?? []
+            case "SELECT":
+                guard words.count == 2, let number = words[1].integer else { throw damage(at: begin, "SELECT has no number") }
+                scanned.database = number
+            default:
+                let command: Command = Command(offset: begin, database: scanned.database, words: words)
+                if transaction?.append(command) == nil { ready = [command] }
+            }
+            guard transaction == nil else { continue }
+            (offset, database) = scanned
+            return ready
+        }
+        return nil
+    }
+
+    /// Empty for an annotation or an empty line.
+    private mutating func nextWords() throws -> [Bytes]? {
+        while true {
+            if start < buffer.count {
+                guard "*#\n".utf8.contains(buffer[start]) else { throw damage(at: scanned.offset, "no command begins there") }
+                if let words = try scan() {
+                    let isAnnotation: Bool = buffer[start] == UInt8(ascii: "#")
+                    start += scanner.position
+                    scanned.offset += scanner.position
+                    scanner.reset()
+                    return isAnnotation ? [] : words
+                }
+            }
+            let more: Bytes = try read(scanned.offset + buffer.count - start)
+            guard !more.isEmpty else { return nil }
+            if start > 0 {
+                buffer = Bytes(buffer[start...])
+                start = 0
+            }
+            buffer += more
+        }
+    }
+
+    private mutating func scan() throws -> [Bytes]? {
+        do { return try Self.scan(buffer[start...], &scanner) } catch {
+            throw damage(at: scanned.offset, (error as? ProtocolError)?.text ?? "\(error)")
+        }
+    }
+
+    private static func scan(_ bytes: ArraySlice<UInt8>, _ scanner: inout RequestScanner) throws -> [Bytes]? {
+        try bytes.withUnsafeBytes { bytes -> [Bytes]? in
+            switch try scanner.scan(bytes) {
+            case .incomplete: nil
+            case .empty: []
+            case .request: scanner.withArguments(in: bytes) { (0..<$0.count).map($0.copy) }
+            }
+        }
+    }
+
+    private func damage(at offset: Int, _ reason: String) -> ExitFailure {
+        .inputOutput("\(name) is damaged at byte \(offset): \(reason). Take another copy")
+    }
+
+    /// Split as Redis splits a line, with quotes.
+    static func words(ofLine line: Substring) -> [String]? {
+        var scanner: RequestScanner = RequestScanner()
+        return (try? scan(Bytes((line + "\n").utf8)[...], &scanner))?.map { String(decoding: $0, as: UTF8.self) }
+    }
+}
+
+extension Bytes {
+    /// For the name of a command or an option, which is short.
+    var uppercasedText: String { String(decoding: prefix(32).map(\.uppercased), as: UTF8.self) }
+    var integer: Int64? { withUnsafeBytes { Int64(digits: $0) } }
+
+    init(word: some CustomStringConvertible) { self.init(word.description.utf8) }
+}

@@ -1,0 +1,177 @@
+import DecreeClusterFile
+package import DecreeRows
+import Foundation
+
+/// The keys to which an import has given a TTL.
+///
+/// The application waits while the cut-over releases held times, so few times should be held. A key gets its true time while that is far
+/// away. The list says when such a key has to be held, and which keys the cut-over has to release. It may name too many keys, but never too few.
+///
+/// Its file has records of the key, two times i64 and two flags. The last record of a key counts.
+package final class ExpiryList {
+    private struct Entry: Equatable {
+        /// The key does not expire by itself before this time.
+        var expiresAt: Int64 = .max
+        /// A held key has probably been deleted by this time.
+        var reviewAt: Int64 = .max
+        var isHeld: Bool = false
+        var hasHeldFields: Bool = false
+
+        mutating func add(_ other: Entry) {
+            expiresAt = min(expiresAt, other.expiresAt)
+            reviewAt = min(reviewAt, other.reviewAt)
+            isHeld = isHeld || other.isHeld
+            hasHeldFields = hasHeldFields || other.hasHeldFields
+        }
+    }
+
+    /// A key is held from this long before it expires.
+    private static let leadMilliseconds: Int64 = 300_000
+    /// How far a shard's time may be ahead of a node's clock.
+    private static let skewMilliseconds: Int64 = 60_000
+    private static let reviewMilliseconds: Int64 = 10_000
+
+    /// False once a held key is missing.
+    package private(set) var isComplete: Bool = true
+    private let path: String
+    private let band: Range<Int64>
+    private let counts: Range<Int>
+    private var entries: [Key: Entry] = [:]
+    private var firstExpiry: Int64 = .max
+    private var unsaved: ByteWriter = ByteWriter()
+    private var recordCount: Int = 0
+
+    /// Every time is held while the number of keys is outside `counts`. So few are released in a moment, and more would take too much memory.
+    package init(path: String, isNew: Bool, band: Range<Int64>, counts: Range<Int> = 1000..<4_000_000) throws {
+        self.path = path
+        self.band = band
+        self.counts = counts
+        if !isNew {
+            guard let data = FileManager.default.contents(atPath: path) else {
+                throw ExitFailure.inputOutput("\(path) is missing: \(ImportState.beginAnew)")
+            }
+            data.withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in
+                var reader: ByteReader = ByteReader(bytes)
+                // No request has relied on a record that is cut off.
+                while let (key, entry) = try? Self.record(&reader) { entries[key] = entry == Entry() ? nil : entry }
+            }
+        }
+        endReview()
+        try rewrite()
+    }
+
+    package var heldKeys: [Key] { entries.compactMap { $1.isHeld ? $0 : nil } }
+    package var keysWithHeldFields: [Key] { entries.compactMap { $1.hasHeldFields ? $0 : nil } }
+
+    /// Whether a key may have expired in the cluster.
+    package func hasLapsed(at now: Int64) -> Bool { firstExpiry <= now + Self.skewMilliseconds }
+
+    // MARK: - Requests
+
+    /// Notes a request whose times are held, and gives it its true time if that is far away. `save` has to come before it is sent.
+    package func note(_ words: inout [Bytes], keys: [Key], at now: Int64) {
+        switch words[0].uppercasedText {
+        case "SET" where words.count == 5: note(time: &words[4], of: keys[0], at: now)
+        case "PEXPIREAT": note(time: &words[2], of: keys[0], at: now)
+        // The times of fields are always held, since the conditions `GT` and `LT` compare them.
+        case "HPEXPIREAT", "HSETEX", "HGETEX":
+            add(Entry(reviewAt: now + Self.leadMilliseconds, hasHeldFields: true), to: keys[0])
+        case "RENAME", "RENAMENX", "COPY", "MOVE":
+            var joined: Entry = Entry()
+            for case let entry? in keys.map({ entries[$0] }) { joined.add(entry) }
+            for key in keys { set(joined, for: key) }
+        // A script may pass a time on to any key.
+        case "EVAL", "EVALSHA": isComplete = false
+        default: break
+        }
+    }
+
+    private func note(time word: inout Bytes, of key: Key, at now: Int64) {
+        guard let held = word.integer, band ~= held else { return }
+        let time: Int64 = held - band.lowerBound
+        guard time > now + Self.leadMilliseconds, counts ~= entries.count else {
+            return add(Entry(reviewAt: time + Self.reviewMilliseconds, isHeld: true), to: key)
+        }
+        word = Bytes(word: time)
+        add(Entry(expiresAt: time), to: key)
+    }
+
+    private func add(_ addition: Entry, to key: Key) {
+        guard var entry = entries[key] ?? (entries.count < counts.upperBound ? Entry() : nil) else { return isComplete = false }
+        entry.add(addition)
+        set(entry, for: key)
+    }
+
+    // MARK: - Reviews
+
+    /// The keys whose times have to be read from the cluster.
+    package func dueKeys(at now: Int64) -> [Key] {
+        entries.compactMap { $1.expiresAt <= now + Self.leadMilliseconds || $1.reviewAt <= now ? $0 : nil }
+    }
+
+    /// `time` is the key's answer to `PEXPIRETIME`. Returns the held time that the key has to get, after `save`.
+    package func hold(_ key: Key, expiringAt time: Int64, at now: Int64) -> Int64? {
+        guard time > 0, time <= now + Self.leadMilliseconds else { return nil }
+        add(Entry(isHeld: true), to: key)
+        return time + band.lowerBound
+    }
+
+    /// The key has this answer to `PEXPIRETIME`, and no request is under way.
+    package func review(_ key: Key, expiringAt time: Int64, at now: Int64) {
+        var entry: Entry = Entry()
+        if band ~= time {
+            entry = Entry(reviewAt: max(time - band.lowerBound, now) + Self.reviewMilliseconds, isHeld: true)
+        } else if time > 0 {
+            entry.expiresAt = time
+        }
+        if time != -2, entries[key]?.hasHeldFields == true { entry.add(Entry(reviewAt: now + Self.leadMilliseconds, hasHeldFields: true)) }
+        set(entry, for: key)
+    }
+
+    package func endReview() { firstExpiry = entries.values.reduce(.max) { min($0, $1.expiresAt) } }
+
+    // MARK: - The file
+
+    private func set(_ entry: Entry, for key: Key) {
+        guard entry != entries[key] ?? Entry() else { return }
+        entries[key] = entry == Entry() ? nil : entry
+        firstExpiry = min(firstExpiry, entry.expiresAt)
+        append(key, entry)
+    }
+
+    private func append(_ key: Key, _ entry: Entry) {
+        unsaved.write(counted: key)
+        unsaved.write(entry.expiresAt)
+        unsaved.write(entry.reviewAt)
+        unsaved.write(flag: entry.isHeld)
+        unsaved.write(flag: entry.hasHeldFields)
+        recordCount += 1
+    }
+
+    private static func record(_ reader: inout ByteReader) throws -> (Key, Entry) {
+        let key: Key = try reader.readCounted()
+        let entry: Entry = try Entry(
+            expiresAt: reader.read(), reviewAt: reader.read(), isHeld: reader.readFlag("a held key"),
+            hasHeldFields: reader.readFlag("held fields"))
+        return (key, entry)
+    }
+
+    package func save() throws {
+        guard unsaved.count > 0 else { return }
+        guard recordCount < 2 * entries.count + 100_000 else { return try rewrite() }
+        let descriptor: Int32 = open(path, O_WRONLY | O_APPEND | O_CLOEXEC)
+        guard descriptor >= 0 else { throw OutputFile.failure("open", path) }
+        defer { close(descriptor) }
+        try OutputFile.write(exchange(&unsaved, with: ByteWriter()).bytes, to: descriptor, named: path)
+        guard fdatasync(descriptor) == 0 else { throw OutputFile.failure("sync", path) }
+    }
+
+    private func rewrite() throws {
+        unsaved = ByteWriter()
+        recordCount = 0
+        for (key, entry) in entries { append(key, entry) }
+        let file: OutputFile = try OutputFile(path, mode: 0o600)
+        try file.write(exchange(&unsaved, with: ByteWriter()).bytes)
+        try file.finish()
+    }
+}

@@ -1,0 +1,60 @@
+import DecreeRDB
+import DecreeRows
+
+/// Mends the cluster after keys have expired there while the import stood still.
+///
+/// A change may then have missed its key, as when it renews a TTL. So the import follows up to a new snapshot, and takes from that all keys
+/// which have been changed since. Any other key has expired in the source too.
+struct ExpiryRepair {
+    let reader: ImportReader
+    let writer: ImportWriter
+    let spool: ChangeSpool
+
+    /// The keys of the changes before `end`. A deletion needs no repair.
+    func changedKeys(since repair: ImportState.Repair, before end: Int) throws -> Set<Key> {
+        let silent: ImportReader = ImportReader(limits: reader.limits, times: HeldTimes(isHolding: false)) { _, _ in }
+        var commands: CommandReader = CommandReader(
+            name: "the source's stream", at: repair.offset, database: repair.database, read: spool.bytes)
+        var keys: Set<Key> = []
+        while commands.offset < end, let ready = try commands.next() {
+            for request in try ready.flatMap({ try silent.requests(for: $0, part: 0) ?? [] }) {
+                if case .clusterWide = request.kind { continue }
+                if request.words[0].uppercasedText != "DEL" { keys.formUnion(request.storedKeys) }
+            }
+            try writer.flush()
+        }
+        return keys
+    }
+
+    /// The writer has to be at the snapshot's offset. The requests form a part of their own.
+    func rewrite(_ keys: Set<Key>, from snapshot: SourceFile) throws {
+        var position: ImportPosition = ImportPosition(part: writer.state.done.part + 1, offset: writer.state.done.offset)
+        let database: Int64 = writer.state.database
+        writer.state.repair?.streamDatabase = database
+        try writer.reached(position, database: database)
+        try writer.save()
+        func send(_ words: [Bytes], in database: Database) throws {
+            position.index += 1
+            try writer.add(ImportRequest(position: position, database: database, words: words, key: words[1]))
+        }
+        for key in keys { try send([Bytes(word: "DEL"), Database.name(of: key)], in: Database(of: key)) }
+        try snapshot.readSnapshot(verifies: true) { item, _, file in
+            guard case .key(let key) = item else { return }
+            guard let database = try? ImportLimits.database(key.database), keys.contains(database.stored(key.name)) else {
+                _ = try file.readValue(of: key) { _ in }
+                return try writer.reviewTimes()
+            }
+            try reader.read(key, from: &file, replaces: false) { try send($0, in: database) }
+        }
+        try writer.flush()
+        try returnToStream()
+    }
+
+    /// Ends the part of `rewrite`, also an interrupted one.
+    func returnToStream() throws {
+        guard let database = writer.state.repair?.streamDatabase else { return }
+        writer.state.repair?.streamDatabase = nil
+        try writer.reached(ImportPosition(part: writer.state.done.part + 1, offset: writer.state.done.offset), database: database)
+        try writer.save()
+    }
+}

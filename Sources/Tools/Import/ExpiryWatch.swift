@@ -1,0 +1,81 @@
+import DecreeClient
+import DecreeRESP
+import DecreeRows
+
+/// Holds the keys of an `ExpiryList` before they expire, and notices when it has come too late.
+final class ExpiryWatch {
+    private static let interval: Duration = .seconds(10)
+
+    let list: ExpiryList
+    private let target: ImportTarget
+    private var reviewAt: ContinuousClock.Instant = .now
+    /// How many milliseconds the node's clock is ahead of this machine's.
+    private var lead: Int64 = 0
+
+    private var now: Int64 { ValueComparison.now + lead }
+
+    init(_ list: ExpiryList, _ target: ImportTarget) throws {
+        self.list = list
+        self.target = target
+        try readClock()
+    }
+
+    private func readClock() throws {
+        let seconds: Int64? = try target.ask([[Bytes(word: "TIME")]], in: .first)[0].items.first?.bulk?.integer
+        if let seconds, 0..<1 << 40 ~= seconds { lead = seconds * 1000 - ValueComparison.now }
+    }
+
+    /// Call it before the requests are sent.
+    func note(_ requests: inout [ImportRequest], of writer: ImportWriter) throws {
+        let now: Int64 = now
+        for index in requests.indices {
+            let keys: [Key] = requests[index].storedKeys
+            list.note(&requests[index].words, keys: keys, at: now)
+        }
+        try list.save()
+        guard !list.isComplete, writer.state.listsAllHeldKeys == true else { return }
+        writer.state.listsAllHeldKeys = false
+        try writer.save()
+    }
+
+    /// Call it before the writer's position advances. Returns whether a key may have expired.
+    @discardableResult func checkLapse(of writer: ImportWriter) throws -> Bool {
+        guard list.hasLapsed(at: now) else { return false }
+        let offset: Int = writer.state.done.part < ChangeFollower.firstPart ? 0 : writer.state.done.offset
+        writer.state.repair = writer.state.repair ?? ImportState.Repair(offset: offset, database: writer.state.database)
+        writer.state.repair?.lapseCount += 1
+        try writer.save()
+        return true
+    }
+
+    /// Call it while no request is under way.
+    func review(for writer: ImportWriter) throws {
+        guard try checkLapse(of: writer) || reviewAt <= .now else { return }
+        try readClock()
+        try ImportTarget.forEachPage(of: list.dueKeys(at: now)) { names, database in try review(names, in: database, writer) }
+        list.endReview()
+        try list.save()
+        reviewAt = .now + Self.interval
+    }
+
+    private func review(_ names: [Bytes], in database: Database, _ writer: ImportWriter) throws {
+        var times: [Int64] = try target.retrying { _ in
+            try target.attempt(names.map { [Bytes(word: "PEXPIRETIME"), $0] }, in: database).map { reply in
+                guard case .integer(let time) = reply else { throw QueryError("PEXPIRETIME is answered with \(reply)", .answer(nil)) }
+                return time
+            }
+        }
+        let now: Int64 = now
+        var requests: [ImportRequest] = []
+        for (index, name) in names.enumerated() {
+            guard let held = list.hold(database.stored(name), expiringAt: times[index], at: now) else { continue }
+            times[index] = held
+            let words: [Bytes] = [Bytes(word: "PEXPIREAT"), name, Bytes(word: held)]
+            requests.append(ImportRequest(position: .repeatable, database: database, words: words, key: name))
+        }
+        try list.save()
+        try writer.write(requests)
+        try checkLapse(of: writer)
+        for (name, time) in zip(names, times) { list.review(database.stored(name), expiringAt: time, at: now) }
+    }
+}

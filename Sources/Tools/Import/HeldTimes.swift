@@ -1,0 +1,54 @@
+import DecreeRows
+
+/// Expiry times as an import writes them.
+///
+/// A copy lags behind its source. A key that expired here by the clock could miss the command that extends its TTL there. So an import with
+/// commands moves each time into a range that is thousands of years ahead, and moves it back at its end. Meanwhile the source's own deletions
+/// remove what expires. Imports that run side by side use different bands of that range, so that each can tell its own times.
+/// `ExpiryList` exempts the times that are far away.
+final class HeldTimes {
+    /// The range ends before the year 9999, which applications use for "never".
+    static let range: Range<Int64> = (160 << 40)..<(224 << 40)
+    /// A band has room for the times up to the year 2109. Later times stay as they are.
+    private static let bandWidth: Int64 = 1 << 42
+    static let bands: [Range<Int64>] = stride(from: range.lowerBound, to: range.upperBound, by: Int(bandWidth)).map { $0..<$0 + bandWidth }
+
+    /// Does what `HPEXPIREAT key time GT|LT FIELDS count field…` does, but compares the times that the source has.
+    static let comparingScript: String = """
+        local function released(time)
+          if time == -1 then return math.huge end
+          if time >= \(range.lowerBound) and time < \(range.upperBound) then return (time - \(range.lowerBound)) % \(bandWidth) end
+          return time
+        end
+        local new, condition = released(tonumber(ARGV[1])), string.upper(ARGV[2])
+        for index = 5, #ARGV do
+          local old = released(redis.call('HPEXPIRETIME', KEYS[1], 'FIELDS', 1, ARGV[index])[1])
+          if condition == 'GT' and new > old or condition == 'LT' and new < old then
+            redis.call('HPEXPIREAT', KEYS[1], ARGV[1], 'FIELDS', 1, ARGV[index])
+          end
+        end
+        """
+
+    let isHolding: Bool
+    var band: Range<Int64> = HeldTimes.bands[0]
+    /// A field's time was too late for the band, so it looks earlier than the held ones.
+    var hasLateFields: Bool = false
+    private(set) var hasHeldKeys: Bool = false
+    private(set) var hasHeldFields: Bool = false
+
+    init(isHolding: Bool) { self.isHolding = isHolding }
+
+    /// Both are in milliseconds since 1970.
+    func word(_ time: Int64, isOfField: Bool = false) -> Bytes {
+        guard isHolding else { return Bytes(word: max(time, 1)) }
+        guard time < band.count else {
+            if isOfField, time < Self.range.upperBound { hasLateFields = true }
+            // No time of the source may look like a held one.
+            return Bytes(word: Self.range ~= time ? Self.range.lowerBound - 1 : time)
+        }
+        if isOfField { hasHeldFields = true } else { hasHeldKeys = true }
+        return Bytes(word: max(time, 1) + band.lowerBound)
+    }
+
+    static func released(_ time: Int64) -> Int64 { range ~= time ? (time - range.lowerBound) % bandWidth : time }
+}

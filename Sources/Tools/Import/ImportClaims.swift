@@ -1,0 +1,154 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeCommands
+import DecreeHashing
+import DecreeRESP
+import DecreeRows
+import DecreeSharding
+import Foundation
+
+/// The list of a cluster's imports that hold times. It is a key of the cluster, since they may run on different machines.
+///
+/// A held time belongs to one import: two imports share a band only if their sources have different slots of one Redis Cluster.
+struct ImportClaims {
+    struct Claim: Codable, Hashable {
+        let id: String
+        let source: String
+        let replicationID: String?
+        /// Nil unless the source is a node of a Redis Cluster.
+        let node: String?
+        let slots: [ClosedRange<Int>]?
+        let band: Range<Int64>
+        /// A finished claim stays until all primaries of its Redis Cluster are imported.
+        var phase: ImportState.Phase = .writing
+
+        func covers(_ key: Bytes) -> Bool {
+            guard let slots else { return true }
+            let slot: Int = HashSlot.of(key)
+            return slots.contains { $0 ~= slot }
+        }
+
+        func isInCluster(of share: SlotShare?) -> Bool { share?.nodes.contains { $0 == node } ?? false }
+    }
+
+    private static let name: Bytes = Bytes(word: ImportWriter.markerName + "claims")
+    /// The key is a list of pieces of JSON, since the cluster may take only short values. The arguments are the old pieces' count, the old
+    /// pieces and the new ones.
+    private static let compareAndSet: String = """
+        local last = 1 + tonumber(ARGV[1])
+        if table.concat(redis.call('LRANGE', KEYS[1], 0, -1)) ~= table.concat(ARGV, '', 2, last) then return 0 end
+        redis.call('DEL', KEYS[1])
+        for index = last + 1, #ARGV do redis.call('RPUSH', KEYS[1], ARGV[index]) end
+        return 1
+        """
+
+    /// The imports of one process take turns, so that none has to try again.
+    private static let turns: NSLock = NSLock()
+
+    let key: Bytes
+    private let target: ImportTarget
+
+    /// Without `key`, it looks for the list in all shards, since the first shard may have become another one.
+    init(_ target: ImportTarget, key: Bytes?) throws {
+        self.target = target
+        let keys: [Bytes] = key.map { [$0] } ?? target.keyInEachShard(named: Self.name)
+        guard !keys.isEmpty else { throw ExitFailure.configuration("the cluster has no shard") }
+        let replies: [Reply] = try target.ask(keys.map { [Bytes(word: "EXISTS"), $0] }, in: .first)
+        self.key = keys[replies.firstIndex(of: .integer(1)) ?? 0]
+    }
+
+    func all() throws -> [Claim] { try change { $0 } }
+
+    /// Enters the import unless it is in the list, and returns its band.
+    func claim(for state: ImportState) throws -> Range<Int64> {
+        try change { claims in
+            if let own = claims.first(where: { $0.id == state.id }) { return own.band }
+            claims.removeAll { $0.phase == .finished && $0.isInCluster(of: state.share) && $0.slots == state.share?.slots }
+            for other in claims { try Self.check(state, beside: other) }
+            let band: Range<Int64> = try Self.band(for: state, beside: claims.filter { $0.phase != .finished })
+            claims.append(
+                Claim(
+                    id: state.id, source: state.source, replicationID: state.replication?.id, node: state.share?.node,
+                    slots: state.share?.slots, band: band))
+            return band
+        }
+    }
+
+    private static func check(_ state: ImportState, beside other: Claim) throws(ExitFailure) {
+        let isSibling: Bool = other.isInCluster(of: state.share)
+        let hasSameStream: Bool = other.replicationID != nil && other.replicationID == state.replication?.id
+        if hasSameStream && other.phase != .finished || isSibling && other.slots != [] && other.slots == state.share?.slots {
+            throw .configuration("\(other.source) is being imported with another --data: go on with that import, or end it with --abandon")
+        }
+        if isSibling, other.slots != [], state.share?.others.contains(where: { $0.slots == other.slots }) == false {
+            throw SlotShare.moved(at: other.source)
+        }
+        guard state.isMerging || state.band != nil else {
+            throw .configuration("the cluster has an import of \(other.source) already: add to it with --merge")
+        }
+    }
+
+    /// No import joins a band whose times are being released, since the release would not know of it.
+    private static func band(for state: ImportState, beside others: [Claim]) throws(ExitFailure) -> Range<Int64> {
+        let wanted: [Range<Int64>] = state.band.map { [$0] } ?? HeldTimes.bands
+        for band in wanted where others.allSatisfy({ $0.band != band || $0.phase == .writing && $0.isInCluster(of: state.share) }) {
+            return band
+        }
+        let sources: String = others.filter { wanted.contains($0.band) }.map(\.source).joined(separator: ", ")
+        throw .configuration("this import can't run beside those of \(sources): first end one of them with --cut-over or --abandon")
+    }
+
+    /// Returns the other imports that still hold times in the band.
+    func beginRelease(of id: String, in band: Range<Int64>) throws -> [Claim] {
+        try change { claims in
+            if let own = claims.firstIndex(where: { $0.id == id }) { claims[own].phase = .finishing }
+            return claims.filter { $0.phase == .writing && $0.band.overlaps(band) }
+        }
+    }
+
+    /// Returns the primaries of the source's Redis Cluster that have no finished import.
+    func finish(_ state: ImportState) throws -> [SlotShare.Primary] {
+        try change { claims in
+            guard let own = claims.firstIndex(where: { $0.id == state.id }) else { return [] }
+            claims[own].phase = .finished
+            let finished: [Claim] = claims.filter { $0.id == state.id || $0.phase == .finished && $0.isInCluster(of: state.share) }
+            let missing: [SlotShare.Primary] = state.share?.others.filter { other in !finished.contains { $0.slots == other.slots } } ?? []
+            if missing.isEmpty { claims.removeAll { finished.contains($0) } }
+            // A primary without slots adds nothing that a later import has to know.
+            claims.removeAll { $0.id == state.id && $0.slots == [] }
+            return state.share?.slots == [] ? [] : missing
+        }
+    }
+
+    func remove(_ id: String) throws { try change { claims in claims.removeAll { $0.id == id } } }
+
+    /// `body` runs again if another import was faster, or if a reply is lost. It may then meet its own change.
+    private func change<Value>(_ body: (inout [Claim]) throws -> Value) throws -> Value {
+        Self.turns.lock()
+        defer { Self.turns.unlock() }
+        return try target.retrying { _ in
+            let stored: Reply = try target.attempt([[Bytes(word: "LRANGE"), key, Bytes(word: 0), Bytes(word: -1)]], in: .first)[0]
+            if let error = stored.errorText { throw QueryError(reply: error) }
+            let old: [Bytes] = stored.items.compactMap(\.bulk)
+            let before: [Claim] = old.isEmpty ? [] : try decode(Bytes(old.joined()))
+            var claims: [Claim] = before
+            let value: Value = try body(&claims)
+            guard claims != before else { return value }
+            let text: Bytes = claims.isEmpty ? [] : Bytes(try JSONEncoder().encode(claims))
+            let length: Int = max(target.parser.valueBytesMax, 1)
+            let new: [Bytes] = stride(from: 0, to: text.count, by: length).map { Bytes(text[$0...].prefix(length)) }
+            let words: [Bytes] = [Bytes(word: "EVAL"), Bytes(word: Self.compareAndSet), Bytes(word: 1), key, Bytes(word: old.count)]
+            let reply: Reply = try target.attempt([words + old + new], in: .first)[0]
+            guard reply == .integer(1) else { throw QueryError(reply: reply.errorText ?? "another import has begun or ended") }
+            return value
+        }
+    }
+
+    private func decode(_ bytes: Bytes) throws -> [Claim] {
+        let claims: [Claim]? = try? JSONDecoder().decode([Claim].self, from: Data(bytes))
+        guard let claims, claims.allSatisfy({ HeldTimes.bands.contains($0.band) }) else {
+            throw ExitFailure.configuration("the key \(KeyText.quoted(key)) is not the list that imports keep there: rename it")
+        }
+        return claims
+    }
+}

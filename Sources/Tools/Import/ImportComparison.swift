@@ -1,0 +1,174 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeHashing
+import DecreeRDB
+import DecreeRESP
+import DecreeRows
+
+/// `decree import --check`: compares a snapshot with the cluster, key by key and element by element.
+final class ImportComparison {
+    private struct Asked {
+        let key: RDBFileReader.Key
+        let question: ValueComparison.Question
+        /// The key's last question, about its expiry.
+        let isLast: Bool
+    }
+
+    private static let linesMax: Int = 100
+    /// To name the keys that only the cluster has, the hashes of so many of the source's are in memory at a time.
+    private static let hashesMax: Int = 2_000_000
+
+    private let target: ImportTarget
+    private let allowsOtherKeys: Bool
+    private var progress: PeriodicLine = PeriodicLine()
+    private var batch: [Asked] = []
+    private var batchByteCount: Int = 0
+    /// The first difference of the key whose answers are being judged.
+    private var difference: String?
+    private var differenceCount: Int = 0
+    private var keyCount: Int = 0
+    /// The cluster has held times or markers.
+    private(set) var isUnfinished: Bool = false
+    /// How many of the source's keys each database of the cluster has, without those that may expire before they are counted.
+    private var foundCounts: [UInt64: Int64] = [:]
+
+    init(_ target: ImportTarget, allowsOtherKeys: Bool) {
+        self.target = target
+        self.allowsOtherKeys = allowsOtherKeys
+    }
+
+    /// Takes the files of each server.
+    func run(_ sources: [[SourceFile]]) throws -> Bool {
+        let files: [SourceFile] = try sources.map(Self.snapshot)
+        let whole: Int = files.reduce(0) { $0 + $1.byteCount }
+        var before: Int = 0
+        var libraries: Set<Bytes> = []
+        for file in files {
+            try file.readSnapshot { item, offset, reader in
+                progress.print("has compared \(PeriodicLine.share(before + offset, of: whole))")
+                switch item {
+                case .library(let source): libraries.insert(source)
+                case .key(let key): try compare(key, &reader, hasExactTimes: file.hasExactTimes)
+                }
+            }
+            before += file.byteCount
+        }
+        try flush()
+        try compare(libraries)
+        for (database, count) in try target.sizes() where !allowsOtherKeys && count != foundCounts[UInt64(database.number)] {
+            try findOtherKeys(in: database, than: files)
+        }
+        printNow("\(keyCount) keys and \(libraries.count) function libraries compared: \(differenceCount) differences")
+        return differenceCount == 0
+    }
+
+    private static func snapshot(among files: [SourceFile]) throws -> SourceFile {
+        let file: SourceFile = files[0]
+        if try file.hasSnapshot {
+            let end: Int = try file.readSnapshot(verifies: true) { item, _, reader in
+                if case .key(let key) = item { _ = try reader.readValue(of: key) { _ in } }
+            }
+            if try !file.hasCommands(at: end), files.dropFirst().allSatisfy({ $0.byteCount == 0 }) { return file }
+        }
+        throw ExitFailure.usage("--check can't replay the commands of an AOF: start a Redis with it, and name that with --from")
+    }
+
+    private func report(_ subject: String, _ text: String) {
+        differenceCount += 1
+        if differenceCount <= Self.linesMax { printNow("\(subject) \(text)") }
+    }
+
+    private func compare(_ key: RDBFileReader.Key, _ reader: inout RDBFileReader, hasExactTimes: Bool) throws {
+        keyCount += 1
+        // Before version 10, a replica's TTLs count from when it gets a command.
+        var value: ValueComparison = ValueComparison(
+            key: key.name, toleranceMilliseconds: reader.version < 10 || !hasExactTimes ? 60_000 : 0)
+        let hasDatabase: Bool = key.database < Database.count
+        let foreign: String? = try reader.readValue(of: key) { piece in
+            for question in value.questions(about: piece) where hasDatabase {
+                try add(Asked(key: key, question: question, isLast: false), byteCount: piece.byteCount)
+            }
+        }
+        guard hasDatabase else { return report(ImportRequest.subject(key: key.name, in: key.database), "is missing") }
+        if let question = value.lengthQuestion { try add(Asked(key: key, question: question, isLast: false)) }
+        let expiry: ValueComparison.Question = value.expiryQuestion(key.expiresAt)
+        let last: ValueComparison.Question =
+            foreign.map { text in .init(words: expiry.words) { _ in "has \(text) in the source" } } ?? expiry
+        try add(Asked(key: key, question: last, isLast: true))
+    }
+
+    private func add(_ asked: Asked, byteCount: Int = 0) throws {
+        if batch.count >= 1000 || batchByteCount >= 1 << 20 || batch.last?.key.database != asked.key.database { try flush() }
+        batch.append(asked)
+        batchByteCount += byteCount
+    }
+
+    private func flush() throws {
+        guard let first = batch.first else { return }
+        let replies: [Reply] = try target.ask(batch.map(\.question.words), in: ImportLimits.database(first.key.database))
+        for (asked, reply) in zip(batch, replies) {
+            let found: String? = asked.question.judge(reply)
+            let isMissing: Bool = asked.isLast && (reply == .integer(-2) || reply.errorText != nil)
+            difference = isMissing ? found : difference ?? found
+            guard asked.isLast else { continue }
+            if case .integer(let time) = reply, HeldTimes.range ~= time { isUnfinished = true }
+            if reply == .integer(-1) { foundCounts[asked.key.database, default: 0] += 1 }
+            let isLasting: Bool = asked.key.expiresAt.map { $0 > ValueComparison.now + 86_400_000 } ?? false
+            if isLasting, !isMissing, reply != .integer(-1) { foundCounts[asked.key.database, default: 0] += 1 }
+            guard let text = difference.take(), asked.key.expiresAt ?? .max > ValueComparison.now else { continue }
+            report(ImportRequest.subject(key: asked.key.name, in: asked.key.database), text)
+        }
+        batch = []
+        batchByteCount = 0
+    }
+
+    private func compare(_ libraries: Set<Bytes>) throws {
+        let reply: Reply = try target.ask([["FUNCTION", "LIST", "WITHCODE"].map(Bytes.init(word:))], in: .first)[0]
+        let own: Set<Bytes> = Set(reply.items.compactMap { $0.items.last?.bulk })
+        func subject(_ source: Bytes) -> String { "the library \(String(decoding: source.prefix { $0 != 10 }.prefix(80), as: UTF8.self))" }
+        for source in libraries.subtracting(own) { report(subject(source), "is missing or has other code") }
+        for source in own.subtracting(libraries) where !allowsOtherKeys { report(subject(source), "is only in the cluster") }
+    }
+
+    private func findOtherKeys(in database: Database, than files: [SourceFile]) throws {
+        let passCount: UInt64 = UInt64(keyCount / Self.hashesMax + 1)
+        let marker: Bytes = Bytes(ImportWriter.markerName.utf8)
+        for pass in 0..<passCount {
+            var hashes: Set<UInt64> = []
+            for file in files {
+                try file.readSnapshot { item, _, reader in
+                    guard case .key(let key) = item else { return }
+                    _ = try reader.readValue(of: key) { _ in }
+                    if key.database == database.number, case let hash = Checksum.of(key.name), hash % passCount == pass {
+                        hashes.insert(hash)
+                    }
+                }
+            }
+            try target.forEachPageOfKeys(in: database) { keys in
+                if keys.contains(where: { $0.firstRange(of: marker) != nil }) { isUnfinished = true }
+                let others: [Bytes] = keys.filter {
+                    let hash: UInt64 = Checksum.of($0)
+                    return hash % passCount == pass && !hashes.contains(hash) && $0.firstRange(of: marker) == nil
+                }
+                for (key, reply) in zip(others, try target.ask(others.map { [Bytes(word: "PEXPIRETIME"), $0] }, in: database)) {
+                    // A held key may have expired in the source, whose deletion is on its way.
+                    guard case .integer(let time) = reply, time == -1 || HeldTimes.released(time) > ValueComparison.now else { continue }
+                    report(ImportRequest.subject(key: key, in: database.number), "is only in the cluster")
+                }
+            }
+        }
+    }
+}
+
+extension RDBPiece {
+    fileprivate var byteCount: Int {
+        switch self {
+        case .string(let string): string.count
+        case .hash(let fields): fields.reduce(0) { $0 + $1.name.count + $1.value.count + 32 }
+        case .set(let items), .list(let items): items.reduce(0) { $0 + $1.count + 16 }
+        case .sortedSet(let members): members.reduce(0) { $0 + $1.name.count + 32 }
+        case .entries(let entries): entries.lazy.flatMap(\.fields).reduce(0) { $0 + $1.count + 16 }
+        case .streamEnd: 16 << 10
+        }
+    }
+}

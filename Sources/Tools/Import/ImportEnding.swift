@@ -1,0 +1,71 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeRows
+import DecreeSharding
+
+/// Takes an import's markers, held times and claim out of the cluster. Each step bears being repeated.
+struct ImportEnding {
+    let target: ImportTarget
+
+    /// Returns the primaries of the source's Redis Cluster that are not cut over yet.
+    func finish(_ writer: ImportWriter) throws -> [SlotShare.Primary] {
+        let claims: ImportClaims = try ImportClaims(target, key: writer.state.claimsKey)
+        if writer.state.phase != .finished {
+            if writer.state.phase == .writing { try writer.verifyMarkers() }
+            writer.state.phase = .finishing
+            try writer.save()
+            try writer.removeMarkers()
+            if let band = writer.state.heldRange {
+                printNow("the cluster has all data\(writer.state.isMerging ? " of this source" : ""). Its TTLs are being set")
+                let list: ExpiryList? = writer.state.listsAllHeldKeys == true ? writer.watch?.list : nil
+                try release(band, of: writer.state.id, claims, list, includesFields: writer.state.holdsFields)
+            }
+            writer.state.phase = .finished
+            try writer.save()
+        }
+        return try claims.finish(writer.state)
+    }
+
+    func abandon(_ state: ImportState, of source: String, in folder: ImportFolder) throws {
+        guard state.isOf(source), state.cluster == target.cluster.name else {
+            throw ExitFailure.configuration("\(folder.path) has an import of \(state.source) into \(state.cluster): name another --data")
+        }
+        let claims: ImportClaims = try ImportClaims(target, key: state.claimsKey)
+        // If this command is interrupted, the import must not go on without its markers.
+        var lost: ImportState = state
+        lost.hasLostKeys = true
+        try folder.save(lost)
+        try abandon(state.id, holding: state.phase == .finished ? nil : state.heldRange, claims)
+    }
+
+    /// Returns false if there is no such claim.
+    func abandonClaims(where isMeant: (ImportClaims.Claim) -> Bool) throws -> Bool {
+        let claims: ImportClaims = try ImportClaims(target, key: nil)
+        let found: [ImportClaims.Claim] = try claims.all().filter(isMeant)
+        for claim in found { try abandon(claim.id, holding: claim.phase == .finished ? nil : claim.band, claims) }
+        return !found.isEmpty
+    }
+
+    private func abandon(_ id: String, holding band: Range<Int64>?, _ claims: ImportClaims) throws {
+        let name: Bytes = Bytes(word: "\(ImportWriter.markerName)\(id):")
+        for (database, _) in try target.sizes() {
+            try target.forEachPageOfKeys(in: database) { keys in
+                let markers: [Bytes] = keys.filter { $0.firstRange(of: name) != nil }
+                _ = try target.ask(markers.map { [Bytes(word: "DEL"), $0] }, in: database)
+            }
+        }
+        if let band { try release(band, of: id, claims, nil, includesFields: true) }
+        try claims.remove(id)
+    }
+
+    private func release(_ band: Range<Int64>, of id: String, _ claims: ImportClaims, _ list: ExpiryList?, includesFields: Bool) throws {
+        let others: [ImportClaims.Claim] = try claims.beginRelease(of: id, in: band)
+        if let other = others.first(where: { $0.slots == nil || $0.band != band }) {
+            throw ExitFailure.unavailable("the TTLs can't be told from those of the import of \(other.source): end that one first")
+        }
+        var progress: PeriodicLine = PeriodicLine()
+        try TimeRelease(target: target, band: band, others: others, includesFields: includesFields).run(list) {
+            progress.print("has looked at the TTLs of \($0) keys")
+        }
+    }
+}

@@ -1,0 +1,111 @@
+import DecreeClusterFile
+import DecreeStatus
+import Foundation
+import Synchronization
+
+/// The files of an import that is under way: its state, and what a running source has sent. One process at a time uses them.
+final class ImportFolder {
+    private static let lockName: String = "import.lock"
+    private static let requestName: String = "cut-over.lock"
+
+    /// One thread's test of a lock would look like a holder to another thread.
+    private static let probing: Mutex<Void> = Mutex(())
+
+    let path: String
+
+    private var lock: Int32 = -1
+    /// Held by a process that waits for the cut-over. A lock ends with its process, so no request is left behind.
+    private var request: Int32 = -1
+
+    var snapshotPath: String { path + "/snapshot.rdb" }
+    var expiryListPath: String { path + "/expiry-list" }
+    var primariesPath: String { path + "/primaries.json" }
+    private var statePath: String { path + "/import.json" }
+    private var lockPath: String { "\(path)/\(Self.lockName)" }
+    private var requestPath: String { "\(path)/\(Self.requestName)" }
+
+    /// Two files take turns, since the former one counts until the state names the next.
+    func digestsPath(ofScan number: Int) -> String { "\(path)/digests-\(number % 2)" }
+
+    init(_ path: String) throws(ExitFailure) {
+        self.path = path
+        guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw OutputFile.failure("make", path) }
+        try OutputFile.syncName(ofDirectory: path)
+    }
+
+    deinit { for descriptor in [lock, request] where descriptor >= 0 { close(descriptor) } }
+
+    /// Returns false if another process has the folder.
+    func tryToLock() throws(ExitFailure) -> Bool {
+        if lock < 0 { lock = try Self.opened(lockPath) }
+        return flock(lock, LOCK_EX | LOCK_NB) == 0
+    }
+
+    /// Returns once the other process has ended.
+    func askForCutOver() throws(ExitFailure) {
+        request = try Self.opened(requestPath)
+        guard flock(request, LOCK_SH) == 0, flock(lock, LOCK_EX) == 0 else { throw OutputFile.failure("lock", lockPath) }
+    }
+
+    var isCutOverAskedFor: Bool { Self.isCutOverAskedFor(in: path) }
+    var hasImport: Bool { [statePath, primariesPath].contains(where: FileManager.default.fileExists(atPath:)) }
+
+    static func isCutOverAskedFor(in path: String) -> Bool { isLocked("\(path)/\(requestName)") }
+
+    static func isInUse(_ path: String) -> Bool { isLocked("\(path)/\(lockName)") }
+
+    private static func isLocked(_ path: String) -> Bool {
+        probing.withLock { _ in
+            let descriptor: Int32 = open(path, O_RDONLY | O_CLOEXEC)
+            guard descriptor >= 0 else { return false }
+            defer { close(descriptor) }
+            return flock(descriptor, LOCK_EX | LOCK_NB) != 0
+        }
+    }
+
+    private static func opened(_ path: String) throws(ExitFailure) -> Int32 {
+        let descriptor: Int32 = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else { throw OutputFile.failure("open", path) }
+        return descriptor
+    }
+
+    func readState() throws(ExitFailure) -> ImportState? { try Self.read(statePath) }
+
+    static func read<Value: Decodable>(_ path: String) throws(ExitFailure) -> Value? {
+        guard let data = FileManager.default.contents(atPath: path) else { return nil }
+        guard let value = try? JSONDecoder().decode(Value.self, from: data) else {
+            throw .inputOutput("\(path) is damaged: \(ImportState.beginAnew)")
+        }
+        return value
+    }
+
+    func save(_ state: ImportState) throws(ExitFailure) {
+        let file: OutputFile = try OutputFile(statePath)
+        try file.write(Array(JSONText.of(state).utf8))
+        try file.finish()
+    }
+
+    /// Leaves files that are not an import's.
+    func removeData() {
+        let files: [String] = [
+            snapshotPath, expiryListPath, digestsPath(ofScan: 0), digestsPath(ofScan: 1), ChangeSpool.originPath(in: path),
+        ]
+        for file in files {
+            unlink(file)
+            unlink(file + ".part")
+        }
+        for start in ChangeSpool.starts(in: path) { unlink(ChangeSpool.path(start, in: path)) }
+    }
+
+    func removeState() {
+        unlink(statePath)
+        removeData()
+    }
+
+    func remove() {
+        removeState()
+        unlink(requestPath)
+        unlink(lockPath)
+        rmdir(path)
+    }
+}

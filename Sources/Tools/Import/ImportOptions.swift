@@ -1,0 +1,34 @@
+import DecreeClusterFile
+
+/// The flags of `decree import`, and what follows from them.
+package struct ImportOptions: Sendable {
+    package var cutsOver: Bool = false
+    package var isWithoutSource: Bool = false
+    package var flushes: Bool = false
+    package var merges: Bool = false
+    package var wantsAllPrimaries: Bool = false
+    package var skipsUnsupported: Bool = false
+
+    package init() {}
+
+    /// With `--merge` alone, a node of a Redis Cluster stands for its own slots, so that each primary can have a command of its own.
+    var takesAllPrimaries: Bool { !merges || wantsAllPrimaries }
+    /// A cut-over ends the import that is there, whatever has begun it.
+    var beginsAnew: Bool { flushes && !cutsOver }
+
+    /// Nil unless the folder has an import of one source with which the command goes on.
+    func state(in folder: ImportFolder) throws -> ImportState? {
+        guard !beginsAnew, let state = try folder.readState() else { return nil }
+        return state.phase != .finished || cutsOver ? state : nil
+    }
+
+    /// Throws unless a new import may begin.
+    func checkBeginning(in folder: String, _ target: ImportTarget) throws {
+        guard !isWithoutSource else { throw ExitFailure.configuration("\(folder) has no import that could be cut over") }
+        guard !merges, !flushes, case let count = try target.keyCount(), count > 0 else { return }
+        throw ExitFailure.configuration(
+            cutsOver
+                ? "\(folder) has no import to cut over, and the cluster has \(count) keys: the import has ended, or has another --data"
+                : "the cluster has \(count) keys already: add to them with --merge, or delete them with --flush")
+    }
+}

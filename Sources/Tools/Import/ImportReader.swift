@@ -1,0 +1,130 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeRDB
+import DecreeRESP
+import DecreeRows
+
+/// Turns a source's files and commands into requests.
+struct ImportReader {
+    let limits: ImportLimits
+    let times: HeldTimes
+    let refuse: (_ subject: String, _ reason: String) throws -> Void
+
+    /// What a first reading of a file has found.
+    struct Survey {
+        var keyCount: Int = 0
+        var libraryCount: Int = 0
+        var commandCount: Int = 0
+        /// The offsets of the keys and commands that the cluster can't take.
+        var refused: Set<Int> = []
+    }
+
+    /// Reads the whole file, and refuses all that can be known to fail. Damage is reported first, since it can look like anything.
+    func survey(_ file: SourceFile, progress: (_ offset: Int) -> Void) throws -> Survey {
+        var survey: Survey = Survey()
+        var refusals: [(subject: String, reason: String)] = []
+        let end: Int =
+            try !file.hasSnapshot
+            ? 0
+            : file.readSnapshot(verifies: true) { item, offset, reader in
+                guard case .key(let key) = item else { return survey.libraryCount += 1 }
+                survey.keyCount += 1
+                progress(offset)
+                guard let reason = try problem(of: key, &reader) else { return }
+                survey.refused.insert(offset)
+                refusals.append((ImportRequest.subject(key: key.name, in: key.database), reason))
+            }
+        let surveyor: ImportReader = ImportReader(limits: limits, times: HeldTimes(isHolding: true)) { refusals.append(($0, $1)) }
+        let omission: String? = try Self.forEachCommand(of: file, from: end) { command in
+            survey.commandCount += 1
+            progress(command.offset)
+            if try surveyor.requests(for: command, part: 0) == nil { survey.refused.insert(command.offset) }
+        }
+        if let omission { printNow("leaves out \(omission), as Redis does") }
+        for (subject, reason) in refusals { try refuse(subject, reason) }
+        return survey
+    }
+
+    private func problem(of key: RDBFileReader.Key, _ reader: inout RDBFileReader) throws -> String? {
+        var problem: String?
+        func check(_ body: () throws -> Void) { do { try body() } catch { problem = problem ?? RequestError(thrown: error).text } }
+        check { try limits.check(key) }
+        let foreign: String? = try reader.readValue(of: key) { piece in check { try limits.check(piece) } }
+        return foreign.map { "it has \($0)" } ?? problem
+    }
+
+    /// Returns what it has left out at the file's end.
+    @discardableResult
+    private static func forEachCommand(of file: SourceFile, from start: Int, _ body: (CommandReader.Command) throws -> Void) throws
+        -> String?
+    {
+        guard start < file.byteCount else { return nil }
+        guard try file.hasCommands(at: start) else { return "\(file.byteCount - start) bytes behind the end of \(file.name)" }
+        var reader: CommandReader = CommandReader(name: file.name, at: start) {
+            try file.bytes(at: $0, count: max(min(file.byteCount - $0, 1 << 20), 0))
+        }
+        while let commands = try reader.next() { try commands.forEach(body) }
+        guard reader.offset < file.byteCount else { return nil }
+        if file.isLast { return "the unfinished command or transaction at byte \(reader.offset), with which \(file.name) ends" }
+        throw ExitFailure.inputOutput(
+            "\(file.name) ends within the command or transaction at byte \(reader.offset), and is not the AOF's last file. Take another copy"
+        )
+    }
+
+    /// `progress` gets the offset of each key and command.
+    func read(_ file: SourceFile, part: Int, _ survey: Survey, into writer: ImportWriter, progress: (Int) -> Void) throws {
+        let end: Int =
+            try !file.hasSnapshot
+            ? 0
+            : file.readSnapshot { item, offset, reader in
+                progress(offset)
+                var position: ImportPosition = ImportPosition(part: part, offset: offset, index: 1)
+                switch item {
+                case .library(let source):
+                    let words: [Bytes] = ["FUNCTION", "LOAD", "REPLACE"].map(Bytes.init(word:)) + [source]
+                    try writer.add(try limits.request(words, in: .first, at: position))
+                case .key(let key)
+                where survey.refused.contains(offset) || (part, offset) < (writer.state.done.part, writer.state.done.offset):
+                    _ = try reader.readValue(of: key) { _ in }
+                case .key(let key):
+                    let database: Database = try ImportLimits.database(key.database)
+                    try read(key, from: &reader, replaces: writer.state.isMerging || part > 0 && writer.state.scanCount != nil) {
+                        try writer.add(ImportRequest(position: position, database: database, words: $0, key: key.name))
+                        position.index += 1
+                    }
+                }
+            }
+        try Self.forEachCommand(of: file, from: end) { command in
+            progress(command.offset)
+            if !survey.refused.contains(command.offset) { try requests(for: command, part: part)?.forEach(writer.add) }
+        }
+    }
+
+    /// Passes on the commands that create the key which `reader` has just returned.
+    func read(_ key: RDBFileReader.Key, from reader: inout RDBFileReader, replaces: Bool, send: @escaping ([Bytes]) throws -> Void) throws {
+        let start: RDBFileReader = reader
+        try ValueRequests(key: key.name, expiresAt: key.expiresAt, times: times, send: send).write(replaces: replaces) { take in
+            var copy: RDBFileReader = start
+            _ = try copy.readValue(of: key, take)
+            reader = copy
+        }
+    }
+
+    /// Nil if the command is refused.
+    func requests(for command: CommandReader.Command, part: Int) throws -> [ImportRequest]? {
+        // These commands come only with a migration of slots. Skipping them would not bring the keys back.
+        if limits.isMerging, ["RESTORE-ASKING", "CLUSTER", "TRIMSLOTS"].contains(command.words[0].uppercasedText) {
+            throw SlotShare.moved(at: "the source")
+        }
+        do {
+            return try ChangeRequests(times: times).requests(for: command.words).enumerated().map { index, words in
+                let position: ImportPosition = ImportPosition(part: part, offset: command.offset, index: index + 1)
+                return try limits.request(words, in: ImportLimits.database(command.database), at: position)
+            }
+        } catch let error as RequestError {
+            let key: Bytes? = command.words.dropFirst().first
+            try refuse(ImportRequest.subject(command: command.words[0], key: key, in: command.database), error.text)
+            return nil
+        }
+    }
+}

@@ -1,0 +1,184 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeCommands
+import DecreeGateway
+import DecreePaxos
+import DecreeProcesses
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeRows
+import DecreeSharding
+import Foundation
+
+/// The cluster into which an import writes. If a node fails, it goes on at another one.
+final class ImportTarget {
+    /// The error codes after which the same request may succeed.
+    private static let passingErrors: Set<QueryError.Code?> = [
+        .unavailable, .busy, .tryagain, .indeterminate, .diskfull, .readonly, .stale,
+    ]
+
+    private(set) var cluster: ClusterDescription
+    let access: NodeAccess
+    private let identity: ClusterIdentity
+    let waitSeconds: Int
+    private var address: Address
+    private var clients: [NodeClient] = []
+    private var failureCount: Int = 0
+
+    init(_ access: NodeAccess, waitSeconds: Int) throws(ExitFailure) {
+        self.access = access
+        self.waitSeconds = waitSeconds
+        do { address = try Address(text: access.endpoint) } catch { throw .usage("--endpoint: \(error)") }
+        do {
+            let client: NodeClient = try NodeClient(address, access)
+            cluster = try Self.cluster(client)
+            identity = ClusterIdentity(try client.status(seconds: 10))
+        } catch {
+            throw error as? ExitFailure ?? .unavailable("\(error); name a node of Decree with --endpoint HOST:PORT")
+        }
+    }
+
+    private static func cluster(_ client: NodeClient) throws -> ClusterDescription {
+        try ParsedFile(text: try client.ask(["DECREE", "CONFIG"], timeoutSeconds: 10).text ?? "", name: "the node's cluster file").cluster
+    }
+
+    private var replySeconds: Int { 10 + 2 * Int(cluster.settings.requestTimeout.nanoseconds / 1_000_000_000) }
+
+    /// Accepts what the nodes accept.
+    var parser: CommandParser {
+        var limits: GatewayLimits = GatewayLimits()
+        limits.fit(cluster.settings)
+        return CommandParser(cluster.settings, limits, wallClockMicroseconds: { 0 }, random: { 0 })
+    }
+
+    func keyInEachShard(named name: Bytes) -> [Bytes] {
+        cluster.owners.map(\.keys).map { range in
+            // The shard also has to own every key that begins with this one.
+            let key: Bytes = range.lower + name
+            return range.contains(key) && range.upper?.starts(with: key) != true ? key : range.lower + [0] + name
+        }
+    }
+
+    func includes(_ server: SourceServer) -> Bool { (try? identity.check(server.connect(), seconds: 10)) != nil }
+
+    /// One of several connections to the same node.
+    func client(_ index: Int) throws(QueryError) -> NodeClient {
+        while clients.count <= index {
+            let client: NodeClient = try NodeClient(address, access, replyBytesMax: 256 << 20)
+            try identity.check(client, seconds: 10)
+            clients.append(client)
+        }
+        return clients[index]
+    }
+
+    static func bytes(of requests: [[Bytes]], in database: Database) -> Bytes {
+        var bytes: Bytes = Reply.request(["SELECT", String(database.number)])
+        for words in requests { bytes += Reply.strings(words).bytes(as: .resp2) }
+        return bytes
+    }
+
+    /// The replies to what `bytes` has made of so many requests. Throws if one of them is a passing error.
+    func replies(_ count: Int, from client: NodeClient, seconds: Int? = nil) throws -> [Reply] {
+        let all: [Reply] = try (0...count).map { _ in try client.reply(by: .now() + .seconds(seconds ?? replySeconds)) }
+        for case .error(let text) in all {
+            let error = QueryError(reply: text)
+            if Self.passingErrors.contains(error.code) { throw error }
+            if error.code == .noperm || error.code == .noauth {
+                throw ExitFailure.configuration("\(text): an import needs a user that may do everything")
+            }
+        }
+        return Array(all.dropFirst())
+    }
+
+    /// One attempt.
+    func attempt(_ requests: [[Bytes]], in database: Database) throws -> [Reply] {
+        let client: NodeClient = try client(0)
+        client.send(Self.bytes(of: requests, in: database))
+        return try replies(requests.count, from: client)
+    }
+
+    /// For requests that bear being sent twice.
+    func ask(_ requests: [[Bytes]], in database: Database) throws -> [Reply] { try retrying { _ in try attempt(requests, in: database) } }
+
+    /// For a request that no marker guards. A silent node could carry it out later, after writes at another node, so its answer is awaited.
+    func askWithoutLeaving(_ words: [Bytes], in database: Database) throws -> Reply {
+        try retrying { _ in
+            let client: NodeClient = try client(0)
+            client.send(Self.bytes(of: [words], in: database))
+            do { return try replies(1, from: client, seconds: max(waitSeconds, replySeconds))[0] } catch let error as QueryError
+                where error.kind == .silence
+            {
+                throw ExitFailure.unavailable(
+                    "\(address) has got \(words[0].uppercasedText), and does not answer. It could still carry that out: restart or stop that node, and then run the command again"
+                )
+            }
+        }
+    }
+
+    /// Calls `body` again after a `QueryError`, with new connections and the current shards. `body` is told whether it has failed before.
+    func retrying<Value>(_ body: (_ isRetry: Bool) throws -> Value) throws -> Value {
+        var failure: QueryError
+        do { return try body(false) } catch let error as QueryError { failure = error }
+        printNow("tries again after: \(failure)")
+        let deadline = Deadline(Double(waitSeconds))
+        while deadline.pause(milliseconds: 100) {
+            clients = []
+            let addresses: [Address] = ((try? Address(text: access.endpoint)).map { [$0] } ?? []) + cluster.nodes.map(\.client)
+            failureCount += 1
+            address = addresses[failureCount % addresses.count]
+            do {
+                cluster = try Self.cluster(try client(0))
+                return try body(true)
+            } catch let error as QueryError { failure = error }
+        }
+        throw ExitFailure.unavailable("the cluster has failed for \(waitSeconds) s: \(failure). Run the command again to go on")
+    }
+
+    func deleteEverything() throws {
+        for words in [["FLUSHALL"], ["FUNCTION", "FLUSH"]] {
+            guard let error = try askWithoutLeaving(words.map(Bytes.init(word:)), in: .first).errorText else { continue }
+            throw ExitFailure.unavailable("\(words[0]) fails: \(error)")
+        }
+    }
+
+    func keyCount() throws -> Int64 { try sizes().reduce(0) { $0 + $1.count } }
+
+    /// The databases that have keys, and how many.
+    func sizes() throws -> [(database: Database, count: Int64)] {
+        try Database.all.compactMap { database in
+            let reply: Reply = try ask([[Bytes(word: "DBSIZE")]], in: database)[0]
+            guard case .integer(let count) = reply else { throw ExitFailure.unavailable("DBSIZE is answered with \(reply)") }
+            return count > 0 ? (database, count) : nil
+        }
+    }
+
+    /// Passes on the names of stored keys. Sorted keys share the pages of a table.
+    static func forEachPage(of keys: [Key], _ body: (_ names: [Bytes], Database) throws -> Void) throws {
+        for (database, keys) in Dictionary(grouping: keys, by: Database.init(of:)) {
+            let names: [Bytes] = keys.map(Database.name).sorted { $0.precedes($1) }
+            for start in stride(from: 0, to: names.count, by: 1000) { try body(Array(names[start...].prefix(1000)), database) }
+        }
+    }
+
+    func forEachPageOfKeys(in database: Database, type: String? = nil, _ body: ([Bytes]) throws -> Void) throws {
+        let options: [Bytes] = (["COUNT", "2000"] + (type.map { ["TYPE", $0] } ?? [])).map(Bytes.init(word:))
+        var cursor: Bytes = Bytes(word: 0)
+        repeat {
+            let reply: Reply = try ask([[Bytes(word: "SCAN"), cursor] + options], in: database)[0]
+            guard reply.items.count == 2, let next = reply.items[0].bulk else {
+                throw ExitFailure.unavailable("SCAN is answered with \(reply). Run the command again to go on")
+            }
+            try body(reply.items[1].items.compactMap(\.bulk))
+            cursor = next
+        } while cursor != Bytes(word: 0)
+    }
+}
+
+extension Database {
+    static let all: [Database] = (0..<Int64(count)).compactMap(Database.init)
+}
+
+extension Reply {
+    var bulk: Bytes? { if case .bulk(let bytes) = self { bytes } else { nil } }
+    var errorText: String? { if case .error(let text) = self { text } else { nil } }
+}

@@ -1,0 +1,338 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeRESP
+import DecreeRows
+import DecreeSharding
+
+/// Writes an import's requests exactly once and in their order, whichever process or node fails.
+///
+/// The requests of one shard and database form a lane. They go in transactions, each of which also writes its last position into the lane's
+/// marker, a hash within the shard's keys. A transaction watches its marker. After a failure the marker is changed and then read, so a
+/// transaction that is still on its way can no longer happen, and the marker says whether it has. Lanes that share a request go in one transaction
+/// across their shards.
+final class ImportWriter {
+    private struct Lane: Hashable {
+        let layout: Int
+        let shard: Int
+        let database: Database
+    }
+
+    private struct Transaction {
+        let database: Database
+        var requests: [ImportRequest] = []
+        /// The position that each lane's marker gets.
+        var marks: [(lane: Lane, position: ImportPosition)] = []
+    }
+
+    /// Nothing of these requests' transaction has happened.
+    private typealias Refusal = (requests: [ImportRequest], reason: String)
+
+    static let markerName: String = "decree-import:"
+    private static let wordsMax: Int = 6000
+    private static let bytesMax: Int = 1 << 20
+    private static let connectionsMax: Int = 8
+
+    /// Changes are saved before a request relies on them.
+    var state: ImportState
+    private var saved: (state: ImportState, time: ContinuousClock.Instant)
+    private let folder: ImportFolder
+    private let target: ImportTarget
+    private let times: HeldTimes
+    /// Throws unless the import is to go on without the request.
+    private let refuse: (_ subject: String, _ reason: String) throws -> Void
+    private var batch: [ImportRequest] = []
+    private var size: (words: Int, bytes: Int) = (0, 0)
+    /// What the markers have said.
+    private var markers: [Lane: ImportPosition] = [:]
+
+    private(set) var watch: ExpiryWatch?
+
+    /// No later run reads the stream before this offset.
+    var neededOffset: Int { saved.state.repair?.offset ?? saved.state.done.offset }
+
+    init(
+        _ state: ImportState, _ folder: ImportFolder, _ target: ImportTarget, times: HeldTimes,
+        refuse: @escaping (String, String) throws -> Void
+    )
+        throws
+    {
+        self.state = state
+        self.folder = folder
+        self.target = target
+        self.times = times
+        self.refuse = refuse
+        saved = (state, .now)
+        try folder.save(state)
+        guard state.phase == .writing else { return }
+        try target.retrying { _ in try fence(allLanes) }
+        if state.hasLostKeys || state.hasMarkers && markers.isEmpty { throw lostKeys }
+    }
+
+    private var allLanes: [Lane] {
+        let databases: [Database] = Database.all.filter { state.databases.contains($0.number) }
+        return state.layouts.enumerated().flatMap { index, layout in
+            layout.markers.indices.flatMap { shard in databases.map { Lane(layout: index, shard: shard, database: $0) } }
+        }
+    }
+
+    private func marker(_ lane: Lane) -> Bytes { state.layouts[lane.layout].markers[lane.shard] }
+
+    private func lane(of request: ImportRequest, layout: Int) -> Lane {
+        Lane(layout: layout, shard: state.layouts[layout].shard(of: request.database.stored(request.key)), database: request.database)
+    }
+
+    private func isDone(_ request: ImportRequest) -> Bool {
+        !markers.isEmpty && request.position != .repeatable
+            && state.layouts.indices.contains { markers[lane(of: request, layout: $0)].map { request.position <= $0 } ?? false }
+    }
+
+    func save() throws {
+        if state != saved.state { try folder.save(state) }
+        saved = (state, .now)
+    }
+
+    /// Gets a band for the held times. It has to come before the first request is made.
+    func claimBand() throws {
+        // A scan holds no times, but the claims also count the primaries of a Redis Cluster.
+        guard times.isHolding || state.isOfServer else { return }
+        times.hasLateFields = times.hasLateFields || state.hasLateFields == true
+        if state.band == nil, let range = state.heldRange { return times.band = range }
+        let claims: ImportClaims = try ImportClaims(target, key: state.claimsKey)
+        times.band = try claims.claim(for: state)
+        state.claimsKey = claims.key
+        state.band = times.band
+        try save()
+    }
+
+    /// Opens the `ExpiryList`, if the import has one.
+    func watchTimes() throws {
+        guard state.listsAllHeldKeys != nil, let band = state.band else { return }
+        watch = try ExpiryWatch(try ExpiryList(path: folder.expiryListPath, isNew: state.layouts.isEmpty, band: band), target)
+    }
+
+    /// Long work without requests has to call this now and then.
+    func reviewTimes() throws { try watch?.review(for: self) }
+
+    /// In the stream, a key that leaves for another primary looks like any deleted key.
+    func checkSlots(_ current: SlotShare?, of server: SourceServer) throws {
+        if let current, !current.isMigrating, current.slots == state.share?.slots { return state.share = current }
+        state.hasMovedSlots = true
+        try save()
+        throw SlotShare.moved(at: server.address.description)
+    }
+
+    /// All requests before this position have been added, and none is waiting.
+    func reached(_ position: ImportPosition, database: Int64) throws {
+        if state.done < position {
+            state.done = position
+            state.database = database
+        }
+        if saved.time.duration(to: .now) > .seconds(1) { try save() }
+    }
+
+    func add(_ request: ImportRequest) throws {
+        guard request.position > state.done else { return }
+        let byteCount: Int = request.byteCount
+        if request.kind != .usual || size.words + request.words.count > Self.wordsMax || size.bytes + byteCount > Self.bytesMax {
+            try flush()
+        }
+        if case .clusterWide(let deletesKeys) = request.kind { return try send(clusterWide: request, deletesKeys: deletesKeys) }
+        batch.append(request)
+        size = (size.words + request.words.count, size.bytes + byteCount)
+        if request.kind == .alone { try flush() }
+    }
+
+    /// No marker records such a request, so the state does: it is repeated only while nothing has come after it.
+    private func send(clusterWide request: ImportRequest, deletesKeys: Bool) throws {
+        if deletesKeys {
+            if let other = try ImportClaims(target, key: state.claimsKey).all().first(where: { $0.id != state.id }) {
+                try refuse(request.subject, "it would delete the keys of the import of \(other.source)")
+                try reached(request.position, database: Int64(request.database.number))
+                return try save()
+            }
+            try verifyMarkers()
+            state.hasMarkers = false
+            markers = markers.filter { request.words[0].uppercasedText == "FLUSHDB" && $0.key.database != request.database }
+        }
+        try save()
+        let error: String? = try target.askWithoutLeaving(request.words, in: request.database).errorText
+        if let error, !error.contains("Library not found") { try refuse(request.subject, error) }
+        if deletesKeys { try claimBand() }
+        try reached(request.position, database: Int64(request.database.number))
+        try save()
+    }
+
+    func flush() throws {
+        try reviewTimes()
+        guard let last = batch.last else { return }
+        var requests: [ImportRequest] = exchange(&batch, with: [])
+        size = (0, 0)
+        try watch?.note(&requests, of: self)
+        try write(requests)
+        try watch?.checkLapse(of: self)
+        try reached(last.position, database: Int64(last.database.number))
+    }
+
+    /// Sends requests at once, ahead of those that `add` has collected.
+    func write(_ requests: [ImportRequest]) throws {
+        var rest: [ImportRequest] = requests
+        var uncertain: [Lane] = []
+        var splitCount: Int = 0
+        while case let refusal = try target.retrying({ (isRetry) -> Refusal? in
+            if isRetry { try fence(uncertain) }
+            rest.removeAll(where: isDone)
+            try prepare(for: rest)
+            if isRetry, rest.count > 1, !joinedLanes(of: rest).isEmpty { return (rest, "its round trips may take too long") }
+            return try attempt(transactions(of: rest), &uncertain, &splitCount)
+        }), let (refused, reason) = refusal {
+            rest.removeAll(where: isDone)
+            if refused.count > 1 {
+                // The transaction as a whole was too much.
+                try write(Array(rest.prefix(rest.count / 2)))
+                return try write(Array(rest.dropFirst(rest.count / 2)))
+            }
+            guard let index = rest.firstIndex(where: { $0.position == refused[0].position && $0.key == refused[0].key }) else { continue }
+            if reason.hasPrefix("ERR the answer takes"), !rest[index].dropsReply {
+                rest[index].dropsReply = true
+            } else {
+                try refuse(rest.remove(at: index).subject, reason)
+            }
+        }
+    }
+
+    /// The lanes of the requests that span shards. Separate transactions would not keep their order.
+    private func joinedLanes(of requests: [ImportRequest]) -> Set<Lane> {
+        let layout: Int = state.layouts.count - 1
+        var joined: Set<Lane> = []
+        for request in requests where !request.otherKeys.isEmpty {
+            let shards: Set<Int> = Set(request.storedKeys.map(state.layouts[layout].shard))
+            if shards.count > 1 { joined.formUnion(shards.map { Lane(layout: layout, shard: $0, database: request.database) }) }
+        }
+        return joined
+    }
+
+    private func transactions(of requests: [ImportRequest]) -> [Transaction] {
+        let joined: Set<Lane> = joinedLanes(of: requests)
+        let firstJoined: [Database: Lane] = Dictionary(joined.map { ($0.database, $0) }) { first, _ in first }
+        func owner(of lane: Lane) -> Lane { joined.contains(lane) ? firstJoined[lane.database] ?? lane : lane }
+        var transactions: [Lane: Transaction] = [:]
+        var ends: [Lane: ImportPosition] = [:]
+        for request in requests {
+            let lane: Lane = lane(of: request, layout: state.layouts.count - 1)
+            transactions[owner(of: lane), default: Transaction(database: lane.database)].requests.append(request)
+            ends[lane] = request.position
+        }
+        for (lane, end) in ends { transactions[owner(of: lane)]?.marks.append((lane, max(end, markers[lane] ?? end))) }
+        return Array(transactions.values)
+    }
+
+    private func attempt(_ transactions: [Transaction], _ uncertain: inout [Lane], _ splitCount: inout Int) throws -> Refusal? {
+        for start in stride(from: 0, to: transactions.count, by: Self.connectionsMax) {
+            let wave: [(transaction: Transaction, client: NodeClient)] =
+                try transactions[start...].prefix(Self.connectionsMax).enumerated().map { ($1, try target.client($0)) }
+            for (transaction, client) in wave {
+                let watch: [Bytes] = [Bytes(word: "WATCH")] + transaction.marks.map { marker($0.lane) }
+                client.send(ImportTarget.bytes(of: [watch], in: transaction.database))
+            }
+            // A `WATCH` that came late would miss the fence. So its answer comes first.
+            for (_, client) in wave {
+                if let error = try target.replies(1, from: client)[0].errorText { throw ExitFailure.unavailable("WATCH fails: \(error)") }
+            }
+            uncertain = wave.flatMap(\.transaction.marks).map(\.lane)
+            for (transaction, client) in wave { client.send(ImportTarget.bytes(of: commands(of: transaction), in: transaction.database)) }
+            var refusal: Refusal?
+            for (transaction, client) in wave {
+                let replies: [Reply] = try target.replies(transaction.requests.count + 2 * transaction.marks.count + 2, from: client)
+                refusal = try take(replies, to: transaction, &splitCount) ?? refusal
+            }
+            if let refusal { return refusal }
+        }
+        return nil
+    }
+
+    private func commands(of transaction: Transaction) -> [[Bytes]] {
+        var commands: [[Bytes]] = [[Bytes(word: "MULTI")]] + transaction.requests.map(\.sentWords)
+        commands += transaction.marks.map { position($0.lane) }
+        commands += transaction.marks.map { [Bytes(word: "HSET"), marker($0.lane), Bytes(word: "position"), $0.position.text] }
+        return commands + [[Bytes(word: "EXEC")]]
+    }
+
+    private func take(_ replies: [Reply], to transaction: Transaction, _ splitCount: inout Int) throws -> Refusal? {
+        let requests: [ImportRequest] = transaction.requests
+        if case .array(let results)? = replies.last {
+            for (mark, former) in zip(transaction.marks, results.dropFirst(requests.count)) { try note(former, of: mark.lane) }
+            for mark in transaction.marks { markers[mark.lane] = mark.position }
+            state.hasMarkers = true
+            // A change may fail because its key has expired here. The repair replaces its keys.
+            try watch?.checkLapse(of: self)
+            if let repair = state.repair, repair.streamDatabase == nil, state.done.part >= ChangeFollower.firstPart { return nil }
+            for case (let request, .error(let text)) in zip(requests, results) {
+                do { try refuse(request.subject, text) } catch {
+                    state.failure = "\(request.subject): \(text)"
+                    try save()
+                    throw error
+                }
+            }
+            return nil
+        }
+        guard let index = replies.firstIndex(where: { $0.errorText != nil }), let text = replies[index].errorText else {
+            throw QueryError("a marker was changed meanwhile")
+        }
+        // A split may have come in between. The retry asks for the shards again.
+        if QueryError(reply: text).code == .crossshard {
+            splitCount += 1
+            if splitCount < 20 { throw QueryError(reply: text) }
+        }
+        return (1...requests.count ~= index ? [requests[index - 1]] : requests, text)
+    }
+
+    /// The state has to name every marker before it is written, and say that times are held.
+    private func prepare(for requests: [ImportRequest]) throws {
+        let before: ImportState = state
+        let shards: [ShardDescription] = target.cluster.owners
+        if state.layouts.last?.lowerBounds != shards.map(\.keys.lower) {
+            let name: Bytes = Bytes(word: "\(Self.markerName)\(state.id):\(state.layouts.count)")
+            let markers: [Bytes] = target.keyInEachShard(named: name)
+            state.layouts.append(ImportState.Layout(lowerBounds: shards.map(\.keys.lower), markers: markers))
+        }
+        for request in requests { state.databases.insert(request.database.number) }
+        state.holdsKeys = state.holdsKeys || times.hasHeldKeys
+        state.holdsFields = state.holdsFields || times.hasHeldFields
+        if times.hasLateFields { state.hasLateFields = true }
+        if state != before { try save() }
+    }
+
+    private func fence(_ lanes: [Lane]) throws {
+        for (database, lanes) in Dictionary(grouping: lanes, by: \.database) {
+            let fences: [[Bytes]] = lanes.map { [Bytes(word: "HINCRBY"), marker($0), Bytes(word: "fence"), Bytes(word: 1)] }
+            let reads: [[Bytes]] = lanes.map(position)
+            let replies: [Reply] = try target.attempt(fences + reads, in: database)
+            if let error = replies.lazy.compactMap(\.errorText).first { throw QueryError(reply: error) }
+            for (lane, reply) in zip(lanes, replies[lanes.count...]) { try note(reply, of: lane) }
+        }
+    }
+
+    private func position(_ lane: Lane) -> [Bytes] { [Bytes(word: "HGET"), marker(lane), Bytes(word: "position")] }
+
+    /// A marker never goes back.
+    private func note(_ reply: Reply, of lane: Lane) throws {
+        let position: ImportPosition? = reply.bulk.flatMap(ImportPosition.init(text:))
+        guard let known = markers[lane], position.map({ $0 < known }) ?? true else { return markers[lane] = position }
+        state.hasLostKeys = true
+        try save()
+        throw lostKeys
+    }
+
+    private var lostKeys: ExitFailure {
+        .configuration("the cluster no longer has what the import in \(folder.path) has written: \(ImportState.beginAnew)")
+    }
+
+    /// Throws if another client has deleted a marker, as `FLUSHALL` does.
+    func verifyMarkers() throws { try target.retrying { _ in try fence(Array(markers.keys)) } }
+
+    func removeMarkers() throws {
+        for (database, lanes) in Dictionary(grouping: allLanes, by: \.database) {
+            _ = try target.ask(lanes.map { [Bytes(word: "DEL"), marker($0)] }, in: database)
+        }
+    }
+}

@@ -1,0 +1,139 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeSharding
+import DecreeStatus
+import Foundation
+
+/// Imports a whole Redis Cluster. Each primary has an import with `--merge`, in a folder within the command's own.
+struct RedisClusterImport {
+    /// The file `primaries.json`. It is written before any key.
+    private struct Record: Codable {
+        var primaries: [SlotShare.Primary]
+        /// The IDs of all nodes, by which the Redis Cluster is known again.
+        var nodes: [String]
+        var isFinished: Bool = false
+    }
+
+    private static let prefix: String = "slots-"
+
+    private let seed: SourceServer
+    private let folder: ImportFolder
+    private let target: ImportTarget
+    private let options: ImportOptions
+    private let isNew: Bool
+    private var record: Record
+    /// An earlier run has cut over some primaries. The others were quiet then, and following only them would lose changes.
+    private var isEnding: Bool = false
+
+    /// Nil unless the folder has such an import, or one has to begin. The folder is locked.
+    init?(_ seed: SourceServer, _ folder: ImportFolder, _ target: ImportTarget, _ options: ImportOptions) throws {
+        self.seed = seed
+        self.folder = folder
+        self.target = target
+        self.options = options
+        if !options.beginsAnew, let earlier: Record = try ImportFolder.read(folder.primariesPath), !earlier.isFinished || options.cutsOver {
+            record = earlier
+            isNew = false
+            isEnding = try Self.parts(of: folder).contains { [.finishing, .finished].contains(try $0.readState()?.phase) }
+            if !options.isWithoutSource, !isEnding { try findPrimaries() }
+            return
+        }
+        guard options.takesAllPrimaries, !options.isWithoutSource, try options.state(in: folder) == nil, let share = try seed.share(),
+            !share.others.isEmpty
+        else { return nil }
+        try options.checkBeginning(in: folder.path, target)
+        record = Record(primaries: share.primaries, nodes: share.nodes)
+        isNew = true
+    }
+
+    /// Replicas may have been promoted since the last run.
+    private mutating func findPrimaries() throws {
+        guard let share = try seed.share(), share.nodes.contains(where: record.nodes.contains) else {
+            throw Self.unfinished(record, in: folder)
+        }
+        guard Set(share.primaries.map(\.slots)) == Set(record.primaries.map(\.slots)) else {
+            throw SlotShare.moved(at: "the primaries \(SlotShare.list(record.primaries))")
+        }
+        record = Record(primaries: share.primaries, nodes: share.nodes)
+    }
+
+    private static func unfinished(_ record: Record, in folder: ImportFolder) -> ExitFailure {
+        .configuration(
+            "\(folder.path) has an unfinished import of the Redis Cluster of \(SlotShare.list(record.primaries)): "
+                + "name another --data, or end that one with --cut-over or --abandon")
+    }
+
+    /// Throws if the folder's import is of another source. A server that does not answer may be one of its nodes.
+    static func check(_ source: ClusterImport.Source, fits folder: ImportFolder) throws {
+        guard let record: Record = try? ImportFolder.read(folder.primariesPath) else { return }
+        if case .server(let server) = source {
+            if record.primaries.contains(where: { $0.address == server.address.description }) { return }
+            do { if try server.share()?.nodes.contains(where: record.nodes.contains) == true { return } } catch { return }
+        }
+        throw unfinished(record, in: folder)
+    }
+
+    /// Frees the folder for an import of another kind.
+    static func vacate(_ folder: ImportFolder, _ options: ImportOptions) throws {
+        if !options.beginsAnew, let record: Record = try ImportFolder.read(folder.primariesPath), !record.isFinished {
+            throw unfinished(record, in: folder)
+        }
+        try remove(from: folder)
+    }
+
+    /// The folders of the primaries.
+    static func parts(of folder: ImportFolder) throws -> [ImportFolder] {
+        let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: folder.path)) ?? []
+        return try names.filter { $0.hasPrefix(prefix) }.sorted().map { try ImportFolder("\(folder.path)/\($0)") }
+    }
+
+    static func remove(from folder: ImportFolder) throws {
+        unlink(folder.primariesPath)
+        for part in try parts(of: folder) { part.remove() }
+    }
+
+    /// Returns the number of skipped keys and commands.
+    mutating func run() throws -> Int {
+        printNow("imports the Redis Cluster of the primaries \(SlotShare.list(record.primaries))")
+        if isEnding, !record.isFinished { printNow("ends the cut-over that was interrupted. It copies no changes that came after it") }
+        if isNew {
+            folder.removeState()
+            try Self.remove(from: folder)
+        }
+        let group: PrimaryGroup = PrimaryGroup(count: record.primaries.count, folder: folder.path)
+        for (index, server) in try record.primaries.map(seed.server(of:)).enumerated() {
+            start(PrimaryGroup.Member(group: group, index: index), server)
+        }
+        do { try group.waitUntilReady() } catch {
+            if isNew { try Self.remove(from: folder) }
+            throw error
+        }
+        if isNew, options.flushes { try target.deleteEverything() }
+        try OutputFile.write(JSONText.of(record), to: folder.primariesPath)
+        let skippedCount: Int = try group.run()
+        record.isFinished = true
+        try OutputFile.write(JSONText.of(record), to: folder.primariesPath)
+        // The process that has asked finds the result in the folder.
+        if options.cutsOver || !folder.isCutOverAskedFor {
+            try Self.remove(from: folder)
+            folder.remove()
+        }
+        return skippedCount
+    }
+
+    private func start(_ member: PrimaryGroup.Member, _ server: SourceServer) {
+        var own: ImportOptions = options
+        own.flushes = false
+        own.merges = true
+        if isEnding { own.isWithoutSource = true }
+        let path: String = "\(folder.path)/\(Self.prefix)\(record.primaries[member.index].slots.first?.lowerBound ?? 0)"
+        Thread.detachNewThread { [own, access = target.access, waitSeconds = target.waitSeconds] in
+            StandardOutput.$prefix.withValue("\(server.address): ") {
+                member.end(
+                    Result {
+                        try ClusterImport(from: .server(server), into: access, folder: path, waitSeconds: waitSeconds, own).run(as: member)
+                    })
+            }
+        }
+    }
+}

@@ -1,0 +1,120 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeProcesses
+import DecreeRESP
+import DecreeRESPWriter
+import Foundation
+import Synchronization
+
+/// Receives a server's changes into a spool, on a thread of its own. It connects again after a break, also to a replica that has been promoted.
+final class ReplicaLink: Sendable {
+    struct Status {
+        var server: SourceServer
+        var replication: ImportState.Replication
+        var replicas: [SourceServer] = []
+        /// Why there is no connection.
+        var trouble: String?
+        /// The link has ended for good.
+        var failure: ExitFailure?
+    }
+
+    let spool: ChangeSpool
+    let status: Mutex<Status>
+
+    var server: SourceServer { status.withLock { $0.server } }
+
+    /// `stream` is the connection that has brought the snapshot.
+    init(_ server: SourceServer, _ replication: ImportState.Replication, spool: ChangeSpool, stream: ReplicationStream?) {
+        self.spool = spool
+        status = Mutex(Status(server: server, replication: spool.newOrigin ?? replication))
+        Thread.detachNewThread { [self] in run(stream) }
+    }
+
+    private func run(_ stream: ReplicationStream?) {
+        var first: ReplicationStream? = stream
+        _ = Deadline(nil).wait(pollMilliseconds: 500) {
+            do { while true { try receive(from: first.take() ?? resumed()) } } catch {
+                status.withLock { if let failure = error as? ExitFailure { $0.failure = failure } else { $0.trouble = "\(error)" } }
+                return error is ExitFailure
+            }
+        }
+    }
+
+    private func resumed() throws -> ReplicationStream {
+        do { return try resumed(at: server) } catch {
+            let known: Status = status.withLock { $0 }
+            guard let promoted = known.replicas.first(where: { $0.failoverOffset(of: known.replication.id) != nil }) else { throw error }
+            // The source may yet come back with the changes that this replica lacks.
+            do { return try resumed(at: promoted) } catch let refusal {
+                throw error is ExitFailure ? refusal : QueryError("\(error). \(refusal)")
+            }
+        }
+    }
+
+    private func resumed(at server: SourceServer) throws -> ReplicationStream {
+        let replication: ImportState.Replication = status.withLock { $0.replication }
+        var next: Int = replication.offset + spool.end + 1
+        let advice: String =
+            "Keep what has come with --cut-over --without-source. If the source still has its data, you can \(ImportState.beginAnew)"
+        if let offset = server.failoverOffset(of: replication.id), 0..<next ~= offset {
+            guard hasNoChange(inLast: next - offset) else {
+                throw ExitFailure.unavailable(
+                    "\(server.address) has lost \(next - offset) bytes of changes in a failover, which the import has got. \(advice)")
+            }
+            next = offset
+        }
+        let (stream, answer) = try server.synchronize(id: replication.id, from: next)
+        // A source that has restarted may be empty, so a new copy is the operator's decision.
+        guard answer.first == "CONTINUE" else {
+            throw ExitFailure.unavailable(
+                "\(server.address) no longer has the changes that the import lacks: it has restarted, or its repl-backlog-size is too small. "
+                    + advice)
+        }
+        let id: String = answer.count > 1 ? String(answer[1]) : replication.id
+        let origin: ImportState.Replication = ImportState.Replication(id: id, offset: next - 1 - spool.end)
+        if origin != replication { try spool.save(origin: origin) }
+        status.withLock { status in
+            status.server = server
+            status.replication = origin
+            status.trouble = nil
+        }
+        return stream
+    }
+
+    /// A former primary goes on sending pings and the messages of Sentinels, which its promoted replica lacks.
+    private func hasNoChange(inLast byteCount: Int) -> Bool {
+        var reader: CommandReader = CommandReader(name: "the source's stream", at: spool.end - byteCount, read: spool.bytes)
+        while let commands = try? reader.next() {
+            guard commands.allSatisfy({ ["PUBLISH", "SPUBLISH"].contains($0.words[0].uppercasedText) }) else { return false }
+        }
+        return reader.offset == spool.end
+    }
+
+    private func receive(from stream: ReplicationStream) throws {
+        var heardAt: ContinuousClock.Instant = .now
+        var acknowledgeAt: ContinuousClock.Instant = .now
+        var askAt: ContinuousClock.Instant = .now
+        while heardAt.duration(to: .now) < .seconds(SourceServer.silenceSecondsMax) {
+            // The server drops a silent replica. But an import can't take over, so it acknowledges no change: `FAILOVER` would choose
+            // it, and `WAIT` would count it.
+            if acknowledgeAt <= .now {
+                stream.client.send(Reply.request(["REPLCONF", "ACK", "0"]))
+                acknowledgeAt = .now + .milliseconds(500)
+            }
+            if askAt <= .now {
+                // A replica leaves the list when it is promoted, which may be before the connection ends.
+                if let replicas = try? server.replicas() {
+                    status.withLock { status in
+                        let former: [SourceServer] = status.replicas.filter { old in !replicas.contains { $0.address == old.address } }
+                        status.replicas = replicas + former.prefix(4)
+                    }
+                }
+                askAt = .now + .seconds(5)
+            }
+            guard let bytes = try stream.bytes(within: .milliseconds(100)) else { continue }
+            try spool.append(bytes)
+            heardAt = .now
+        }
+        throw QueryError("it has fallen silent")
+    }
+}

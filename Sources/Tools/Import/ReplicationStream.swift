@@ -1,0 +1,59 @@
+import DecreeClient
+import DecreeRows
+import Foundation
+import Synchronization
+
+/// What a server sends after `PSYNC`.
+final class ReplicationStream: Sendable {
+    let client: NodeClient
+    /// What has come behind the last line, or behind the snapshot.
+    private let pending: Mutex<Bytes> = Mutex([])
+
+    init(_ client: NodeClient) { self.client = client }
+
+    /// Nil if nothing comes in time.
+    func bytes(within time: DispatchTimeInterval) throws(QueryError) -> Bytes? {
+        let early: Bytes = pending.withLock { exchange(&$0, with: []) }
+        return early.isEmpty ? try client.receive(by: .now() + time) : early
+    }
+
+    private func bytes() throws(QueryError) -> Bytes {
+        guard let bytes = try bytes(within: .seconds(SourceServer.silenceSecondsMax)) else { throw QueryError("it has fallen silent") }
+        return bytes
+    }
+
+    /// Skips empty lines.
+    func line() throws(QueryError) -> String {
+        var line: Bytes = []
+        var rest: ArraySlice<UInt8> = []
+        defer { pending.withLock { $0 = Bytes(rest) } }
+        while line.count < 1024 {
+            if rest.isEmpty { rest = try bytes()[...] }
+            guard let byte = rest.popFirst(), byte != UInt8(ascii: "\r") else { continue }
+            if byte != UInt8(ascii: "\n") { line.append(byte) } else if !line.isEmpty { break }
+        }
+        return String(decoding: line, as: UTF8.self)
+    }
+
+    /// A snapshot comes after its length. One that is saved straight into the connection ends with a mark instead.
+    func readSnapshot(_ take: (Bytes) throws -> Void) throws {
+        let header: String = try line()
+        if header.hasPrefix("$EOF:") {
+            let mark: Bytes = Bytes(header.utf8.dropFirst(5))
+            var held: Bytes = []
+            repeat {
+                held += try bytes()
+                try take(Bytes(held.dropLast(mark.count)))
+                held = Bytes(held.suffix(mark.count))
+            } while held != mark
+            return
+        }
+        guard header.hasPrefix("$"), var left = Int(header.dropFirst()), left >= 0 else { throw QueryError("it answers '\(header)'") }
+        while left > 0 {
+            let bytes: Bytes = try bytes()
+            try take(Bytes(bytes.prefix(left)))
+            pending.withLock { $0 = Bytes(bytes.dropFirst(left)) }
+            left -= min(left, bytes.count)
+        }
+    }
+}

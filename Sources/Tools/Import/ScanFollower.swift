@@ -1,0 +1,98 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeProcesses
+import Foundation
+
+/// Follows a server that takes no replica: it scans it again and again, and writes what has changed.
+///
+/// No time is held. If a key expires in the cluster although the source has renewed it, the next scan writes the whole key.
+struct ScanFollower {
+    /// What was known when a scan began.
+    struct Start {
+        let time: ContinuousClock.Instant = .now
+        /// Changes with each write. Nil if the server does not count its writes.
+        let writeMark: String?
+
+        init(_ server: SourceServer) {
+            let fields: [String: String] = (try? server.info("persistence")) ?? [:]
+            // A proxy may always answer 0.
+            let count: String = fields["rdb_changes_since_last_save"] ?? "0"
+            writeMark = count == "0" ? nil : "\(count) since \(fields["rdb_last_save_time"] ?? "")"
+        }
+    }
+
+    let server: SourceServer
+    let folder: ImportFolder
+    let reader: ImportReader
+    let writer: ImportWriter
+
+    private var scanCount: Int { writer.state.scanCount ?? 0 }
+
+    /// Writes the last scan's file, unless that is done.
+    func drain() throws {
+        guard writer.state.done.part < scanCount else { return }
+        let file: SourceFile = try SourceFile(folder.snapshotPath)
+        try reader.read(file, part: scanCount - 1, try reader.survey(file) { _ in }, into: writer) { _ in }
+        try writer.flush()
+        try writer.reached(ImportPosition(part: scanCount), database: 0)
+        try writer.save()
+        unlink(folder.snapshotPath)
+    }
+
+    /// Returns once the cut-over is wanted, and the source has taken no write since a scan began. `first` is that of this run's first scan.
+    func follow(_ cutOver: CutOver, first: Start?) throws {
+        var digests: SourceDigests = try SourceDigests(path: folder.digestsPath(ofScan: scanCount))
+        var writeMark: String? = first?.writeMark
+        var schedule = ScanSchedule(at: .now)
+        var busyRounds: Int = 0
+        while true {
+            var isWanted = false
+            _ = Deadline(nil).wait(pollMilliseconds: 50) {
+                isWanted = cutOver.isWanted
+                if !isWanted { _ = cutOver.isDue(isQuiet: false) }
+                return schedule.isPollDue(at: .now, isCuttingOver: isWanted)
+            }
+            let start: Start = Start(server)
+            var isQuiet: Bool = writeMark != nil && start.writeMark == writeMark
+            do {
+                if !isQuiet, isWanted || start.writeMark != writeMark || schedule.isScanDue(at: start.time) {
+                    let scan: SourceScan = try SourceScan(server, since: digests, to: folder.snapshotPath)
+                    schedule.noteScan(from: start.time, to: .now, hasChanges: scan.changeCount > 0)
+                    try write(scan, begunAt: start.time)
+                    digests = scan.found
+                    writeMark = start.writeMark
+                    isQuiet = scan.changeCount == 0
+                }
+                if isWanted, isQuiet {
+                    try server.requireLink()
+                    try checkSlots()
+                }
+            } catch let error as QueryError {
+                guard !isWanted else {
+                    throw ExitFailure.unavailable(
+                        "the source can't be scanned: \(error). Try again, or keep what has come with --without-source")
+                }
+                printNow("has lost the source, and tries again: \(error)")
+            }
+            schedule.notePoll(at: .now)
+            if cutOver.isDue(isQuiet: isWanted && isQuiet) { return }
+            guard isWanted, !isQuiet else { continue }
+            busyRounds += 1
+            if busyRounds == 2 { printNow("the cut-over waits: \(server.address) still takes writes. Stop its clients") }
+        }
+    }
+
+    private func write(_ scan: SourceScan, begunAt start: ContinuousClock.Instant) throws {
+        try checkSlots()
+        let number: Int = scanCount + 1
+        try scan.found.save(to: folder.digestsPath(ofScan: number))
+        writer.state.scanCount = number
+        try writer.save()
+        try drain()
+        if scan.changeCount > 0 {
+            printNow("follows: \(scan.changeCount) changed keys written, lag \(PeriodicLine.time(start.duration(to: .now)))")
+        }
+    }
+
+    private func checkSlots() throws { if writer.state.share != nil { try writer.checkSlots(try server.share(), of: server) } }
+}

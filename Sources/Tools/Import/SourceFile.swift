@@ -1,0 +1,132 @@
+// Several modules include the headers of `timespec` and `stat`, and the compiler may assign their fields to these.
+import CDispatch
+import CoreFoundation
+import DecreeClient
+import DecreeClusterFile
+import DecreeRDB
+import DecreeRows
+import Foundation
+
+/// An open file, as long as it was when it was opened. Its name may go meanwhile, as when Redis saves again.
+final class SourceFile: RDBSource {
+    let name: String
+    let byteCount: Int
+    /// Differs for another file, and after a change.
+    let identity: String
+    /// Known once the snapshot has been read.
+    private(set) var streamDatabase: Int64 = 0
+    /// A crash may have cut off the last file of an AOF, but no other one.
+    private(set) var isLast: Bool = true
+    /// False if the expiry times have been computed from TTLs.
+    var hasExactTimes: Bool = true
+    private let descriptor: Int32
+
+    /// `name` is what messages call it.
+    init(_ path: String, name: String? = nil) throws(ExitFailure) {
+        // Without the flag, a pipe would keep this waiting.
+        let descriptor: Int32 = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+        guard descriptor >= 0 else { throw OutputFile.failure("open", path) }
+        var status: stat = stat()
+        guard fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
+            close(descriptor)
+            throw .usage("\(path) is no regular file: an import reads its source twice, so save it as a file first")
+        }
+        self.name = name ?? path
+        self.descriptor = descriptor
+        byteCount = Int(status.st_size)
+        identity = "\(status.st_size) bytes of \(status.st_mtim.tv_sec).\(status.st_mtim.tv_nsec)"
+    }
+
+    deinit { close(descriptor) }
+
+    func bytes(at offset: Int, count: Int) throws -> Bytes {
+        try Bytes(unsafeUninitializedCapacity: count) { buffer, filled in
+            while filled < count {
+                let more: Int = pread(descriptor, buffer.baseAddress.map { $0 + filled }, count - filled, offset + filled)
+                guard more != 0 else { throw ExitFailure.inputOutput("\(name) has shrunk while it was read: import a copy of it") }
+                guard more > 0 else { throw OutputFile.failure("read", name) }
+                filled += more
+            }
+        }
+    }
+
+    /// Passes on each key and library of the RDB data with which the file begins. `body` has to read a key's value. Returns where that data ends.
+    @discardableResult
+    func readSnapshot(verifies: Bool = false, _ body: (RDBFileReader.Item, _ offset: Int, inout RDBFileReader) throws -> Void) throws -> Int
+    {
+        do {
+            var reader: RDBFileReader = try RDBFileReader(self)
+            while case let offset = reader.offset, let item = try reader.next() { try body(item, offset, &reader) }
+            let end: Int = reader.offset + (reader.version >= 5 ? 8 : 0)
+            streamDatabase = reader.streamDatabase
+            if verifies { try reader.verifyChecksum() }
+            return end
+        } catch let problem as RDBFileProblem {
+            throw ExitFailure.inputOutput("\(name) \(problem.text)")
+        }
+    }
+
+    var hasSnapshot: Bool { get throws { RDBFileReader.isStart(try bytes(at: 0, count: min(byteCount, 6))) } }
+
+    /// `offset` is where the snapshot ends. An AOF continues with commands there. Behind a dump, Redis ignores whatever follows.
+    func hasCommands(at offset: Int) throws -> Bool {
+        guard offset < byteCount else { return false }
+        if offset == 0 || name.hasSuffix(".aof") { return true }
+        let start: String = String(decoding: try bytes(at: offset, count: min(byteCount - offset, 16)), as: UTF8.self)
+        return start.hasPrefix("#TS:") || start.hasPrefix("*") && start.dropFirst().drop(while: \.isNumber).hasPrefix("\r\n$")
+    }
+
+    /// The files of a dump, of an AOF, or of an AOF's directory or manifest, in the order in which Redis loads them.
+    static func all(at path: String) throws -> [SourceFile] {
+        guard FileManager.default.fileExists(atPath: path) else {
+            throw ExitFailure.inputOutput("\(path) is not there: name an RDB file, an AOF, or a running server as redis://HOST:PORT")
+        }
+        var manifest: String = path
+        if let names = try? FileManager.default.contentsOfDirectory(atPath: path) {
+            let found: [String] = names.filter { $0.hasSuffix(".manifest") && !$0.hasPrefix("temp-") && !MacMetadata.matches($0) }
+            if found.isEmpty, let inner = ["appendonlydir", "dump.rdb"].first(where: names.contains) {
+                throw ExitFailure.usage(
+                    "\(path) is a directory without an AOF's manifest: name \(path)/\(inner), if that is the current data")
+            }
+            guard found.count == 1 else {
+                throw ExitFailure.usage(
+                    "\(path) has \(found.count) manifests of an AOF: name Redis's appendonlydir, a manifest, or an RDB file")
+            }
+            manifest = "\(path)/\(found[0])"
+        }
+        guard manifest.hasSuffix(".manifest") else { return [try single(path)] }
+        let folder: String = URL(fileURLWithPath: manifest).deletingLastPathComponent().path
+        let files: [SourceFile] = try names(inManifest: manifest).map { try SourceFile("\(folder)/\($0)") }
+        for file in files.dropLast() { file.isLast = false }
+        return files
+    }
+
+    private static func single(_ path: String) throws -> SourceFile {
+        let file: SourceFile = try SourceFile(path)
+        let start: Bytes = try file.bytes(at: 0, count: min(file.byteCount, 4))
+        guard try !file.hasSnapshot, start.first != UInt8(ascii: "*"), !start.starts(with: "#TS:".utf8) else { return file }
+        let isPacked: Bool = [[0x1F, 0x8B], [0x28, 0xB5], [0xFD, 0x37], Bytes("PK".utf8), Bytes("BZh".utf8)].contains {
+            start.starts(with: $0)
+        }
+        throw ExitFailure.inputOutput(
+            "\(path) " + (isPacked ? "is compressed: unpack it first" : start.isEmpty ? "is empty" : "is neither an RDB file nor an AOF"))
+    }
+
+    /// A line is `file NAME seq NUMBER type KIND`. The base, of kind `b`, comes before the increments, `i`.
+    private static func names(inManifest path: String) throws -> [String] {
+        let text: String
+        do { text = try FileText.read(path) } catch { throw ExitFailure.inputOutput("\(error)") }
+        var files: [(name: String, kind: String)] = []
+        for line in text.split(whereSeparator: \.isNewline) where !line.hasPrefix("#") {
+            let words: [String] = CommandReader.words(ofLine: line) ?? []
+            let pairs: [(String, String)] = stride(from: 1, to: words.count, by: 2).map { (words[$0 - 1].lowercased(), words[$0]) }
+            guard let name = pairs.first(where: { $0.0 == "file" })?.1, let kind = pairs.first(where: { $0.0 == "type" })?.1,
+                ["b", "i", "h"].contains(kind), !name.contains("/")
+            else { throw ExitFailure.inputOutput("\(path) is damaged: '\(line.prefix(80))' does not name a file and its type") }
+            files.append((name, kind))
+        }
+        let names: [String] = ["b", "i"].flatMap { kind in files.filter { $0.kind == kind }.map(\.name) }
+        guard !names.isEmpty else { throw ExitFailure.inputOutput("\(path) names no file") }
+        return names
+    }
+}

@@ -1,0 +1,36 @@
+import DecreeClusterFile
+import DecreeSharding
+
+/// Relates the server that a command names to the servers that its import has followed. They differ after a failover.
+struct SourceHistory {
+    let named: SourceServer
+    let state: ImportState
+
+    /// The state with the named server in the source's place, if that server has the source's history.
+    func adopted() throws(ExitFailure) -> ImportState {
+        guard !state.isOf(named.address.description), let id = state.replication?.id else { return state }
+        var adopted: ImportState = state
+        adopted.promotedSource = named.address.description
+        do { return try named.hasHistory(id) ? adopted : state } catch {
+            throw .unavailable("the import is of \(state.source), and this source can't be asked: \(error)")
+        }
+    }
+
+    /// The server to follow. The command may still name the primary that an earlier run has lost.
+    var current: SourceServer {
+        guard let id = state.replication?.id, let promoted = state.promotedSource.flatMap(named.server(at:)),
+            promoted.address != named.address, (try? named.hasHistory(id)) != true, (try? promoted.hasHistory(id)) == true
+        else { return named }
+        return promoted
+    }
+
+    /// A former primary that does not know of the failover is quiet, so a running import would cut over without the later changes.
+    func checkRunningImport() throws(ExitFailure) {
+        guard let id = state.replication?.id, named.failoverOffset(of: id) != nil else { return }
+        for case let name? in [state.source, state.promotedSource] where (try? named.server(at: name)?.replication().id) == id {
+            throw .unavailable(
+                "the running import follows \(name), which gets no changes from the promoted \(named.address): "
+                    + "stop that import, and run this again")
+        }
+    }
+}

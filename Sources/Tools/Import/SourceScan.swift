@@ -1,0 +1,211 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeHashing
+import DecreeRDB
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeRows
+import Foundation
+
+/// Reads a server that takes no replica, by `SCAN` and `DUMP`.
+///
+/// It writes what has changed since an earlier scan as an AOF: the new and changed keys in RDB form, and then commands that delete the others.
+/// So the file of a first scan is a plain snapshot, though not of one moment.
+final class SourceScan {
+    private static let caveat: String =
+        "reads by SCAN and DUMP instead. That sees each key at another moment, and no change as it happens: "
+        + "only a scan during which no client writes is exact"
+
+    /// The source keeps the replies of one round trip in its memory, and may evict keys for them.
+    private static let roundKeysMax: Int = 500
+    private static let roundBytes: Int = 4 << 20
+    /// The limit without `MEMORY USAGE`, when only the last round hints at the sizes.
+    private static let unmeasuredKeysMax: Int = 32
+
+    private(set) var found: SourceDigests = SourceDigests()
+    /// Counts no keys that have expired.
+    private(set) var changeCount: Int = 0
+
+    private let server: SourceServer
+    private let client: NodeClient
+    private let earlier: SourceDigests?
+    /// Nil until a payload has told the server's version.
+    private var writer: RDBFileWriter?
+    /// `PEXPIRETIME` came with Redis 7.0.
+    private(set) var hasExactTimes: Bool = true
+    private var canMeasure: Bool = true
+    private var progress: PeriodicLine = PeriodicLine()
+
+    /// Throws `QueryError` if another attempt may succeed.
+    init(_ server: SourceServer, since earlier: SourceDigests?, to path: String) throws {
+        self.server = server
+        self.earlier = earlier
+        client = try server.connect()
+        found.runID = Bytes(word: try server.info("server")["run_id"] ?? "")
+        // No ACL rule forbids `HELLO`.
+        let hello: [Reply] = try client.askIfAllowed(["HELLO", "2"])?.items ?? []
+        if case .integer(let id)? = hello.drop(while: { $0.text != "id" }).dropFirst().first { found.clientID = id }
+        // A replica in a Redis Cluster would redirect each read.
+        _ = try client.askIfAllowed(["READONLY"])
+        let file: OutputFile = try OutputFile(path, mode: 0o600)
+        try readDatabases(into: file)
+        try readLibraries()
+        var writer: RDBFileWriter = self.writer.take() ?? RDBFileWriter(.common)
+        for (name, source) in found.libraries where earlier?.libraries[name] != source {
+            writer.write(library: source)
+            changeCount += 1
+        }
+        try file.write(writer.finish())
+        if let earlier { try file.write(try deletions(since: earlier)) }
+        try file.finish()
+    }
+
+    static func first(of server: SourceServer, to path: String) throws -> SourceScan {
+        printNow(caveat)
+        do { return try SourceScan(server, since: nil, to: path) } catch let error as QueryError {
+            throw ExitFailure.unavailable("the source can't be scanned: \(error)")
+        }
+    }
+
+    private func readDatabases(into file: borrowing OutputFile) throws {
+        let listed: [UInt64] = try server.info("keyspace").keys.compactMap { $0.hasPrefix("db") ? UInt64($0.dropFirst(2)) : nil }
+        try read(0, into: file)
+        // Without `INFO`, only a refused `SELECT` tells where the databases end.
+        for database in listed.isEmpty ? Array(1..<1024) : listed.sorted() where database > 0 {
+            let reply: Reply = try replies(to: [[Bytes(word: "SELECT"), Bytes(word: database)]])[0]
+            if listed.isEmpty, let error = reply.errorText.map(QueryError.init(reply:)), error.isForbidden {
+                if earlier == nil, error.code == .noperm { printNow("can't see the databases from \(database) on: \(error)") }
+                return
+            }
+            try require(reply, of: "SELECT")
+            try read(database, into: file)
+        }
+    }
+
+    private func read(_ database: UInt64, into file: borrowing OutputFile) throws {
+        let names: [Bytes] = try names()
+        var rest: ArraySlice<Bytes> = names[...]
+        var count: Int = 1
+        while !rest.isEmpty {
+            var byteCount: Int = 0
+            for round in try rounds(of: rest.prefix(count)) {
+                byteCount += try read(round, in: database)
+                try file.write(writer?.takeBytes() ?? [])
+            }
+            rest = rest.dropFirst(count)
+            count = max(
+                1, min(2 * count, count * Self.roundBytes / max(byteCount, 1), canMeasure ? Self.roundKeysMax : Self.unmeasuredKeysMax))
+            progress.print("has scanned \(names.count - rest.count) of the \(names.count) keys of database \(database)")
+        }
+    }
+
+    /// Cuts the names into runs whose values fit one round trip.
+    private func rounds(of names: ArraySlice<Bytes>) throws -> [ArraySlice<Bytes>] {
+        guard canMeasure else { return [names] }
+        let command: [Bytes] = ["MEMORY", "USAGE"].map(Bytes.init(word:))
+        let sizes: [Reply] = try replies(to: names.map { command + [$0] })
+        canMeasure = sizes[0].errorText == nil
+        var rounds: [ArraySlice<Bytes>] = []
+        var start: Int = names.startIndex
+        var byteCount: Int = 0
+        for case (let index, .integer(let size)) in zip(names.indices, sizes) {
+            if byteCount >= Self.roundBytes {
+                rounds.append(names[start..<index])
+                start = index
+                byteCount = 0
+            }
+            byteCount += min(max(Int(size), 0), Self.roundBytes)
+        }
+        return rounds + [names[start...]]
+    }
+
+    /// `SCAN` may name a key twice. The cluster writes sorted keys faster.
+    private func names() throws -> [Bytes] {
+        var names: Set<Bytes> = []
+        var cursor: Bytes = Bytes(word: 0)
+        repeat {
+            let reply: Reply = try replies(to: [[Bytes(word: "SCAN"), cursor, Bytes(word: "COUNT"), Bytes(word: 2000)]])[0]
+            try require(reply, of: "SCAN")
+            guard reply.items.count == 2, let next = reply.items[0].bulk else { throw QueryError("the answer to SCAN has an unknown form") }
+            names.formUnion(reply.items[1].items.compactMap(\.bulk))
+            cursor = next
+        } while cursor != Bytes(word: 0)
+        return names.sorted { $0.precedes($1) }
+    }
+
+    /// Returns the size of the payloads.
+    private func read(_ names: ArraySlice<Bytes>, in database: UInt64) throws -> Int {
+        let timeCommand: String = hasExactTimes ? "PEXPIRETIME" : "PTTL"
+        let now: Int64 = ValueComparison.now
+        let requests: [[Bytes]] = [timeCommand, "DUMP"].map(Bytes.init(word:)).flatMap { command in names.map { [command, $0] } }
+        let replies: [Reply] = try replies(to: requests)
+        if hasExactTimes, replies[0].errorText != nil {
+            hasExactTimes = false
+            return try read(names, in: database)
+        }
+        for (name, (time, dump)) in zip(names, zip(replies, replies[names.count...])) {
+            try require(dump, of: "DUMP")
+            try require(time, of: timeCommand)
+            guard case .integer(let number) = time, number >= -1, let payload = dump.bulk else { continue }
+            add(name, payload, expiresAt: hasExactTimes || number == -1 ? number : min(number, .max - now) + now, in: database)
+        }
+        return replies.reduce(0) { $0 + $1.byteCount }
+    }
+
+    private func add(_ name: Bytes, _ payload: Bytes, expiresAt: Int64, in database: UInt64) {
+        var digest: SourceDigests.Digest = SourceDigests.Digest(checksum: Checksum.of(payload), expiresAt: expiresAt)
+        defer { found.databases[database, default: [:]][name] = digest }
+        if let old = earlier?.databases[database]?[name], old.checksum == digest.checksum,
+            (Int128(old.expiresAt) - Int128(expiresAt)).magnitude <= (hasExactTimes ? 0 : 1000)
+        {
+            return digest = old
+        }
+        if writer == nil { writer = RDBFileWriter(forDumpsLike: payload) }
+        writer?.write(dump: payload, named: name, in: database, expiresAt: UInt64(exactly: expiresAt))
+        changeCount += 1
+    }
+
+    private func readLibraries() throws {
+        let reply: Reply = try replies(to: [["FUNCTION", "LIST", "WITHCODE"].map(Bytes.init(word:))])[0]
+        if let error = reply.errorText, QueryError(reply: error).isForbidden {
+            if earlier == nil { printNow("can't see function libraries, if there are any: \(error)") }
+            return found.libraries = earlier?.libraries ?? [:]
+        }
+        try require(reply, of: "FUNCTION")
+        for library in reply.items {
+            if let name = library.items.dropFirst().first?.bulk { found.libraries[name] = library.items.last?.bulk }
+        }
+    }
+
+    private func deletions(since earlier: SourceDigests) throws -> Bytes {
+        let now: Int64 = ValueComparison.now
+        var bytes: Bytes = []
+        var lostCount: Int = 0
+        for database in Database.all {
+            let number: UInt64 = UInt64(database.number)
+            let gone: [Bytes: SourceDigests.Digest] = (earlier.databases[number] ?? [:]).filter { found.databases[number]?[$0.key] == nil }
+            bytes += ImportTarget.bytes(of: gone.keys.map { [Bytes(word: "DEL"), $0] }, in: database)
+            lostCount += gone.values.count { $0.expiresAt < 0 || $0.expiresAt > now }
+        }
+        guard !found.hasRestarted(since: earlier) || 2 * lostCount <= earlier.keyCount else {
+            throw ExitFailure.unavailable(
+                "\(server.address) has restarted, and lacks \(lostCount) of its \(earlier.keyCount) keys. "
+                    + "Keep what has come with --cut-over --without-source, or \(ImportState.beginAnew)")
+        }
+        let libraries: [Bytes] = earlier.libraries.keys.filter { found.libraries[$0] == nil }
+        changeCount += lostCount + libraries.count
+        return bytes + ImportTarget.bytes(of: libraries.map { [Bytes(word: "FUNCTION"), Bytes(word: "DELETE"), $0] }, in: .first)
+    }
+
+    private func replies(to requests: [[Bytes]]) throws -> [Reply] {
+        client.send(requests.flatMap { Reply.strings($0).bytes(as: .resp2) })
+        return try requests.map { _ in try client.reply(by: .now() + .seconds(SourceServer.silenceSecondsMax)) }
+    }
+
+    private func require(_ reply: Reply, of command: String) throws {
+        guard let error = reply.errorText.map({ QueryError(reply: $0) }) else { return }
+        guard error.isForbidden else { throw error }
+        throw ExitFailure.unavailable(
+            "\(server.address) refuses \(command) too: \(error). Allow its user ~* +\(command.lowercased()), or import its RDB file")
+    }
+}

@@ -1,0 +1,213 @@
+package import DecreeClient
+package import DecreeClusterFile
+import DecreeRESP
+import DecreeRESPWriter
+import DecreeSharding
+import Foundation
+
+/// A running Redis or Valkey, to which an import connects as its replica or as a client.
+package struct SourceServer: Sendable {
+    let address: Address
+    private let access: NodeAccess
+
+    private static let systemAuthorities: String = "/etc/ssl/certs/ca-certificates.crt"
+    /// A server sends a line feed each second while it saves, and a ping every ten seconds afterwards.
+    static let silenceSecondsMax: Int = 60
+
+    /// `redis://[user[:password]@]host[:port]`, or `rediss://` for TLS. Nil for a path.
+    package init?(url text: String, password: String?, authorityPath: String?, certificate: ClientCertificate?) throws(ExitFailure) {
+        // An address with a login is no path, or the error about the missing file would show the password.
+        guard text.contains("://") || (text.contains(/:.*@|@.*:/) && !FileManager.default.fileExists(atPath: text)) else { return nil }
+        guard let url = URLComponents(string: text), let scheme = url.scheme?.lowercased(), let host = url.host,
+            ["redis", "rediss", "valkey", "valkeys"].contains(scheme), let address = try? Address(text: "\(host):\(url.port ?? 6379)")
+        else { throw .usage("--from: write redis://HOST:PORT or rediss://HOST:PORT, with USER@ before the host if there are users") }
+        guard ["", "/", "/0"].contains(url.path) else { throw .usage("--from: all databases are imported, so name none after the port") }
+        self.address = address
+        let user: String? = url.user?.isEmpty == false ? url.user : nil
+        access = NodeAccess(
+            endpoint: address.description, user: user, password: url.password ?? password ?? (user == nil ? nil : ""),
+            authorityPath: authorityPath ?? (scheme.hasSuffix("ss") || scheme == "valkeys" ? Self.systemAuthorities : nil),
+            certificate: certificate, serverName: address.hostName)
+    }
+
+    private init(_ address: Address, _ access: NodeAccess) {
+        self.address = address
+        self.access = access.at(address.description)
+    }
+
+    /// Another node of the source's Redis Cluster. A certificate is more likely to have the node's name than its address.
+    func server(of primary: SlotShare.Primary) throws(ExitFailure) -> SourceServer {
+        guard let colon = primary.address.lastIndex(of: ":"), let port = UInt16(primary.address[colon...].dropFirst()), port > 0 else {
+            throw .unavailable("\(address) knows no address for a primary of its Redis Cluster: see CLUSTER NODES")
+        }
+        let host: String = (access.authorityPath == nil ? nil : primary.hostname) ?? String(primary.address[..<colon])
+        return SourceServer(Address(host: host.isEmpty ? address.host : host, port: Int(port)), access)
+    }
+
+    /// Another server with the same login.
+    func server(at name: String) -> SourceServer? { (try? Address(text: name)).map { SourceServer($0, access) } }
+
+    func connect() throws(QueryError) -> NodeClient {
+        let client: NodeClient = try NodeClient(
+            address, access, replyBytesMax: 1 << 30, passwordHint: "Put the source's password into DECREE_SOURCE_PASSWORD.")
+        do throws(QueryError) { _ = try client.ask(["PING"], timeoutSeconds: 10) } catch {
+            guard error.isAnswer else { throw HandshakeFailure(address: address, access: access).explain(error, client.channelError) }
+            guard error.isForbidden else { throw error }
+        }
+        return client
+    }
+
+    /// Empty if the server forbids `INFO`.
+    func info(_ section: String) throws(QueryError) -> [String: String] {
+        let lines: [Substring] = try connect().askIfAllowed(["INFO", section])?.text?.split(whereSeparator: \.isNewline) ?? []
+        let pairs: [[Substring]] = lines.map { $0.split(separator: ":", maxSplits: 1) }.filter { $0.count == 2 }
+        return Dictionary(pairs.map { (String($0[0]), String($0[1])) }) { $1 }
+    }
+
+    /// Whether `min-replicas-to-write` is set.
+    var demandsReplicas: Bool { (try? info("replication"))?["min_slaves_good_slaves"] != nil }
+
+    /// Nil unless the server is a replica that reaches its primary.
+    private func primary() throws(QueryError) -> SourceServer? {
+        let fields: [String: String] = try info("replication")
+        guard fields["master_link_status"] == "up", let host = fields["master_host"], let port = UInt16(fields["master_port"] ?? "")
+        else { return nil }
+        return SourceServer(Address(host: host, port: Int(port)), access)
+    }
+
+    /// The replicas that listen on a port. Each has a field such as `slave0:ip=10.0.0.2,port=6379,state=online`.
+    func replicas() throws(QueryError) -> [SourceServer] {
+        try info("replication").values.sorted().compactMap { line in
+            let words: [Substring] = line.split { $0 == "," || $0 == "=" }
+            guard words.count >= 4, words[0] == "ip", words[2] == "port", let port = UInt16(words[3]), port > 0 else { return nil }
+            return SourceServer(Address(host: String(words[1]), port: Int(port)), access)
+        }
+    }
+
+    /// Whether the server has the replication stream of this name, or has had it until a failover.
+    func hasHistory(_ id: String) throws(QueryError) -> Bool {
+        let fields: [String: String] = try info("replication")
+        return fields["master_replid"] == id || fields["master_replid2"] == id
+    }
+
+    /// The offset at which a failover has ended the stream of this name. Nil if the server knows of none.
+    func failoverOffset(of id: String) -> Int? {
+        guard let fields = try? info("replication"), fields["master_replid2"] == id else { return nil }
+        return fields["second_repl_offset"].flatMap { Int($0) }
+    }
+
+    /// How often the server, or its primary, has run `MIGRATE`. The stream shows only a deletion.
+    func migrationCount() throws(QueryError) -> Int {
+        let primary: SourceServer? = try self.primary()
+        let fields: [String: String] = try (primary ?? self).info("commandstats")
+        guard !fields.isEmpty else { throw QueryError("INFO has no counts of commands", .answer(nil)) }
+        let line: String = fields["cmdstat_migrate"] ?? ""
+        return Int(line.dropFirst("calls=".count).prefix(while: \.isNumber)) ?? 0
+    }
+
+    /// Nil unless the server is a node of a Redis Cluster.
+    func share() throws(ExitFailure) -> SlotShare? {
+        guard var share = try ownShare() else { return nil }
+        do {
+            if try primary()?.ownShare()?.isMigrating == true { share.isMigrating = true }
+        } catch {
+            throw ExitFailure.unavailable("only the primary of \(address) knows whether slots are moving, and it has to answer: \(error)")
+        }
+        return share
+    }
+
+    private func isInCluster() throws(QueryError) -> Bool {
+        if let flag = try info("cluster")["cluster_enabled"] { return flag == "1" }
+        // No ACL rule forbids `HELLO`.
+        return try connect().askIfAllowed(["HELLO", "2"])?.items.contains { $0.text == "cluster" } ?? false
+    }
+
+    private func ownShare() throws(ExitFailure) -> SlotShare? {
+        do throws(QueryError) { guard try isInCluster() else { return nil } } catch {
+            throw .unavailable("the source can't be asked: \(error)")
+        }
+        do throws(QueryError) {
+            let text: String = try connect().ask(["CLUSTER", "NODES"], timeoutSeconds: 10).text ?? ""
+            guard let share = SlotShare(nodes: text) else { throw QueryError("the answer to CLUSTER NODES has an unknown form") }
+            return share
+        } catch {
+            throw .unavailable("\(address) is in a Redis Cluster, and does not name its slots: \(error). Its user needs +cluster|nodes")
+        }
+    }
+
+    /// Throws for a replica that has lost its primary: it is quiet though the clients write.
+    @discardableResult func requireLink() throws(QueryError) -> [String: String] {
+        let fields: [String: String] = try info("replication")
+        guard fields["master_link_status"] != "down" else { throw QueryError("it is a replica that has lost its primary", .answer(nil)) }
+        return fields
+    }
+
+    /// The offset that the server's replication stream has reached, and the name of that stream.
+    func replication() throws(QueryError) -> ImportState.Replication {
+        let fields: [String: String] = try requireLink()
+        guard let id = fields["master_replid"], let offset = fields["master_repl_offset"].flatMap({ Int($0) }) else {
+            throw QueryError("INFO has no replication offset", .answer(nil))
+        }
+        return ImportState.Replication(id: id, offset: offset)
+    }
+
+    /// Sends `PSYNC`, and returns the words of its answer.
+    func synchronize(id: String, from offset: Int) throws(QueryError) -> (stream: ReplicationStream, answer: [Substring]) {
+        let client: NodeClient = try connect()
+        // Valkey sends the TTLs of hash fields only to a replica of version 9. Older servers refuse what they do not know.
+        for options in [["capa", "eof", "capa", "psync2"], ["version", "9.1.0"]] {
+            do throws(QueryError) { _ = try client.ask(["REPLCONF"] + options, timeoutSeconds: 10) } catch {
+                guard error.isAnswer else { throw error }
+            }
+        }
+        client.send(Reply.request(["PSYNC", id, String(offset)]))
+        let stream: ReplicationStream = ReplicationStream(client)
+        let line: String = try stream.line()
+        guard line.hasPrefix("+") else {
+            throw QueryError(reply: String(line.dropFirst()))
+        }
+        return (stream, line.dropFirst().split(separator: " "))
+    }
+
+    /// Writes a snapshot of the server into a file. The stream continues with the changes after it. Nil if the server forbids `PSYNC`.
+    func snapshot(to path: String, progress: (Int) throws -> Void) throws(ExitFailure) -> (ReplicationStream, ImportState.Replication)? {
+        printNow("asks \(address) for a snapshot")
+        do {
+            let (stream, answer) = try synchronize(id: "?", from: -1)
+            guard answer.count == 3, answer[0] == "FULLRESYNC", let offset = Int(answer[2]), 0..<1 << 62 ~= offset else {
+                throw QueryError("PSYNC is answered with \(answer.joined(separator: " "))")
+            }
+            let file: OutputFile = try OutputFile(path, mode: 0o600)
+            var byteCount: Int = 0
+            try stream.readSnapshot {
+                try file.write($0)
+                byteCount += $0.count
+                try progress(byteCount)
+            }
+            try file.finish()
+            return (stream, ImportState.Replication(id: String(answer[1]), offset: offset))
+        } catch let error as QueryError where error.isForbidden {
+            printNow("\(address) refuses PSYNC: \(error)")
+            return nil
+        } catch {
+            throw error as? ExitFailure ?? .unavailable("the source gives no snapshot: \(error)")
+        }
+    }
+}
+
+extension QueryError {
+    /// Hosted servers take a command away by an ACL rule, by renaming it, or in a proxy with words of its own.
+    var isForbidden: Bool {
+        (code == .noperm || code == .err) && !["max number of clients", "password"].contains { description.contains($0) }
+    }
+}
+
+extension NodeClient {
+    /// Nil if the server lacks or forbids the command.
+    func askIfAllowed(_ words: [String]) throws(QueryError) -> Reply? {
+        do throws(QueryError) { return try ask(words, timeoutSeconds: 10) } catch {
+            guard error.isForbidden else { throw error }
+            return nil
+        }
+    }
+}

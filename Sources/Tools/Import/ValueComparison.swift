@@ -1,0 +1,155 @@
+import DecreeCommands
+import DecreeRDB
+import DecreeRESP
+import DecreeRows
+import Foundation
+
+/// The reads that show whether a key of the cluster has a given value.
+struct ValueComparison {
+    struct Question {
+        let words: [Bytes]
+        /// Returns what differs.
+        let judge: (Reply) -> String?
+    }
+
+    let key: Bytes
+    /// How far an expiry time may be off.
+    let toleranceMilliseconds: Int64
+    private var count: Int = 0
+    private var lengthCommand: String?
+    /// Fields that expire may be gone from the cluster, or not yet.
+    private var fieldTimes: [Int64] = []
+    private var lastEntry: StreamID?
+
+    init(key: Bytes, toleranceMilliseconds: Int64) {
+        self.key = key
+        self.toleranceMilliseconds = toleranceMilliseconds
+    }
+
+    static var now: Int64 { Int64(Date().timeIntervalSince1970 * 1000) }
+
+    private func question(_ name: String, _ arguments: [Bytes] = [], judge: @escaping (Reply) -> String?) -> Question {
+        Question(words: [Bytes(name.utf8), key] + arguments, judge: judge)
+    }
+
+    private func expect(_ expected: Reply, _ name: String, _ arguments: [Bytes] = [], else text: String) -> Question {
+        question(name, arguments) { $0 == expected ? nil : text }
+    }
+
+    mutating func questions(about piece: RDBPiece) -> [Question] {
+        defer { count += piece.count }
+        guard piece.count > 0 || { if case .streamEnd = piece { true } else { false } }() else { return [] }
+        switch piece {
+        case .string(let value):
+            return [question("GET") { $0 == .bulk(value) || Self.countsAlike(value, $0.bulk) ? nil : "has another value" }]
+        case .list(let items):
+            lengthCommand = "LLEN"
+            let range: [Bytes] = [Bytes(word: count), Bytes(word: count + items.count - 1)]
+            return [expect(.array(items.map(Reply.bulk)), "LRANGE", range, else: "has other elements from index \(count) on")]
+        case .set(let items):
+            lengthCommand = "SCARD"
+            return items[...].slices(groupCount: 1).map {
+                expect(.array($0.map { _ in .integer(1) }), "SMISMEMBER", Array($0), else: "lacks members")
+            }
+        case .sortedSet(let members):
+            lengthCommand = "ZCARD"
+            let scores: [Double?] = members.map(\.score.number)
+            return [
+                question("ZMSCORE", members.map(\.name)) {
+                    $0.items.map { $0.text.flatMap { Double($0) } } == scores ? nil : "has other scores"
+                }
+            ]
+        case .hash(let fields):
+            lengthCommand = "HLEN"
+            fieldTimes += fields.compactMap(\.expiresAt).filter { 1...Self.now + 86_400_000 ~= $0 }
+            return questions(about: fields)
+        case .entries(let entries):
+            let range: [Bytes] = [(lastEntry?.next ?? .zero).text, entries[entries.count - 1].id.text]
+            lastEntry = entries.last?.id
+            let expected: [Reply] = entries.map { .array([.bulk($0.id.text), .array($0.fields.map(Reply.bulk))]) }
+            return [expect(.array(expected), "XRANGE", range, else: "has other entries")]
+        case .streamEnd(let end):
+            lengthCommand = "XLEN"
+            return questions(about: end)
+        }
+    }
+
+    /// Equal HyperLogLogs may differ in their bytes.
+    private static func countsAlike(_ value: Bytes, _ other: Bytes?) -> Bool {
+        HyperLogLog(value).map { $0 == other.flatMap(HyperLogLog.init) } ?? false
+    }
+
+    private func questions(about fields: [RDBValue.Field]) -> [Question] {
+        func judge(_ text: String, _ isSame: @escaping (RDBValue.Field, Reply) -> Bool) -> (Reply) -> String? {
+            { reply in
+                let now: Int64 = Self.now
+                let areSame: Bool = zip(fields, reply.items).allSatisfy { isSame($0, $1) || 1...now ~= $0.expiresAt ?? 0 }
+                return areSame && reply.items.count == fields.count ? nil : text
+            }
+        }
+        let names: [Bytes] = fields.map(\.name)
+        return [
+            question("HMGET", names, judge: judge("has other fields") { $1 == .bulk($0.value) }),
+            question(
+                "HPEXPIRETIME", [Bytes(word: "FIELDS"), Bytes(word: names.count)] + names,
+                judge: judge("has other TTLs of fields") { [self] in isSame($0.expiresAt == 0 ? nil : $0.expiresAt, $1) }),
+        ]
+    }
+
+    /// Redis does not replicate when consumers were seen, nor every delivery, so times and counts are left out.
+    private func questions(about stream: WholeStream) -> [Question] {
+        func field(_ name: String, of reply: Reply) -> Bytes? {
+            stride(from: 1, to: reply.items.count, by: 2).first { reply.items[$0 - 1].text == name }.flatMap { reply.items[$0].bulk }
+        }
+        let groups: Set<[Bytes?]> = Set(stream.groups.map { [$0.name, $0.last.text] })
+        var questions: [Question] = [
+            Question(words: [Bytes(word: "XINFO"), Bytes(word: "STREAM"), key]) {
+                field("last-generated-id", of: $0) == stream.last.text ? nil : "has another last ID"
+            },
+            Question(words: [Bytes(word: "XINFO"), Bytes(word: "GROUPS"), key]) { reply in
+                Set(reply.items.map { [field("name", of: $0), field("last-delivered-id", of: $0)] }) == groups ? nil : "has other groups"
+            },
+        ]
+        for group in stream.groups {
+            let pending: [(id: StreamID, consumer: Bytes)] =
+                group.consumers.flatMap { consumer in consumer.pending.map { ($0.id, consumer.name) } }.sorted { $0.id < $1.id }
+            // The last page is short or empty, which shows that no more follow.
+            for start in stride(from: 0, through: pending.count, by: RDBPiece.countMax) {
+                let page: [[Bytes?]] = pending[start...].prefix(RDBPiece.countMax).map { [$0.id.text, $0.consumer] }
+                let first: StreamID = start == 0 ? .zero : pending[start - 1].id.next ?? .last
+                questions.append(
+                    question("XPENDING", [group.name, first.text, Bytes(word: "+"), Bytes(word: RDBPiece.countMax)]) {
+                        $0.items.map { $0.items.prefix(2).map(\.bulk) } == page ? nil : "has other pending entries"
+                    })
+            }
+        }
+        return questions
+    }
+
+    private func isSame(_ time: Int64?, _ reply: Reply) -> Bool {
+        guard case .integer(let found) = reply else { return false }
+        guard let time else { return found == -1 }
+        return found >= 0 && (Int128(HeldTimes.released(found)) - Int128(time)).magnitude <= toleranceMilliseconds
+    }
+
+    /// Nil for a string.
+    var lengthQuestion: Question? {
+        lengthCommand.map { name in
+            question(name) { [count, fieldTimes] reply in
+                let now: Int64 = Self.now
+                guard case .integer(let found) = reply else { return "has another type" }
+                return count - fieldTimes.count { $0 <= now }...count ~= Int(found) ? nil : "has \(found) elements, not \(count)"
+            }
+        }
+    }
+
+    /// Its reply also says whether the key exists.
+    func expiryQuestion(_ expiresAt: Int64?) -> Question {
+        question("PEXPIRETIME") { [self] reply in
+            let now: Int64 = Self.now
+            let isMissing: Bool = reply == .integer(-2)
+            if isMissing, fieldTimes.count(where: { $0 <= now }) == count { return nil }
+            return isMissing ? "is missing" : isSame(expiresAt, reply) ? nil : "has another TTL"
+        }
+    }
+}

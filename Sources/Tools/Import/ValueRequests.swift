@@ -1,0 +1,82 @@
+import DecreeRDB
+import DecreeRows
+
+/// The commands that create a key with a value of any size. None of them is much larger than a piece.
+struct ValueRequests {
+    let key: Bytes
+    let expiresAt: Int64?
+    let times: HeldTimes
+    let send: ([Bytes]) throws -> Void
+
+    /// `read` passes on the value's pieces. For a stream it is called twice. Without `replaces`, the key does not exist.
+    func write(replaces: Bool, read: ((RDBPiece) throws -> Void) throws -> Void) throws {
+        var hasBegun: Bool = false
+        var isString: Bool = false
+        try withoutActuallyEscaping(read) { read in
+            try read { piece in
+                if case .string(let value) = piece {
+                    isString = true
+                    return try command("SET", [value] + (expiresAt.map { [Bytes(word: "PXAT"), times.word($0)] } ?? []))
+                }
+                if !hasBegun, replaces { try command("DEL", []) }
+                // Only `RESTORE` makes pending entries exactly, also those that were deleted. So the groups come before the entries.
+                if !hasBegun, case .entries = piece {
+                    try read { if case .streamEnd(let end) = $0 { try restore(Self.start(of: end)) } }
+                }
+                if !hasBegun, case .streamEnd(let end) = piece { try restore(end) } else { try add(piece) }
+                hasBegun = true
+            }
+        }
+        if let expiresAt, !isString { try command("PEXPIREAT", [times.word(expiresAt)]) }
+    }
+
+    private static func start(of stream: WholeStream) -> WholeStream {
+        WholeStream(last: .zero, removed: .zero, addedCount: 0, groups: stream.groups)
+    }
+
+    private func restore(_ stream: WholeStream) throws { try command("RESTORE", [Bytes(word: 0), DumpPayload.bytes(of: .stream(stream))]) }
+
+    private func add(_ piece: RDBPiece) throws {
+        switch piece {
+        case .string: break
+        case .list(let items): try commands("RPUSH", items)
+        case .set(let items): try commands("SADD", items)
+        case .sortedSet(let members): try commands("ZADD", members.flatMap { [$0.score.text, $0.name] }, groupCount: 2)
+        case .hash(let fields):
+            try commands("HSET", fields.flatMap { [$0.name, $0.value] }, groupCount: 2)
+            for field in fields {
+                guard let time = field.expiresAt, time > 0 else { continue }
+                try command("HPEXPIREAT", [times.word(time, isOfField: true), Bytes(word: "FIELDS"), Bytes(word: 1), field.name])
+            }
+        case .entries(let entries): for entry in entries { try command("XADD", [entry.id.text] + entry.fields) }
+        case .streamEnd(let end):
+            try command(
+                "XSETID",
+                [end.last.text, Bytes(word: "ENTRIESADDED"), Bytes(word: end.addedCount), Bytes(word: "MAXDELETEDID"), end.removed.text])
+        }
+    }
+
+    private func command(_ name: String, _ arguments: [Bytes]) throws { try send([Bytes(name.utf8), key] + arguments) }
+
+    private func commands(_ name: String, _ items: [Bytes], groupCount: Int = 1) throws {
+        for slice in items[...].slices(groupCount: groupCount) { try command(name, Array(slice)) }
+    }
+}
+
+extension ArraySlice<Bytes> {
+    /// Runs of whole groups, each of about the size of a piece.
+    func slices(groupCount: Int) -> [ArraySlice<Bytes>] {
+        var slices: [ArraySlice<Bytes>] = []
+        var start: Int = startIndex
+        var byteCount: Int = 0
+        for index in stride(from: startIndex, to: endIndex, by: groupCount) {
+            if byteCount >= RDBPiece.bytesMax || index - start >= groupCount * RDBPiece.countMax {
+                slices.append(self[start..<index])
+                start = index
+                byteCount = 0
+            }
+            byteCount += self[index...].prefix(groupCount).reduce(0) { $0 + $1.count }
+        }
+        return start < endIndex ? slices + [self[start...]] : slices
+    }
+}

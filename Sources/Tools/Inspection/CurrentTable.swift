@@ -1,0 +1,207 @@
+import DecreePaxos
+import DecreeProcesses
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+import Foundation
+
+/// Gets `decree sql` a table with all writes that a replica had applied when this object was made. The table's file and the ledger's chosen
+/// index are both written after the replies. So it waits for the node, or applies the log to a copy.
+final class CurrentTable {
+    let name: String
+    /// Nil in a backup.
+    private(set) var replica: StoredReplica?
+    /// The state of the file at `path`.
+    private(set) var progress: StoredTable
+    private var original: String
+    private var copy: BackupTable?
+    /// Why there can be no copy.
+    private var obstacle: StorageError?
+    /// The last entry of the log that the table has. `finish` adds entries of its own.
+    private(set) var loggedUpTo: Slot
+    /// The transactions across shards that only the copy has committed.
+    private(set) var commits: [TransactionID: [PreparedSlot]] = [:]
+    /// The table's slot when it first had all writes and decisions. Long commands up to there have to finish, since a commit may be one.
+    private var decidedAt: Slot?
+    /// The slot up to which the node's own files say that all is chosen.
+    private var chosenUpTo: Slot
+    private var avoidsCopy: Bool = false
+    private let key: Key?
+    private let tail: UnwrittenLog
+    private let scratch: SQLScratch
+
+    /// A quiet node writes its table within this time.
+    private static let quietWait: Duration = .milliseconds(150)
+    /// Under load a node writes its tables every 5 s.
+    private static let longestWait: Duration = .seconds(10)
+    /// A node that is in touch with its group learns of chosen slots within this time.
+    private static let contactWait: Duration = .seconds(2)
+    /// To copy such a table is much quicker than to wait for a node under load.
+    private static let smallBytesMax: UInt64 = 64 << 20
+    /// To check all rows of such a table takes about half a second.
+    private static let checkedBytesMax: UInt64 = 32 << 20
+    /// Writes to a copy are not paced.
+    private static let medium: StorageMedium = StorageMedium(vfs: nil, fileSystem: StorageMedium.operatingSystem().fileSystem)
+
+    /// With `key`, the rows of other keys may stay behind.
+    init(_ shard: SQLSource.Shard, key: Key?, scratch: SQLScratch) throws(StorageError) {
+        let progress = try Self.advising { () throws(StorageError) in
+            if let replica = shard.replica { try replica.table() } else { try StoredTable(path: shard.path) }
+        }
+        tail = try UnwrittenLog(of: shard.replica, after: progress, key: key)
+        name = shard.name
+        replica = shard.replica
+        original = shard.path
+        loggedUpTo = progress.appliedUpTo
+        chosenUpTo = max(progress.appliedUpTo, shard.replica?.chosenUpTo ?? Slot.none)
+        self.progress = progress
+        self.key = key
+        self.scratch = scratch
+    }
+
+    var path: String { copy?.path ?? original }
+
+    /// The prepared transactions across shards that may have been acknowledged before the call.
+    var undecided: [OpenTransaction] { mayChange ? progress.parts.filter { $0.isUndecided && Slot($0.slot) <= tail.end } : [] }
+
+    /// Whether a split or a merge has reached another stage in the file since `progress` was read.
+    var haveKeysMoved: Bool {
+        guard copy == nil, let latest = try? StoredTable(path: original) else { return false }
+        func stages(_ transfers: KeyTransfers) -> [KeyTransfer.Stage] { transfers.all.filter { !$0.isFirstRange }.map(\.stage) }
+        return stages(latest.transfers) != stages(progress.transfers)
+    }
+
+    private var goal: Slot { tail.writes.last?.slot ?? Slot.none }
+    private var isDecided: Bool { loggedUpTo >= goal && undecided.isEmpty }
+    private var isCurrent: Bool { isDecided && !hasUnfinishedCommand }
+
+    private var hasUnfinishedCommand: Bool {
+        guard mayChange, let slot = progress.firstDeferred else { return false }
+        return slot <= decidedAt ?? slot || progress.hasFlushedRows
+    }
+
+    /// Whether the fate of a write has been unknown for `longestWait` already.
+    private var hasOverdueWrite: Bool {
+        guard let write = tail.writes.first(where: { $0.slot > chosenUpTo }) else { return false }
+        return Duration.seconds(Date().timeIntervalSince1970) - Duration.milliseconds(write.stamp.rawValue) >= Self.longestWait
+    }
+
+    private var mayChange: Bool {
+        guard let key else { return true }
+        return (0..<Int64(Database.count)).compactMap { Database($0) }.contains { progress.mayChange($0.stored(key)) }
+    }
+
+    // MARK: Catching up
+
+    /// For a node that runs. Only chosen entries count, and the node soon records which those are.
+    func follow(since start: ContinuousClock.Instant, avoidsCopy: Bool) throws {
+        self.avoidsCopy = avoidsCopy
+        let firstChosen: Slot = chosenUpTo
+        guard !isCurrent, let directory = replica?.directory else { return }
+        _ = try Deadline(nil).wait {
+            let waited: Duration = ContinuousClock.now - start
+            // A snapshot may have replaced the table's file.
+            let latest: StoredReplica = try StoredReplica(directory: directory)
+            replica = latest
+            original = latest.tablePath
+            if copy == nil { try readProgress() }
+            chosenUpTo = max(loggedUpTo, latest.chosenUpTo)
+            let isCutOff: Bool = waited >= Self.contactWait && chosenUpTo == firstChosen && hasOverdueWrite
+            let isLate: Bool = isCutOff || waited >= Self.longestWait
+            let isQuicker: Bool = try !avoidsCopy && waited >= Self.quietWait && chosenUpTo >= goal && byteCount() <= Self.smallBytesMax
+            if !isCurrent, copy != nil || loggedUpTo < goal && (isQuicker || isLate) { try replay(through: chosenUpTo) }
+            chosenUpTo = max(chosenUpTo, loggedUpTo)
+            return isCurrent || isLate
+        }
+    }
+
+    /// For a node that has stopped. Like a restore, this includes the entries whose fate the ledger does not know, since they may have been
+    /// acknowledged.
+    func recover() throws {
+        // The shell knows nothing of the rows' checksums.
+        if try byteCount() <= Self.checkedBytesMax { try Self.advising { () throws(StorageError) in try progress.checkRows() } }
+        if !isCurrent { try replay(through: tail.end) }
+    }
+
+    private static func advising<Result>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
+        do { return try body() } catch {
+            guard error.kind == .damaged else { throw error }
+            throw StorageError(.damaged, "\(error); ask another node or backup. decree verify says what mends this one")
+        }
+    }
+
+    /// Carries out the long commands and these commits, and gives the table the views of this release.
+    func finish(committing decided: [TransactionID: [PreparedSlot]]) throws {
+        guard hasUnfinishedCommand || !decided.isEmpty || !progress.hasCurrentSchema else { return }
+        try changeCopy { table in
+            loggedUpTo = try table.position().slot
+            try table.finish(committing: decided)
+            commits = decided
+            progress = try StoredTable(path: table.path)
+        }
+        if let obstacle, !progress.hasCurrentSchema { throw obstacle }
+    }
+
+    private func replay(through end: Slot) throws {
+        guard let replica, loggedUpTo < end else { return }
+        try changeCopy { table in
+            let log: BackupLog = BackupLog(path: table.path + "-log", after: try table.position().slot, medium: Self.medium)
+            try replica.log.forEachPage(after: log.start) { (entries) throws(StorageError) in
+                let next: Slot = log.last.next
+                try log.append(entries.enumerated().prefix { $1.slot == next.advanced(by: $0) && $1.slot <= end }.map(\.element))
+            }
+            try table.rollForward(log, through: log.last)
+            try readProgress()
+        }
+    }
+
+    /// Makes the copy if there is none. If it can't be written, the original counts again.
+    private func changeCopy(_ body: (BackupTable) throws -> Void) throws {
+        guard obstacle == nil else { return }
+        do {
+            let table: BackupTable = try copy ?? BackupTable(path: scratch.path(forBytes: byteCount()), medium: Self.medium)
+            if exchange(&copy, with: table) == nil { try table.copy(from: original) }
+            try body(table)
+        } catch let error as StorageError where error.kind == .full || error.kind == .inputOutput {
+            obstacle = error
+            if let table = exchange(&copy, with: nil) { for suffix in ["", "-wal", "-log"] { unlink(table.path + suffix) } }
+            try readProgress()
+        }
+    }
+
+    private func readProgress() throws(StorageError) {
+        progress = try StoredTable(path: path)
+        loggedUpTo = progress.appliedUpTo
+        if decidedAt == nil, isDecided { decidedAt = loggedUpTo }
+    }
+
+    private func byteCount() throws -> UInt64 {
+        try [original, original + "-wal"].compactMap { try Self.medium.fileSystem.byteCount(of: $0) }.reduce(0, +)
+    }
+
+    // MARK: Warnings
+
+    /// A line for each way in which the table may differ from what the node had applied.
+    func warnings() throws -> [String] {
+        var lines: [String] = []
+        let missing: [(slot: Slot, stamp: Stamp)] = tail.writes.filter { $0.slot > loggedUpTo }
+        if let first = missing.first {
+            let time: String = Date(timeIntervalSince1970: Double(first.stamp.rawValue) / 1000).ISO8601Format()
+            let cause: String = obstacle?.description ?? "this node does not know what slot \(loggedUpTo.next) has chosen; ask another node"
+            lines.append("\(name) is \(Self.writes(missing.count)) behind its log, from \(time) on: \(cause)")
+        } else if let obstacle, hasUnfinishedCommand {
+            lines.append("\(name) shows only a part of a long command: \(obstacle)")
+        }
+        let uncertain: Int = tail.writes.count { $0.slot > chosenUpTo && $0.slot <= loggedUpTo }
+        if uncertain > 0, try replica?.meetsEveryQuorum(with: []) == false {
+            lines.append("\(name) shows \(Self.writes(uncertain)) after slot \(chosenUpTo) that the cluster may not have chosen")
+        }
+        if let slot = undecided.map(\.slot).min() {
+            lines.append("\(name) has not decided the transaction across shards of slot \(slot), and shows none of it")
+        }
+        if avoidsCopy, copy != nil { lines.append("\(name) is read from a copy, which gets no later writes") }
+        return lines
+    }
+
+    private static func writes(_ count: Int) -> String { count == 1 ? "1 write" : "\(count) writes" }
+}

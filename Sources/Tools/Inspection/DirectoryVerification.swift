@@ -1,0 +1,89 @@
+import DecreeBackup
+package import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreeSharding
+import DecreeStorage
+import Foundation
+
+/// `decree verify`: checks the files of a stopped node, or of one of its replicas.
+package struct DirectoryVerification {
+    /// One line for each item that was checked.
+    package let lines: [String]
+    package let replicaCount: Int
+    package let damagedCount: Int
+    package let repairableCount: Int
+    package let uncheckedCount: Int
+
+    /// `directory` belongs to a node, or to one replica in it. Takes the node's lock, so that nothing changes during the check.
+    package init(of directory: String) throws(ExitFailure) {
+        let path = directory.count > 1 && directory.hasSuffix("/") ? String(directory.dropLast()) : directory
+        let isReplica = ReplicaPaths.isReplica(path)
+        let parent = URL(fileURLWithPath: path).deletingLastPathComponent()
+        let isMap = parent.lastPathComponent == ClusterDescription.mapName
+        let nodeDirectory = isReplica ? (isMap ? parent.deletingLastPathComponent() : parent).path : path
+        let map = ["\(path)/\(ReplicaPaths.mapFolder)"].filter(ReplicaPaths.isReplica)
+        guard !RestoreMark.stands(in: nodeDirectory) else { throw .inputOutput(RestoreMark.problem(nodeDirectory)) }
+        let replicas = isReplica ? [path] : try ReplicaPaths.all(in: path)
+        let lock: NodeLock
+        do throws(StorageError) { lock = try NodeLock(reading: nodeDirectory) } catch { throw ExitFailure(error) }
+        let findings = withExtendedLifetime(lock) {
+            (replicas + map).flatMap(Self.findings(ofReplica:)) + (isReplica ? [] : Self.findings(ofNode: path, replicas + map))
+        }
+        lines = findings.map(Self.text)
+        replicaCount = replicas.count
+        damagedCount = findings.count { $0.severity == .damaged }
+        repairableCount = findings.count { $0.severity == .repairable }
+        uncheckedCount = findings.count { $0.severity == .unchecked }
+    }
+
+    package var summary: String {
+        let replicas = replicaCount == 1 ? "1 replica" : "\(replicaCount) replicas"
+        let unchecked: String? = uncheckedCount > 0 ? "\(uncheckedCount) that could not be checked" : nil
+        guard damagedCount + repairableCount > 0 else { return "\(replicas): \(unchecked ?? "sound")" }
+        return "\(replicas): \(damagedCount) damaged, \(repairableCount) that the node puts right by itself"
+            + (unchecked.map { ", \($0)" } ?? "")
+    }
+
+    private static func text(_ finding: Finding) -> String {
+        switch finding.severity {
+        case .sound: "ok          \(finding)"
+        case .repairable: "repairable  \(finding)"
+        case .unchecked: "UNCHECKED   \(finding)"
+        case .damaged: "DAMAGED     \(finding)"
+        }
+    }
+
+    private static func findings(ofReplica replica: String) -> [Finding] {
+        LedgerVerification.findings(inReplica: replica) + TableVerification.findings(inReplica: replica)
+            + SnapshotVerification.findings(inReplica: replica)
+    }
+
+    private static func unreadableMap(in directory: String) -> [Finding] {
+        let path: String = "\(directory)/\(ReplicaPaths.mapFolder)"
+        guard access(path, R_OK | X_OK) != 0, errno == EACCES else { return [] }
+        return [Finding(.unchecked, path, "only the node's user may read it: run this as that user")]
+    }
+
+    /// Checks the files beside the replicas, and that no replica is gone.
+    private static func findings(ofNode directory: String, _ replicas: [String]) -> [Finding] {
+        let folder = "\(directory)/\(ClusterDescription.mapName)"
+        var findings = unreadableMap(in: directory)
+        func check(_ path: String, _ body: () throws -> Void) {
+            guard FileManager.default.fileExists(atPath: path) else { return }
+            do {
+                try body()
+                findings.append(Finding(.sound, path, "sound"))
+            } catch {
+                findings.append(Finding(access(path, R_OK) == 0 ? .damaged : .unchecked, path, "\(error)"))
+            }
+        }
+        var cluster: ClusterDescription?
+        check(MapCopy.path(directory)) { cluster = try MapCopy.read(directory)?.map.rows.cluster(source: "the map") }
+        check("\(folder)/\(SavedUsers.name)") { _ = try SavedUsers(in: folder) }
+        let held = HeldReplicas(in: directory)
+        for name in held.lost(by: replicas.lazy.compactMap { try? StoredReplica(directory: $0).owner.nodeName }.first) {
+            findings.append(Finding(.damaged, "\(directory)/\(name)", held.problem(name, in: cluster)))
+        }
+        return findings
+    }
+}

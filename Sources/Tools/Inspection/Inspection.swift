@@ -1,0 +1,91 @@
+import DecreeClient
+package import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+
+/// Describes the contents of a replica's files as text. This is safe while the node runs.
+package enum Inspection {
+    private static let entriesMax = 10
+
+    /// `directory` belongs to a replica, or to a node with several of them. Returns a text for each replica, or the reason why it can't be
+    /// read.
+    package static func texts(of directory: String) throws(ExitFailure) -> [Result<String, ExitFailure>] {
+        let paths = ReplicaPaths.isReplica(directory) ? [directory] : try ReplicaPaths.all(in: directory)
+        return paths.map { path in
+            do throws(StorageError) {
+                return .success(try text(of: StoredReplica(directory: path)))
+            } catch {
+                return .failure(ExitFailure(error))
+            }
+        }
+    }
+
+    private static func text(of replica: StoredReplica) throws(StorageError) -> String {
+        let owner = replica.owner
+        var lines = TextTable()
+        func row(_ name: String, _ value: String) { lines.append([["  " + name], [value]]) }
+        row("owner", "cluster \(owner.cluster), node \(owner.nodeName), shard \(owner.shardName)")
+        row("incarnation", "\(replica.identity.incarnation), started \(replica.identity.boot.count) times")
+        if replica.identity.incarnation.isWitness { row("role", "witness: keeps the log, and has no keys") }
+        row("stage", text(replica.stage))
+        row("promise", replica.promise == .zero ? "none" : "ballot \(replica.promise)")
+        row("chosen up to", "\(replica.chosenUpTo)")
+        let log = replica.lastSlot == replica.compactedUpTo ? "empty" : "slots \(replica.compactedUpTo.next) to \(replica.lastSlot)"
+        row("log", log + (replica.compactedUpTo == .none ? "" : ", given up to \(replica.compactedUpTo)"))
+        let newest = replica.configurations.max { $0.configuration.number < $1.configuration.number }
+        let members = newest?.configuration.members ?? replica.firstMembers
+        let names = members.map { "\($0.node)\($0.isWitness ? " (witness)" : "")" + ($0.isVoter ? "" : " (learner)") }.joined(
+            separator: ", ")
+        row("members", names.isEmpty ? "not known yet" : "configuration \(newest?.configuration.number ?? 0): \(names)")
+        if let table = try StoredTable.ifPresent(replica.tablePath) {
+            row("table", table.path)
+            row("applied up to", "\(table.appliedUpTo)")
+            row("keys", "\(table.keyCount)")
+            row("sessions", "\(try table.sessions().count)")
+        } else {
+            row("table", replica.chosenUpTo == .none ? "nothing has been applied" : "missing, or nothing has been written into it yet")
+        }
+        return "\(replica.directory)\n" + lines.text() + (try lastEntries(of: replica))
+    }
+
+    private static func lastEntries(of replica: StoredReplica) throws(StorageError) -> String {
+        var rows: [Slot: [[String]]] = [:]
+        let damage = try replica.log.scan(after: Slot(replica.lastSlot.rawValue - min(replica.lastSlot.rawValue, UInt64(entriesMax)))) {
+            page in
+            for row in page { rows[row.slot] = cells(row.entry) }
+        }
+        for slots in damage.chosen + damage.open { rows[slots.lowerBound] = [["DAMAGED: is missing, or does not match its checksum"]] }
+        var entries = TextTable()
+        for (slot, cells) in rows.sorted(by: { $0.key < $1.key }).suffix(entriesMax) { entries.append([["    \(slot)"]] + cells) }
+        return rows.isEmpty ? "" : "  the last entries of the log\n" + entries.text()
+    }
+
+    /// The stage as the `replica` view names it, with the usual term in brackets.
+    private static func text(_ stage: Stage) -> String {
+        switch stage {
+        case .bootstrapping: "gathering (bootstrapping)"
+        case .ready: "ready"
+        case .bootstrapped: "born (bootstrapped)"
+        case .notMember: "stranger (not a member): does not vote"
+        }
+    }
+
+    private static func cells(_ entry: Entry) -> [[String]] {
+        let content =
+            switch entry.content {
+            case .noOperation: "no operation"
+            case .command(let bytes): text(ofCommand: bytes)
+            case .configuration(let configuration): "configuration \(configuration.number)"
+            case .settings(let settings): "feature level \(settings.level)"
+            }
+        return [["ballot \(entry.ballot)"], [content]]
+    }
+
+    private static func text(ofCommand bytes: [UInt8]) -> String {
+        guard let command = try? SessionCommand(bytes: bytes) else { return "command of \(bytes.count) bytes" }
+        return MutationText.of(command.mutation)
+    }
+}

@@ -1,0 +1,67 @@
+import DecreeCommands
+import DecreeShardState
+import DecreeSharding
+
+/// Describes a mutation by the command that a client would send.
+enum MutationText {
+    private static var keys: Quoting { Quoting(KeyText.quoted) }
+
+    static func of(_ mutation: Mutation) -> String {
+        switch mutation {
+        case .write(let write): write.operation.text(keys)
+        case .removeExpired(let keys, _): keys.isEmpty ? "say what time it is" : "remove expired \(Self.keys(keys))"
+        case .transaction(let transaction): (transaction.reply == nil ? "EXEC " : "EVAL ") + text(transaction)
+        case .watchAbsent(let all): "WATCH \(keys(all))"
+        case .procedure(let procedure): "\(procedure.requests.count) requests of a procedure"
+        case .changeLibraries(.delete(let name)): "FUNCTION DELETE \(KeyText.quoted(name))"
+        case .changeLibraries(.load(let libraries, _)):
+            libraries.isEmpty ? "FUNCTION FLUSH" : "FUNCTION LOAD \(keys(libraries.map(\.name)))"
+        case .transfer(let command): text(command)
+        case .twoPhase(let step): text(step)
+        case .openSession(let timeToLive): "open a session, for \(timeToLive) ms"
+        case .keepSession: "keep the session"
+        case .resetClock: "DECREE RESETCLOCK"
+        case .cancel(let ids): "refuse \(ids.count) overdue commands"
+        case .step: "go on with long commands"
+        case .compareTables(let slot, let hash): "a quorum's tables had hash \(String(hash, radix: 16)) at slot \(slot)"
+        case .compareRows(let slot, let hash): "right tables had rows with hash \(String(hash, radix: 16)) at slot \(slot)"
+        }
+    }
+
+    private static func text(_ command: TransferCommand) -> String {
+        switch command {
+        case .begin(let receiver, let keys): "move the keys from \(KeyText.quoted(keys.lower)) on to shard number \(receiver)"
+        case .takeBack(let receiver, _): "take keys back from shard number \(receiver)"
+        case .handOver(let receiver, _): "hand keys over to shard number \(receiver)"
+        case .remove(let receiver, _): "delete keys that shard number \(receiver) has now"
+        case .prepare(_, let keys): "get the keys from \(KeyText.quoted(keys.lower)) on from another shard"
+        case .claim(let keys, let isAwaited):
+            "\(isAwaited ? "wait for" : "serve") the keys from \(KeyText.quoted(keys.lower)) \(keys.upper.map { "to \(KeyText.quoted($0))" } ?? "on")"
+        case .libraries: "copy function libraries from another shard"
+        case .absentKeys: "copy the versions of watched keys from another shard"
+        case .put(_, let rows, _): "copy \(rows.count) rows of keys from another shard"
+        case .open: "serve keys that have come from another shard"
+        case .callOff: "call off a split"
+        case .clear: "delete the rows of an earlier copy"
+        case .merge(_, let step): "merge: " + text(step)
+        }
+    }
+
+    private static func text(_ step: TwoPhaseCommand) -> String {
+        switch step {
+        case .lock(let id, let locks, _): "lock \(keys(locks.locks.map { $0.key ?? Array("all keys".utf8) })) for transaction \(id)"
+        case .prepare(let prepare): "prepare transaction \(prepare.id): \(text(prepare.transaction))"
+        case .ask(let id): "has transaction \(id) been prepared?"
+        case .commit(let id, _): "commit transaction \(id)"
+        case .abort(let id): "abort transaction \(id)"
+        case .stall(let id): "the decision on transaction \(id) is overdue"
+        case .forget(let ids): "forget \(ids.count) committed transactions"
+        }
+    }
+
+    private static func text(_ transaction: Transaction) -> String {
+        let writes = transaction.writes.map { $0.text(keys) }
+        let shown = writes.prefix(4).joined(separator: "; ")
+        return writes.count > 4 ? "\(shown) … (\(writes.count) writes)" : shown
+    }
+}

@@ -1,0 +1,77 @@
+import DecreeBackup
+import DecreeClusterFile
+import DecreeProcesses
+import Foundation
+import Synchronization
+
+/// The `sqlite3` process of `decree sql`. A signal must leave neither it nor the copies of tables behind: a long query holds up its node.
+final class SQLProcess: Sendable {
+    private let identifier: Mutex<pid_t?> = Mutex(nil)
+
+    /// Until `sqlite3` runs, a signal deletes `scratch` and ends this process. From then on it only ends `sqlite3`.
+    func watchSignals(deleting scratch: String) -> WatchedSignals {
+        WatchedSignals([SIGINT, SIGTERM, SIGHUP].filter { !Self.isIgnored($0) }) { [self] number in
+            identifier.withLock { (running) -> Void in
+                guard let process = running else {
+                    ScratchDirectory.delete(scratch)
+                    _exit(128 + number)
+                }
+                // The terminal sends Ctrl-C to the shell too, which ends only its query.
+                if number != SIGINT { kill(process, number) }
+            }
+        }
+    }
+
+    /// Runs the shell with the user's `arguments`, unless `script` fails. Returns the exit code.
+    ///
+    /// The script goes through a pipe, which needs no room on a disk. It can't go into `-cmd`: with `.bail on`, SQLite 3.52 and 3.53 exit
+    /// with 0 after the first statement there.
+    func run(on database: String, after script: String, _ arguments: [String]) throws(ExitFailure) -> Int32 {
+        var ends: [Int32] = [-1, -1]
+        guard pipe(&ends) == 0, fcntl(ends[1], F_SETFD, FD_CLOEXEC) == 0 else { throw OutputFile.failure("make", "a pipe for sqlite3") }
+        // After an error the shell would go on, and answer from the shards that it has got so far.
+        let ending: [String] = arguments.contains { ["-bail", "--bail"].contains($0) } ? [] : [".bail off"]
+        let commands: [String] = [".bail on", ".read /proc/self/fd/\(ends[0])"] + ending
+        let process: pid_t
+        do {
+            defer { close(ends[0]) }
+            process = try spawn([database] + commands.flatMap { ["-cmd", $0] } + arguments)
+        } catch {
+            close(ends[1])
+            throw error
+        }
+        // The write fails only if the shell has ended, and the shell then says why.
+        let former: sig_t? = signal(SIGPIPE, SIG_IGN)
+        try? OutputFile.write(Array(script.utf8), to: ends[1], named: "the pipe")
+        signal(SIGPIPE, former)
+        close(ends[1])
+        var status: Int32 = 0
+        while waitpid(process, &status, 0) < 0, errno == EINTR {}
+        identifier.withLock { $0 = nil }
+        return status & 0x7F == 0 ? status >> 8 & 0xFF : 128 + status & 0x7F
+    }
+
+    private func spawn(_ words: [String]) throws(ExitFailure) -> pid_t {
+        let arguments: [UnsafeMutablePointer<CChar>?] = (["sqlite3"] + words).map { strdup($0) } + [nil]
+        defer { for argument in arguments { free(argument) } }
+        let variables: [UnsafeMutablePointer<CChar>?] = ProcessInfo.processInfo.environment.map { strdup("\($0)=\($1)") } + [nil]
+        defer { for variable in variables { free(variable) } }
+        var process: pid_t = 0
+        let code: Int32 = identifier.withLock { (running) -> Int32 in
+            let code: Int32 = posix_spawnp(&process, "sqlite3", nil, nil, arguments, variables)
+            if code == 0 { running = process }
+            return code
+        }
+        guard code == 0 else {
+            throw .unavailable("can't run sqlite3: \(String(cString: strerror(code))); install the package of that name")
+        }
+        return process
+    }
+
+    /// `nohup` has to keep its effect.
+    private static func isIgnored(_ number: Int32) -> Bool {
+        let former: sig_t? = signal(number, SIG_IGN)
+        signal(number, former)
+        return unsafeBitCast(former, to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self)
+    }
+}

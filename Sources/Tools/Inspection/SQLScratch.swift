@@ -1,0 +1,24 @@
+import DecreeStorage
+import Foundation
+
+/// The temporary files of `decree sql`. Their directory is made at its first use, so that most queries need none.
+final class SQLScratch {
+    private let parent: String = FileManager.default.temporaryDirectory.path
+    let directory: String
+    private var fileCount: Int = 0
+
+    init() { directory = "\(parent)/decree-sql-\(UUID().uuidString.prefix(8))" }
+
+    /// A path for a new file. A node may have its files on the same disk, so as much again has to stay free.
+    func path(forBytes byteCount: UInt64 = 0) throws(StorageError) -> String {
+        if let free = StorageMedium.operatingSystem().fileSystem.freeBytes(in: parent), free / 2 < byteCount {
+            throw StorageError(.full, "\(parent) needs \(byteCount >> 19 + 1) MiB free: set TMPDIR to a directory with room")
+        }
+        guard fileCount > 0 || mkdir(directory, 0o700) == 0 else {
+            let cause: String = String(cString: strerror(errno))
+            throw StorageError(.inputOutput, "can't write to \(parent): \(cause); set TMPDIR to a writable directory")
+        }
+        fileCount += 1
+        return "\(directory)/\(fileCount)"
+    }
+}

@@ -1,0 +1,105 @@
+import DecreeBackup
+import DecreeClient
+package import DecreeClusterFile
+import DecreePaxos
+import DecreeProcesses
+import DecreeShardState
+import DecreeStorage
+import Foundation
+
+/// `decree sql`: runs the `sqlite3` shell, read-only, with views over all shards of a node or a backup.
+package struct SQLShell {
+    private typealias Part = SQLTables.Part
+
+    /// Reading so much of the logs takes about a second.
+    private static let unaskedLedgerBytesMax: UInt64 = 32 << 20
+
+    private let source: SQLSource
+    private let only: [String]
+    private let isPartial: Bool
+
+    /// With `only`, the other shards are left out. With `isPartial`, a node may lack some.
+    package init(_ path: String, only: [String], isPartial: Bool) throws(ExitFailure) {
+        source = try failing { try SQLSource(path) }
+        self.only = only
+        self.isPartial = isPartial
+    }
+
+    /// Returns the shell's exit code. `arguments` are its options and queries. With `readsLogs`, `writes` is made however long that takes.
+    package func run(_ arguments: [String], readsLogs: Bool) throws(ExitFailure) -> Int32 {
+        let scratch: SQLScratch = SQLScratch()
+        let shell: SQLProcess = SQLProcess()
+        let signals: WatchedSignals = shell.watchSignals(deleting: scratch.directory)
+        defer {
+            ScratchDirectory.delete(scratch.directory)
+            signals.release()
+        }
+        let lookUp: SQLLookUp? = SQLLookUp(arguments: arguments).flatMap { (SQLViews.keyViews + ["writes"]).contains($0.view) ? $0 : nil }
+        let named: Set<String>? = lookUp.map { [$0.view] } ?? Self.names(in: arguments)
+        let tables: SQLTables = SQLTables(source, scratch: scratch, staysOpen: named == nil)
+        let parts: [Part] = try failing { try self.parts(for: lookUp, tables) }
+        for part in parts { try failing { try part.table.warnings().forEach(printWarning) } }
+        let (file, statements): (String?, [String]) = try failing {
+            try prepare(named, of: parts, key: lookUp?.key, readsLogs: readsLogs, scratch)
+        }
+        let script: String = ".timeout 5000\n" + (statements + ["PRAGMA query_only = ON"]).map { $0 + ";\n" }.joined()
+        let code: Int32 = try shell.run(on: file ?? ":memory:", after: script, arguments)
+        for part in parts where source.isRunning && part.table.haveKeysMoved {
+            printWarning("\(part.table.name) has moved keys meanwhile, so an answer may lack them or have them twice: ask again")
+        }
+        return code
+    }
+
+    /// Returns the shell's own database, if it needs a file, and the statements that make the views.
+    private func prepare(_ named: Set<String>?, of parts: [Part], key: [UInt8]?, readsLogs: Bool, _ scratch: SQLScratch) throws -> (
+        file: String?, statements: [String]
+    ) {
+        var file: String?
+        var hint: [String] = []
+        if readsLogs || named?.contains("writes") == true {
+            file = try writesFile(of: parts, key: key, scratch)
+        } else if named == nil {
+            do {
+                if try ledgerBytes(of: parts) <= Self.unaskedLedgerBytesMax { file = try writesFile(of: parts, key: nil, scratch) }
+                if file == nil { hint = [SQLViews.refusal(of: "writes", "the logs are long: run decree sql --writes")] }
+            } catch let error as StorageError where error.kind == .full || error.kind == .inputOutput {
+                hint = [SQLViews.refusal(of: "writes", error.description)]
+            }
+        }
+        let views = SQLViews(parts: parts)
+        if file == nil, views.needsCopies { file = try scratch.path() }
+        return (file, views.statements(for: named) + hint)
+    }
+
+    /// Only what a query names has to be made. Nil for queries from standard input or from a file, which may name anything.
+    private static func names(in arguments: [String]) -> Set<String>? {
+        guard arguments.contains(where: { $0.lowercased().contains("select ") }), !arguments.contains(where: { $0.hasPrefix(".") }) else {
+            return nil
+        }
+        return Set(arguments.flatMap { $0.lowercased().split { !$0.isLetter && $0 != "_" } }.map(String.init))
+    }
+
+    private func parts(for lookUp: SQLLookUp?, _ tables: SQLTables) throws -> [Part] {
+        // The logs of a key's former shards have writes of it, too.
+        guard let lookUp, lookUp.view != "writes" else { return try tables.all(only: only, isPartial: isPartial, key: lookUp?.key) }
+        if only.isEmpty, let holder = try tables.holder(of: lookUp.key) { return holder }
+        let all: [Part] = try tables.all(only: only, isPartial: isPartial, key: lookUp.key)
+        let holders: [Part] = all.filter { part in
+            (part.ranges ?? part.table.progress.transfers.servedRanges).contains { $0.contains(lookUp.key) }
+        }
+        // A view needs a table, also to find nothing.
+        return holders.isEmpty ? Array(all.prefix(1)) : holders
+    }
+
+    private func ledgerBytes(of parts: [Part]) throws -> UInt64 {
+        let files: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+        return try parts.compactMap(\.table.replica).compactMap { try files.byteCount(of: $0.ledgerPath) }.reduce(0, +)
+    }
+
+    private func writesFile(of parts: [Part], key: [UInt8]?, _ scratch: SQLScratch) throws -> String {
+        let path: String = try scratch.path()
+        let file: WritesFile = try WritesFile(path: path)
+        for part in parts { try LoggedWrites.add(of: part.table, key: key, to: file) }
+        return path
+    }
+}

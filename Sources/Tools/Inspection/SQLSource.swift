@@ -1,0 +1,114 @@
+import DecreeBackup
+import DecreeClient
+import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeSharding
+import DecreeStorage
+import Foundation
+
+/// The tables at the path that `decree sql` has got.
+struct SQLSource {
+    struct Shard {
+        let name: String
+        let path: String
+        /// Nil in a backup.
+        let replica: StoredReplica?
+    }
+
+    let path: String
+    private var backupShards: [Shard] = []
+    /// The directories of a node's replicas. A ledger is opened only if a query needs its shard.
+    private var directories: [String] = []
+    private(set) var isRunning: Bool = false
+    /// Set for a node's directory that says which shards there are.
+    private(set) var cluster: ClusterDescription?
+
+    init(_ path: String) throws {
+        self.path = path
+        var isDirectory: ObjCBool = false
+        guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) else {
+            throw ExitFailure.configuration("\(path) is not there: name the directory of a node, or a backup")
+        }
+        if !isDirectory.boolValue {
+            do { try TarReader.refuseArchive(at: path) } catch {
+                throw ExitFailure.usage("\(path) is an archive: unpack it, and name that directory")
+            }
+            backupShards = [Shard(name: try StoredTable(path: path).owner.shardName, path: path, replica: nil)]
+            BackupManifest.whole(ofFile: path).map(printWarning)
+        } else if FileManager.default.fileExists(atPath: "\(path)/\(BackupManifest.name)") {
+            try readBackup(path)
+        } else if try FollowManifest.all(in: path).isEmpty {
+            try readNode(path)
+        } else {
+            throw ExitFailure.configuration(
+                "\(path) has many instants: first make a backup of one, with decree restore --until TIME --out DIR")
+        }
+    }
+
+    private mutating func readBackup(_ path: String) throws {
+        let manifest: BackupManifest = try BackupManifest.read(path)
+        manifest.warning.map(printWarning)
+        for shard in manifest.shards {
+            // A file that can't be read fails only the queries that need it.
+            guard let table = try? StoredTable(path: "\(path)/\(shard.file)"), table.appliedUpTo != Slot(shard.slot) else { continue }
+            throw ExitFailure.inputOutput("\(table.path) is not the file that was backed up: take another copy or backup")
+        }
+        backupShards = manifest.shards.map { Shard(name: $0.name, path: "\(path)/\($0.file)", replica: nil) }
+    }
+
+    private mutating func readNode(_ path: String) throws {
+        let isReplica: Bool = ReplicaPaths.isReplica(path)
+        guard !RestoreMark.stands(in: path) else { throw ExitFailure.configuration(RestoreMark.problem(path)) }
+        do throws(StorageError) { try NodeLock(reading: isReplica ? "\(path)/.." : path).release() } catch {
+            isRunning = error.kind == .inUse
+        }
+        directories = try isReplica ? [path] : ReplicaPaths.all(in: path)
+        if !isReplica {
+            cluster =
+                try MapCopy.read(path)?.map.rows.cluster(source: "the map")
+                ?? (try? ParsedFile(path: "\(path)/\(SavedClusterFile.name)"))?.cluster
+        }
+    }
+
+    /// Witnesses are without keys, and so are replicas that have got nothing yet.
+    func shards() throws -> (withKeys: [Shard], withoutKeys: [String]) {
+        let removed: [String] = cluster?.removedShards.map(\.name) ?? []
+        let replicas: [StoredReplica] = try directories.map { try replica(in: $0) }.filter {
+            !removed.contains($0.owner.shardName)
+        }
+        return (backupShards + replicas.compactMap(Self.shard), replicas.filter { !$0.hasKeys }.map(\.owner.shardName))
+    }
+
+    /// The shard to which the node's map gives this key, if it is here.
+    func owner(of key: [UInt8]) throws -> Shard? {
+        guard let name = cluster?.owners.first(where: { KeyBounds($0.keys).contains(key) })?.name,
+            let directory = directories.first(where: { $0.hasSuffix("/\(name)") })
+        else { return nil }
+        return Self.shard(of: try replica(in: directory))
+    }
+
+    private func replica(in directory: String) throws(StorageError) -> StoredReplica {
+        try isRunning ? StoredReplica(directory: directory) : StoredReplica(stopped: directory)
+    }
+
+    private static func shard(of replica: StoredReplica) -> Shard? {
+        replica.hasKeys ? Shard(name: replica.owner.shardName, path: replica.tablePath, replica: replica) : nil
+    }
+
+    /// The cluster's shards of which these tables lack keys. The source of a split that has not finished still has those of the new shard.
+    /// Nil if no map says which shards there are.
+    func lacking(_ transfers: [String: KeyTransfers]) -> [String]? {
+        guard let cluster else { return nil }
+        let held: [KeyBounds] = KeyHolders(transfers).ranges.flatMap { (name, ranges) -> [KeyBounds] in
+            guard transfers[name]?.incoming == nil else { return ranges }
+            // A table that does not know its range yet claims all keys.
+            return cluster.shards.filter { $0.name == name && $0.source == nil }.map { KeyBounds(cluster.history.firstRange(of: $0)) }
+        }
+        return cluster.owners.filter { shard in
+            !held.reduce([KeyBounds(shard.keys)]) { rest, range in rest.flatMap { $0.subtracting(range) } }.isEmpty
+        }.map(\.name)
+    }
+}

@@ -1,0 +1,87 @@
+import DecreeBackup
+import DecreeClusterFile
+import DecreePaxos
+import DecreeShardState
+import DecreeSharding
+import DecreeStorage
+
+/// Chooses the tables that a query of `decree sql` needs, and brings them up to date.
+struct SQLTables {
+    /// A table, and the keys for which it counts. Nil stands for all that it has.
+    typealias Part = (table: CurrentTable, ranges: [KeyBounds]?)
+
+    private let source: SQLSource
+    private let scratch: SQLScratch
+    /// The shell may get queries for a long time, and a copy would not show later writes.
+    private let staysOpen: Bool
+    private let start: ContinuousClock.Instant = .now
+
+    init(_ source: SQLSource, scratch: SQLScratch, staysOpen: Bool) {
+        self.source = source
+        self.scratch = scratch
+        self.staysOpen = staysOpen
+    }
+
+    /// The one table that has `key`, found without opening the others. Nil if the map and the table leave any doubt.
+    func holder(of key: [UInt8]) throws -> [Part]? {
+        guard let shard = try source.owner(of: key), let table = try current([shard], key: key).first else { return nil }
+        let transfers: KeyTransfers = table.progress.transfers
+        guard !Self.isMoving(transfers), transfers.servedRanges.contains(where: { $0.contains(key) }),
+            source.lacking([table.name: transfers])?.contains(table.name) != true
+        else { return nil }
+        return [(table, nil)]
+    }
+
+    /// With `only`, the other shards are left out. With `isPartial`, a node may lack some. With `key`, only that one has to be current.
+    func all(only: [String], isPartial: Bool, key: [UInt8]?) throws -> [Part] {
+        let (shards, withoutKeys): ([SQLSource.Shard], [String]) = try source.shards()
+        if let unknown = only.first(where: { name in !shards.contains { $0.name == name } }) {
+            throw ExitFailure.usage("\(source.path) has no table of '\(unknown)': it has \(NameList.text(shards.map(\.name)))")
+        }
+        guard !shards.isEmpty else {
+            throw ExitFailure.configuration("\(source.path) has no table with keys: it is a witness, or has not joined its groups yet")
+        }
+        let tables: [CurrentTable] = try current(shards.filter { only.isEmpty || only.contains($0.name) }, key: key)
+        let transfers: [String: KeyTransfers] = Dictionary(tables.map { ($0.name, $0.progress.transfers) }) { $1 }
+        if only.isEmpty, !isPartial, case let lacking = source.lacking(transfers) ?? withoutKeys, !lacking.isEmpty {
+            throw ExitFailure.configuration(
+                "this node lacks the keys of \(NameList.text(lacking)): ask a backup, or add --partial or --shard NAME before the directory"
+            )
+        }
+        let holders: KeyHolders = source.cluster.map { KeyHolders(transfers, laggingIn: $0) } ?? KeyHolders(transfers)
+        return tables.map { table in
+            let hasOtherRows: Bool = Self.isMoving(table.progress.transfers) || holders.lagging.contains(table.name)
+            return (table, hasOtherRows ? holders.ranges[table.name] ?? [] : nil)
+        }
+    }
+
+    /// While keys move, two tables have their rows.
+    private static func isMoving(_ transfers: KeyTransfers) -> Bool { transfers.all.contains { !$0.hasArrived && $0.stage != .finished } }
+
+    private func current(_ shards: [SQLSource.Shard], key: [UInt8]?) throws -> [CurrentTable] {
+        let tables: [CurrentTable] = try caughtUp(shards, key: key)
+        // A vote shows only in a table that has applied its whole log.
+        var voters: [CurrentTable] = key == nil ? tables : []
+        let others: Set<String> = Set(tables.flatMap(\.undecided).flatMap(\.participants).map(\.shard)).subtracting(voters.map(\.name))
+        if !others.isEmpty { voters += try caughtUp(source.shards().withKeys.filter { others.contains($0.name) }, key: nil) }
+        let parts: [String: [OpenTransaction]] = Dictionary(voters.map { ($0.name, $0.progress.parts) }) { $1 }
+        for table in tables {
+            let committed: [OpenTransaction] = table.undecided.filter { Self.isCommitted($0, parts) }
+            try table.finish(committing: Dictionary(committed.map { ($0.id, $0.participants) }) { $1 })
+        }
+        return tables
+    }
+
+    private func caughtUp(_ shards: [SQLSource.Shard], key: [UInt8]?) throws -> [CurrentTable] {
+        // All logs are read before the first wait, so that the waits overlap.
+        let tables: [CurrentTable] = try shards.map { try CurrentTable($0, key: key, scratch: scratch) }
+        for table in tables { if source.isRunning { try table.follow(since: start, avoidsCopy: staysOpen) } else { try table.recover() } }
+        return tables
+    }
+
+    /// The client is answered once all participants have prepared, before any log has the commit.
+    private static func isCommitted(_ transaction: OpenTransaction, _ parts: [String: [OpenTransaction]]) -> Bool {
+        let votes: [OpenTransaction?] = transaction.participants.map { parts[$0.shard]?.first { $0.id == transaction.id } }
+        return votes.contains { $0?.state == .committed } || votes.allSatisfy { $0?.isUndecided == true }
+    }
+}

@@ -1,0 +1,99 @@
+import DecreeShardState
+import Foundation
+
+/// The statements that join the shards' tables for `decree sql`.
+///
+/// SQLite looks for an unqualified name in the first attached file that has it. So each name of a table's file needs a view here, which covers
+/// all shards or fails.
+struct SQLViews {
+    let parts: [SQLTables.Part]
+
+    /// The views with the rows of keys.
+    static let keyViews: [String] = mainViews + elementViews
+
+    private static let mainViews: [String] = [
+        "keys", "strings", "key_sizes", "hash_fields", "set_members", "zset_members", "list_elements", "stream_fields",
+    ]
+    /// These views were released without the column `shard`.
+    private static let elementViews: [String] = ["hashes", "sets", "sorted_sets", "lists", "streams"]
+    private static let shardViews: [String] = [
+        "key_range", "moved_keys", "open_transactions", "locks", "libraries", "open_sessions", "deferred_commands", "state", "migrations",
+    ]
+    /// These rows refer to each other by numbers that every shard uses, so a join over all shards would mix up keys.
+    private static let internalNames: [String] = [
+        "key_values", "named_keys", "found_keys", "key_elements", "elements", "element_rows", "long_values", "removed_collections",
+        "absent_keys", "sessions", "deferred", "function_libraries", "key_transfers", "transaction_parts", "transaction_locks",
+        "transaction_floor", "configurations", "replicated_settings", "digits",
+    ]
+    /// The limit of the usual builds of SQLite.
+    private static let attachedMax: Int = 10
+
+    /// Whether the rows have to be copied into the shell's own database.
+    var needsCopies: Bool { parts.count > Self.attachedMax }
+
+    /// `named` has the words of the queries, if these are known.
+    func statements(for named: Set<String>?) -> [String] {
+        guard parts.count > 1 else { return attaching(Self.keyViews) }
+        let views: [String] = Self.keyViews + Self.shardViews
+        let refusals: [String] = Self.internalNames.map { name in
+            let advice: String = needsCopies ? "" : "write SHARD.\(name), or "
+            return Self.refusal(of: name, "each shard has its own \(name): \(advice)run decree sql --shard SHARD")
+        }
+        guard needsCopies else { return attaching(views) + refusals }
+        let copied: [String] = views.filter { named?.contains($0) ?? !Self.elementViews.contains($0) }
+        let omitted: [String] = views.filter { !copied.contains($0) }.map {
+            Self.refusal(of: $0, "with more than \(Self.attachedMax) shards, only a query on the command line can read \($0)")
+        }
+        return copying(copied) + omitted + refusals
+    }
+
+    /// A query of this view gets the reason in its error, as the name of a missing table.
+    static func refusal(of view: String, _ reason: String) -> String { "CREATE TEMP VIEW \(view) AS SELECT * FROM \(quoted(reason))" }
+
+    private func attaching(_ views: [String]) -> [String] {
+        // The names of schemas have no case, and two are taken.
+        var taken: Set<String> = ["main", "temp"]
+        let schemas: [String] = parts.map(\.table.name).enumerated().map { taken.insert($1.lowercased()).inserted ? $1 : "\($1).\($0)" }
+        return zip(parts, schemas).map { attach($0.table, as: $1) }
+            + views.map { view in
+                let selects: [String] = zip(parts, schemas).map { select(view, of: $0, in: $1) }
+                return "CREATE TEMP VIEW \(view) AS \(selects.joined(separator: " UNION ALL "))"
+            }
+    }
+
+    private func copying(_ views: [String]) -> [String] {
+        var script: [String] = ["PRAGMA synchronous = OFF"]
+        for (index, part) in parts.enumerated() where !views.isEmpty {
+            let copies: [String] = views.map {
+                (index == 0 ? "CREATE TABLE main.\($0) AS " : "INSERT INTO main.\($0) ") + select($0, of: part, in: "one")
+            }
+            script += [attach(part.table, as: "one")] + copies + ["DETACH one"]
+        }
+        return script
+    }
+
+    /// A file without a write-ahead log is not in use. Opening it in the usual way would leave one behind.
+    private func attach(_ table: CurrentTable, as schema: String) -> String {
+        let path: String =
+            URL(fileURLWithPath: table.path).path.addingPercentEncoding(withAllowedCharacters: .alphanumerics.union(["/"])) ?? ""
+        return
+            "ATTACH 'file:\(path)?\(FileManager.default.fileExists(atPath: table.path + "-wal") ? "mode=ro" : "immutable=1")' AS \(Self.quoted(schema))"
+    }
+
+    private func select(_ view: String, of part: SQLTables.Part, in schema: String) -> String {
+        // `state` has such a column of its own.
+        let shard: String = view == "state" || Self.elementViews.contains(view) ? "" : ", \(Self.quoted(part.table.name)) AS shard"
+        return "SELECT *\(shard) FROM \(Self.quoted(schema)).\(view)" + (Self.keyViews.contains(view) ? Self.filter(part.ranges) : "")
+    }
+
+    private static func quoted(_ text: String) -> String { "'\(text.replacing("'", with: "''"))'" }
+
+    private static func filter(_ ranges: [KeyBounds]?) -> String {
+        guard let ranges else { return "" }
+        func blob(_ key: [UInt8]) -> String { "x'\(key.map { String(256 + Int($0), radix: 16).dropFirst() }.joined())'" }
+        let conditions: [String] = ranges.map { range in
+            "CAST(key AS BLOB) >= \(blob(range.lower))" + (range.upper.map { " AND CAST(key AS BLOB) < \(blob($0))" } ?? "")
+        }
+        return " WHERE " + (conditions.isEmpty ? "0" : conditions.joined(separator: " OR "))
+    }
+}

@@ -1,0 +1,50 @@
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+
+/// The entries behind a table's file that may change what a query shows. A replica applies only what its log has, so these include all
+/// such writes that it has applied.
+struct UnwrittenLog {
+    /// Ascending.
+    private(set) var writes: [(slot: Slot, stamp: Stamp)] = []
+    /// The last slot of the log or of the table.
+    private(set) var end: Slot
+
+    /// A backup has no `replica`. With `key`, only the writes of that key count, in any database.
+    init(of replica: StoredReplica?, after table: StoredTable, key: Key?) throws(StorageError) {
+        end = table.appliedUpTo
+        let tableMayExpire: Bool = table.mayExpireKeys || !table.parts.isEmpty || table.firstDeferred != nil
+        try replica?.log.forEachPage(after: table.appliedUpTo) { entries in
+            for row in entries {
+                end = max(end, row.slot)
+                // An earlier write may have set a TTL.
+                let mayExpire: Bool = tableMayExpire || !writes.isEmpty
+                guard case .command(let bytes) = row.entry.content, Self.mayChange(key, bytes, mayExpire: mayExpire) else { continue }
+                writes.append((row.slot, row.entry.stamp))
+            }
+        }
+    }
+
+    private static func mayChange(_ key: Key?, _ bytes: Bytes, mayExpire: Bool) -> Bool {
+        guard !SessionCommand.isTransfer(bytes), let command = try? SessionCommand(bytes: bytes) else { return true }
+        switch command.mutation {
+        case .write(let write): return write.operation.mayChange(key)
+        case .transaction(let transaction): return transaction.writes.contains { $0.mayChange(key) }
+        case .twoPhase(.prepare(let prepare)): return key == nil || prepare.transaction.writes.contains { $0.mayChange(key) }
+        // Without keys the entry only logs the time. A new leader does that before it knows whether any key has a TTL.
+        case .removeExpired(let keys, _) where keys.isEmpty: return mayExpire
+        case .removeExpired(let keys, _): return key == nil || keys.contains { Database.name(of: $0) == key }
+        case .transfer, .resetClock: return true
+        // The table itself says whether a key waits for a step or a decision.
+        case .twoPhase, .step, .cancel, .changeLibraries: return key == nil
+        case .procedure, .watchAbsent, .openSession, .keepSession, .compareTables, .compareRows: return false
+        }
+    }
+}
+
+extension WriteOperation {
+    /// `name` is a key in any database. Nil stands for all keys.
+    func mayChange(_ name: Key?) -> Bool { name == nil || isFlush || keyUses.contains { Database.name(of: $0.key) == name } }
+}

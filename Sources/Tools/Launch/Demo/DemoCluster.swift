@@ -1,0 +1,100 @@
+import DecreeClient
+package import DecreeClusterFile
+import DecreeNode
+import DecreePaxos
+import DecreeProcesses
+import DecreeSharding
+import Foundation
+
+/// Starts three nodes on this machine, and watches them until Ctrl-C.
+package enum DemoCluster {
+    package static let portRange = 1...65_333
+    /// In milliseconds. A lease has to outlast a round trip and the time to the next heartbeat.
+    package static let distanceRange: ClosedRange<Int> = 0...200
+
+    /// `startRelay` has to forward these ports of a host to the same ones of 127.0.0.1, after half the distance, until the process ends.
+    package static func run(
+        directory: String, firstPort: Int, distanceMilliseconds distance: Int, startRelay: (_ host: String, _ ports: [Int]) throws -> Void
+    ) async throws(ExitFailure) {
+        let layout: DemoLayout = try DemoLayout(directory: directory, port: firstPort, isRelayed: distance > 0)
+        if !layout.relayedPorts.isEmpty {
+            do { try startRelay(DemoLayout.relayHost, layout.relayedPorts) } catch {
+                throw .unavailable("can't delay the nodes' messages: \(error)")
+            }
+        }
+        let events = DemoEvents()
+        let servers: LocalCluster<Int> = LocalCluster()
+        let input: Pipe = Pipe()
+        // A node that inherited the writing end would keep its own input open.
+        _ = fcntl(input.fileHandleForWriting.fileDescriptor, F_SETFD, FD_CLOEXEC)
+        let nodes: [DemoNode] = layout.cluster.nodes.map {
+            DemoNode(description: $0, layout: layout, events: events.sink, servers: servers, input: input)
+        }
+        for node in nodes { try node.start() }
+        nodes.waitUntilServing()
+        show(welcome(layout, nodes, distance: distance))
+        events.listen()
+        loop: for await event in events.stream {
+            switch event {
+            case .interrupted: break loop
+            case .ended(let text): show(text)
+            case .typed(let line): show(try nodes.restart(typed: line))
+            }
+        }
+        show("\nStopping…")
+        servers.stop(nodes.map(\.index), seconds: 10)
+    }
+
+    private static func show(_ text: String?) {
+        if let text { StandardOutput.write(lines: text + "\n") }
+    }
+
+    private static func welcome(_ layout: DemoLayout, _ nodes: [DemoNode], distance: Int) -> String {
+        let ports = nodes.map(\.description.client.port)
+        let first = nodes[0]
+        let shard = layout.cluster.shards[0].name
+        // A demo of an earlier release has no such port.
+        let page = first.description.http.map { "\nSee the whole cluster live: http://\($0)/\n" } ?? ""
+        let lines = nodes.map { node in
+            let state = node.isRunning ? "pid \(node.processID ?? 0)" : "did not start"
+            return "  \(node.description.datacenter)  \(node.description.name)  redis-cli -p \(node.description.client.port)   \(state)\n"
+        }
+        let heading = nodes.allSatisfy(\.isRunning) ? "Three datacenters are up" : "Not every datacenter came up: see the logs"
+        return """
+            \(heading), in \(layout.directory)/ (cluster.yaml, each node's data and log):
+
+            \(lines.joined())\(page)
+            Every node takes every key. In another shell:
+              redis-cli -p \(ports[0]) SET a:1 hello
+              redis-cli -p \(ports[ports.count - 1]) GET a:1
+              redis-cli -p \(ports[ports.count - 1]) SET b:1 world
+              sqlite3 \(layout.data(of: first.description))/\(shard)/ledger.sqlite 'SELECT * FROM log_entries'
+              \(ProcessSetup.arguments[0]) status --endpoint \(first.description.client)
+              kill -9 \(first.processID ?? 0)      kills \(first.description.datacenter); type 1 and Enter here to start it again
+            \(distance > 0 ? tour(layout, distance: distance) : "")
+            Ctrl-C stops all three; what was acknowledged stays in \(layout.directory)/.
+            """
+    }
+
+    private static func tour(_ layout: DemoLayout, distance: Int) -> String {
+        let clients: [String] = layout.cluster.nodes.map { "time redis-cli -p \($0.client.port) -r 20" }
+        let far: String = clients[clients.count - 1]
+        let isOn: Bool = layout.cluster.settings.reads == .everywhere
+        let file: String = layout.clusterFile
+        let change: String =
+            isOn
+            ? "Let only the leader answer reads, and try again. Writes then wait for a majority only:"
+            : "Let every datacenter answer reads, just as current, and try again. Writes then wait for all three:"
+        return """
+
+            A round trip between datacenters takes \(distance) ms. Feel it, with 20 commands each:
+              \(clients[0]) GET a:1      # beside the leader: no round trip
+              \(far) GET a:1      # far from it: \(isOn ? "none either, with reads: everywhere" : "one round trip each")
+              \(far) INCR a:n     # a write: \(isOn ? "one and a half round trips" : "one round trip, from any datacenter")
+            \(change)
+              \(isOn ? "sed -i '/^reads:/d'" : "echo 'reads: everywhere' >>") \(file)
+              \(ProcessSetup.arguments[0]) apply --config \(file)
+
+            """
+    }
+}

@@ -1,0 +1,88 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeNode
+import DecreePaxos
+import DecreeProcesses
+import DecreeSharding
+import DecreeStatus
+import Foundation
+
+/// One node of a demo, which runs as a process of this same program.
+struct DemoNode {
+    let description: NodeDescription
+    let layout: DemoLayout
+    let events: DemoEvents.Sink
+    let servers: LocalCluster<Int>
+    /// Only the demo can write to the pipe. When the demo ends, for whatever reason, the node's input ends too, and the node stops.
+    let input: Pipe
+
+    var index: Int { Int(description.id.rawValue) - 1 }
+    var processID: Int32? { servers.processes[index]?.identifier }
+    var isRunning: Bool { servers.processes[index].map { $0.poll() == nil } ?? false }
+
+    private var arguments: [String] {
+        ["serve", "--config", layout.clusterFile, "--node", description.name, "--data", layout.data(of: description)]
+    }
+
+    /// The command with which a user can start this node.
+    var commandLine: String { ([ProcessSetup.arguments[0]] + arguments).joined(separator: " ") }
+
+    func start() throws(ExitFailure) {
+        let path = layout.log(of: description)
+        let log = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
+        guard log >= 0 else { throw ExitFailure.inputOutput("can't write \(path): \(String(cString: strerror(errno)))") }
+        close(log)
+        let words: [String] = [URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().path] + arguments + ["--until-input-ends"]
+        do {
+            let process: ChildProcess = try servers.start(index, words, log: path, input: input.fileHandleForReading.fileDescriptor)
+            Thread.detachNewThread { reportEnd(of: process) }
+        } catch {
+            throw ExitFailure.inputOutput("can't start \(commandLine): \(error)")
+        }
+    }
+
+    /// Blocks until the process ends.
+    private func reportEnd(of process: ChildProcess) {
+        _ = Deadline(nil).wait(pollMilliseconds: 50) { process.poll() != nil }
+        guard let ending = process.poll() else { return }
+        let cause: String =
+            switch ending {
+            case .exited(let code): "exit \(code)"
+            case .signaled(let number): "exit \(128 + number), by signal \(number)"
+            }
+        let text: String = """
+            \(description.datacenter) (\(description.name), pid \(process.identifier)) is down: \(cause). Its log: \(layout.log(of: description))
+              Start it again: type \(index + 1) and Enter. Or in another shell: \(commandLine)
+            """
+        events.yield(.ended(text))
+    }
+}
+
+extension [DemoNode] {
+    /// Returns once every node answers, one has ended, or ten seconds have passed.
+    func waitUntilServing() {
+        _ = Deadline(10).wait(pollMilliseconds: 100) {
+            let addresses: [Address] = map(\.description.client)
+            let isReady: Bool = addresses.allSatisfy { (try? ClusterStatus.status(of: $0, NodeAccess(endpoint: $0.description))) != nil }
+            return isReady || !allSatisfy(\.isRunning)
+        }
+    }
+
+    /// Starts the node whose number was typed. Returns what to tell the user.
+    func restart(typed line: String) throws(ExitFailure) -> String? {
+        let word = line.trimmingCharacters(in: .whitespaces)
+        guard !word.isEmpty else { return nil }
+        guard let number = Int(word), indices.contains(number - 1) else {
+            let numbers = indices.map { String($0 + 1) }.joined(separator: ", ")
+            return "Type \(numbers) and Enter to start that node again; Ctrl-C stops all."
+        }
+        let name = self[number - 1].description.datacenter
+        let port = self[number - 1].description.client.port
+        guard !self[number - 1].isRunning else { return "\(name) is up (pid \(self[number - 1].processID ?? 0))." }
+        guard PortCheck.isFree(self[number - 1].description.client) else {
+            return "\(name) has been started from elsewhere: port \(port) is in use."
+        }
+        try self[number - 1].start()
+        return "\(name) is started (pid \(self[number - 1].processID ?? 0))."
+    }
+}

@@ -1,0 +1,54 @@
+import DecreeClient
+package import DecreeClusterFile
+import DecreeNode
+import DecreeSharding
+
+/// A node on this machine, as `decree serve` finds it.
+package struct LocalNode {
+    package let configurationPath: String
+    package let name: String
+    package let directory: String
+
+    private static let pingSeconds: Int = 5
+
+    /// The defaults are those of a single node.
+    package init(configurationPath: String?, name: String?, directory: String?) {
+        self.name = name ?? "node1"
+        self.directory = directory ?? "decree-data"
+        self.configurationPath = configurationPath ?? self.directory + "/cluster.yaml"
+    }
+
+    /// The address for commands on this machine. With TLS it is the one that the node's certificate names.
+    package func endpoint() throws(ExitFailure) -> String {
+        let preview: NodePreview = try preview()
+        return Self.reaching(preview.cluster.encryption == nil ? preview.listeningAddress : preview.node.client).description
+    }
+
+    /// Returns the address at which the node has answered. A request to log in or to encrypt is an answer too.
+    package func ping() throws(ExitFailure) -> String {
+        let address: Address = Self.reaching(try preview().listeningAddress)
+        do throws(QueryError) {
+            _ = try NodeClient(address, NodeAccess(endpoint: address.description)).ask(["PING"], timeoutSeconds: Self.pingSeconds)
+        } catch {
+            guard error.isAnswer else { throw .unavailable("\(error)") }
+        }
+        return address.description
+    }
+
+    /// The variable alone protects a single node, so an operator may expect the same beside a cluster file.
+    package func warnOfUnusedPassword() {
+        guard (try? Secret.inEnvironment(Secret.passwordVariable)) != nil, let cluster = try? preview().cluster, cluster.users == nil,
+            (try? LoginPreview(cluster, configurationPath: configurationPath, directory: directory))?.isOpen == true
+        else { return }
+        printWarning("DECREE_PASSWORD does not protect this node: \(configurationPath) needs a user with password-env=DECREE_PASSWORD")
+    }
+
+    func preview() throws(ExitFailure) -> NodePreview {
+        try NodePreview(configurationPath: configurationPath, nodeName: name, directory: directory)
+    }
+
+    private static func reaching(_ address: Address) -> Address {
+        let loopback: [String: String] = ["0.0.0.0": "127.0.0.1", "::": "::1"]
+        return Address(host: loopback[address.host] ?? address.host, port: address.port)
+    }
+}

@@ -1,0 +1,138 @@
+import DecreeClient
+package import DecreeClusterFile
+import DecreeNode
+import DecreeNodeDirectory
+import DecreeSharding
+import DecreeStorage
+import Foundation
+
+/// The start of `decree serve` without `--config`. The cluster file lies in the node's directory, and follows the options of each start.
+package struct SingleNode {
+    private let node: LocalNode
+    private let settings: SingleNodeSettings
+
+    private var path: String { node.configurationPath }
+
+    package init(_ node: LocalNode, _ settings: SingleNodeSettings) {
+        self.node = node
+        self.settings = settings
+    }
+
+    /// Where commands look for a node: at the demo's first port, or at this one if only that is in use.
+    package static var usualEndpoint: String {
+        let demo: Address = Address(host: "127.0.0.1", port: 7001)
+        return (PortCheck.isFree(demo) && !PortCheck.isFree(SingleNodeFile.client) ? SingleNodeFile.client : demo).description
+    }
+
+    /// Writes or updates the cluster file. A refusal changes nothing.
+    package func prepare() throws(ExitFailure) {
+        try checkIsWritable()
+        let isNew: Bool = !FileManager.default.fileExists(atPath: path)
+        if isNew { try create() } else { try update() }
+        let address: Address = try node.preview().node.client
+        printNow("\(node.name) starts on \(address). Its data and its cluster.yaml are in \(URL(fileURLWithPath: node.directory).path)")
+        if isNew {
+            printNow("This is a new, empty cluster. A node that has lost its directory needs --join HOST:PORT and a new --data instead.")
+        }
+    }
+
+    private func create() throws(ExitFailure) {
+        let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: node.directory)) ?? []
+        guard names.allSatisfy({ $0 == "lost+found" || MacMetadata.matches($0) || $0 == "cluster.yaml.part" }) else {
+            throw .configuration(
+                "\(node.directory) has files, and no cluster.yaml: name its cluster file with --config, or an empty directory with --data")
+        }
+        let file: ParsedFile = try SingleNodeFile.changed(try SingleNodeFile.first(of: node), by: settings, path: path)
+        try checkLogin(file.cluster, at: file.cluster.nodes[0].client, followsOptions: true)
+        try checkPorts(of: file.cluster.nodes[0])
+        try OutputFile.makeDirectories(node.directory)
+        try OutputFile.write(file.text, to: path)
+    }
+
+    private func update() throws(ExitFailure) {
+        let former: ParsedFile = try ParsedFile(path: path)
+        let preview: NodePreview = try node.preview()
+        guard SingleNodeFile.followsOptions(former.cluster), SingleNodeFile.followsOptions(preview.cluster) else {
+            return try keep(preview)
+        }
+        let file: ParsedFile = try SingleNodeFile.changed(former, by: settings, path: path)
+        try checkLogin(file.cluster, at: file.cluster.nodes[0].client, followsOptions: true)
+        guard file.text != former.text else { return }
+        // A node that runs there would take up the new users at once.
+        let lock: NodeLock
+        do throws(StorageError) { lock = try NodeLock(directory: node.directory) } catch { throw ExitFailure(error) }
+        defer { lock.release() }
+        try checkPorts(of: file.cluster.nodes[0])
+        try file.store(at: path)
+    }
+
+    /// Other nodes rely on the file. The line that has begun the cluster still starts this node.
+    private func keep(_ preview: NodePreview) throws(ExitFailure) {
+        let own: NodeDescription = preview.node
+        guard settings.port ?? own.client.port == own.client.port else {
+            throw .configuration("\(path) gives \(node.name) the port \(own.client.port): edit that file, or name another --data")
+        }
+        try checkLogin(preview.cluster, at: preview.listeningAddress, followsOptions: false)
+        let sentinelPort: Int = own.sentinel?.port ?? 0
+        let mode: ClusterMode = preview.cluster.settings.clusterMode
+        let socket: UnixSocket? = try settings.socket(after: own.socket)
+        if socket != own.socket || settings.sentinelPort ?? sentinelPort != sentinelPort || settings.clusterMode ?? mode != mode {
+            printWarning(
+                "--socket, --sentinel-port and --cluster-mode have no effect on a node that is set up for peers: change \(path) with decree apply"
+            )
+        }
+        let host: String = preview.listeningAddress.host
+        let httpPort: Int = own.http?.port ?? 0
+        guard settings.host ?? host != host || settings.httpPort ?? httpPort != httpPort else { return }
+        printWarning("--bind and --http-port have no effect on a node that is set up for peers: \(path) has its addresses")
+    }
+
+    private func checkLogin(_ cluster: ClusterDescription, at address: Address, followsOptions: Bool) throws(ExitFailure) {
+        let hasOwnUsers: Bool = SingleNodeFile.hasOwnUsers(cluster)
+        if followsOptions, hasOwnUsers, settings.login == nil {
+            throw .configuration("\(path) asks for a password, and DECREE_PASSWORD is not set: set it, or give --no-password")
+        }
+        let login: LoginPreview = try LoginPreview(cluster, configurationPath: path, directory: node.directory)
+        let source: String = login.isDefaultOverridden ? "ACL SETUSER default holds until ACL LOAD" : "\(path) decides about the users"
+        // Beside an operator's own users, the variable may only be meant for commands.
+        let expectsPassword: Bool = settings.login == .password && (cluster.users == nil || hasOwnUsers)
+        let isExposed: Bool = (expectsPassword || (settings.host != nil && followsOptions)) && !PortCheck.isLoopback(address)
+        if isExposed, login.isOpen, settings.login != .open {
+            let takesPassword: Bool = followsOptions && cluster.users == nil && !login.isDefaultOverridden
+            let advice: String = takesPassword ? "set DECREE_PASSWORD" : "give the user default a password (\(source))"
+            throw .configuration(
+                "everybody who reaches \(address) could read and write: \(advice), or allow that with --no-password")
+        }
+        if settings.login == .password, !login.usesPasswordVariable || (hasOwnUsers && login.isDefaultOverridden) {
+            printWarning("the password of this start has no effect: \(source)")
+        }
+        if settings.login == .open, !login.isOpen { printWarning("--no-password has no effect: \(source)") }
+    }
+
+    private func checkPorts(of own: NodeDescription) throws(ExitFailure) {
+        guard PortCheck.isFree(Address(host: own.client.host, port: 0)) else {
+            throw .unavailable("this machine does not have the address \(own.client.host): choose another one with --bind, such as 0.0.0.0")
+        }
+        for address in [own.client, own.peer] where !PortCheck.isFree(address) {
+            let cause: String = address.port < 1024 ? "is in use, or only root may open it" : "is in use, perhaps by Redis"
+            throw .unavailable("port \(address.port) \(cause): choose another one with --port")
+        }
+        if let sentinel = own.sentinel, !PortCheck.isFree(sentinel) {
+            throw .unavailable("port \(sentinel.port) can't be opened: choose another one with --sentinel-port")
+        }
+        guard let socket = own.socket, let problem = PortCheck.problem(with: socket) else { return }
+        // The first start has yet to make the node's directory.
+        let isInDirectory: Bool = (socket.path as NSString).deletingLastPathComponent == URL(fileURLWithPath: node.directory).path
+        guard isInDirectory, !FileManager.default.fileExists(atPath: node.directory) else { throw .unavailable(problem) }
+    }
+
+    /// Checks the directory, or the nearest one above it that exists.
+    private func checkIsWritable() throws(ExitFailure) {
+        var folder: String = URL(fileURLWithPath: node.directory).path
+        while folder.count > 1, !FileManager.default.fileExists(atPath: folder) { folder = (folder as NSString).deletingLastPathComponent }
+        // The trailing dot makes the call fail for anything but a directory.
+        guard access(folder + "/.", W_OK | X_OK) != 0 else { return }
+        let cause: String = String(cString: strerror(errno))
+        throw .inputOutput("user \(getuid()) can't write into \(folder): \(cause); let that user write there, or name another --data")
+    }
+}

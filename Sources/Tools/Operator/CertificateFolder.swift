@@ -1,0 +1,76 @@
+import DecreeClient
+package import DecreeClusterFile
+import DecreeEncryption
+import DecreeSharding
+import Foundation
+
+/// `decree certificates`: the cluster's authority, and a certificate for each node.
+package struct CertificateFolder {
+    private let path: String
+    private let days: Int
+
+    /// `days` is how long the nodes' certificates are valid.
+    package init(_ path: String, days: Int) {
+        self.path = path
+        self.days = days
+    }
+
+    /// Makes the certificates of all nodes, or one for a client. An existing authority signs them.
+    package func fill(configurationPath: String, client: String?) throws(ExitFailure) {
+        let cluster = try ClusterFile.cluster(at: configurationPath)
+        if let client, cluster.node(named: client) != nil {
+            throw .configuration("\(client) is a node: whoever has that certificate could take its place; choose another name")
+        }
+        guard client != "authority", cluster.node(named: "authority") == nil else {
+            throw .configuration("authority.pem and authority.key are the files of the cluster's authority: choose another name")
+        }
+        try OutputFile.makeDirectories(path)
+        do {
+            let maker = try authority(cluster.name)
+            if let client {
+                try write(try maker.make(name: client, hosts: [], days: days), client)
+                return printNow("\(path)/\(client).pem and .key: for a client, valid for \(days) days")
+            }
+            for node in cluster.nodes {
+                let named: [String?] = [node.peer.host, node.client.host, node.sentinel?.host, node.http?.host, node.listen]
+                let hosts = Set(named.compactMap { $0 } + ["localhost", "127.0.0.1"])
+                try write(try maker.make(name: node.name, hosts: hosts.subtracting(["0.0.0.0", "::"]).sorted(), days: days), node.name)
+                printNow("\(path)/\(node.name).pem and .key: for node \(node.name), valid for \(days) days")
+            }
+        } catch let failure as ExitFailure {
+            throw failure
+        } catch {
+            throw .inputOutput("the certificates can't be made: \(error)")
+        }
+        printNow("give each node \(path)/authority.pem and its own two files, and keep authority.key where no node is")
+    }
+
+    private func authority(_ cluster: String) throws -> CertificateMaker {
+        let certificatePath = "\(path)/authority.pem"
+        let keyPath = "\(path)/authority.key"
+        guard FileManager.default.fileExists(atPath: certificatePath) else {
+            let maker = try CertificateMaker(cluster: cluster, now: Date())
+            try write(try maker.authority(), "authority")
+            printNow("\(certificatePath) and .key: the authority of cluster \(cluster)")
+            return maker
+        }
+        guard let key = try? String(contentsOfFile: keyPath, encoding: .utf8) else {
+            throw ExitFailure.configuration("\(keyPath) is not there: put the authority's key back to let it sign more certificates")
+        }
+        return try CertificateMaker(
+            CertificateMaker.Pair(certificate: try String(contentsOfFile: certificatePath, encoding: .utf8), key: key), now: Date())
+    }
+
+    /// Only the owner may read the key. The certificate comes last, since an authority counts as made once it has one.
+    private func write(_ pair: CertificateMaker.Pair, _ name: String) throws(ExitFailure) {
+        // A leftover file would keep its mode.
+        unlink("\(path)/\(name).key.part")
+        let key = try OutputFile("\(path)/\(name).key", mode: 0o600)
+        let certificate = try OutputFile("\(path)/\(name).pem")
+        // A node may run as another user, whatever this one's umask is.
+        chmod("\(path)/\(name).pem.part", 0o644)
+        try key.write(Array(pair.key.utf8))
+        try certificate.write(Array(pair.certificate.utf8))
+        try key.finish(before: certificate)
+    }
+}

@@ -1,0 +1,17 @@
+import DecreeCommands
+import DecreeShardState
+
+/// What has to hold in a shard while keys are copied to it. Clients see a violation only if a TTL is renewed at just the wrong moment.
+enum CopyCheck {
+    /// `transfers` are those before the command.
+    static func problem(_ mutation: Mutation, _ outcome: Outcome, under transfers: KeyTransfers) -> String? {
+        guard let incoming = transfers.incoming, incoming.stage == .copying else { return nil }
+        switch mutation {
+        case .removeExpired(let keys, _) where !keys.isEmpty:
+            return "splits: \(String(decoding: keys[0], as: UTF8.self)) expires in a copy, while its former shard serves it"
+        case .transfer(.put(incoming.attempt, _, _)) where outcome == .failed(.transferOutdated):
+            return "splits: a collection has vanished from the copy, which has to begin again"
+        default: return nil
+        }
+    }
+}

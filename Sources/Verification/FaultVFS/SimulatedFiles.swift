@@ -1,0 +1,85 @@
+package import DecreeStorage
+
+/// A simulated disk, as `Storage` uses it for everything that does not go through SQLite.
+package struct SimulatedFiles: StorageFileSystem {
+    let process: DiskProcess
+
+    /// The number that `freeInodes` reports. The disk does not enforce it.
+    package var freeInodeCount: UInt64?
+
+    package init(process: DiskProcess) { self.process = process }
+
+    package func makeDirectory(_ path: String) throws(StorageError) {
+        try storing("make directory", path) { () throws(DiskError) in
+            _ = try process.makeDirectory(path)
+            let parent = path[..<(path.lastIndex(of: "/") ?? path.startIndex)]
+            try process.syncDirectory(parent.isEmpty ? "/" : String(parent))
+        }
+    }
+
+    package func names(in directory: String) throws(StorageError) -> [String] {
+        try storing("list directory", directory) { () throws(DiskError) in try process.names(in: directory) }
+    }
+
+    package func renew(_ path: String, _ piece: ([UInt8]) -> Void) throws(StorageError) -> Bool {
+        try storing("renew", path) { () throws(DiskError) in
+            do throws(DiskError) { try process.renew(path, piece) } catch {
+                guard error == .missing else { throw error }
+                return false
+            }
+            return true
+        }
+    }
+
+    package func byteCount(of path: String) throws(StorageError) -> UInt64? {
+        try storing("look at", path) { () throws(DiskError) in try process.byteCount(of: path).map(UInt64.init) }
+    }
+
+    package func read(_ path: String, at offset: UInt64, count: Int) throws(StorageError) -> [UInt8] {
+        try storing("read", path) { () throws(DiskError) in try process.read(path, at: Int(offset), count: count) }
+    }
+
+    package func write(_ bytes: [UInt8], to path: String, at offset: UInt64) throws(StorageError) {
+        try storing("write", path) { () throws(DiskError) in try process.write(bytes, to: path, at: Int(offset)) }
+    }
+
+    package func sync(_ path: String) throws(StorageError) {
+        try storing("sync", path) { () throws(DiskError) in try process.sync(path) }
+    }
+
+    package func rename(_ path: String, to other: String) throws(StorageError) {
+        try storing("rename", path) { () throws(DiskError) in try process.rename(path, to: other) }
+    }
+
+    package func delete(_ path: String) throws(StorageError) {
+        try storing("delete", path) { () throws(DiskError) in
+            do throws(DiskError) { try process.delete(path) } catch { if error != .missing { throw error } }
+        }
+    }
+
+    package func syncDirectory(_ path: String) throws(StorageError) {
+        try storing("sync directory", path) { () throws(DiskError) in try process.syncDirectory(path) }
+    }
+
+    package func fileNumber(of path: String) -> FileNumber? { process.fileNumber(of: path).map { FileNumber(device: 1, number: $0) } }
+
+    /// A disk without a capacity reports more free space than any replica needs.
+    package func freeBytes(in directory: String) -> UInt64? { UInt64(process.freeBytes ?? 1 << 40) }
+
+    package func freeInodes(in directory: String) -> UInt64? { freeInodeCount }
+
+    package func reserveSpace(_ path: String, byteCount: UInt64) -> Bool {
+        let isTaken = (try? process.fill(path, byteCount: Int(byteCount))) != nil
+        if !isTaken { _ = releaseSpace(path) }
+        return isTaken
+    }
+
+    package func releaseSpace(_ path: String) -> Bool { (try? process.delete(path)) != nil }
+    package func lockHolders(of path: String) -> [LockHolder] { [] }
+
+    private func storing<Result>(_ action: String, _ path: String, _ body: () throws(DiskError) -> Result) throws(StorageError) -> Result {
+        do throws(DiskError) { return try body() } catch {
+            throw StorageError(error == .full ? .full : .inputOutput, "can't \(action) \(path): \(error)")
+        }
+    }
+}

@@ -1,0 +1,50 @@
+package import DecreePaxos
+
+/// One machine's clock, in relation to true time. Its rate may change at any time. It restarts with the machine, and never goes back while
+/// the machine runs.
+package final class NodeClock {
+    /// The largest error of a clock within the bound that leases need, in parts per million. The bound itself is 10 000.
+    package static let rateMax: Int64 = 9_900
+
+    /// How much faster than true time the clock runs, in parts per million.
+    private var rate: Int64
+    /// What the clock would show at `since` if the machine had never been restarted.
+    private var total: Int64
+    private var since = Instant.zero
+    /// When the machine started, measured as `total` is.
+    package private(set) var begun: Int64 = 0
+
+    package init(rate: Int64, offset: Int64) {
+        self.rate = rate
+        total = offset
+    }
+
+    package func setRate(_ rate: Int64, at now: Instant) {
+        total = self.total(at: now)
+        since = now
+        self.rate = rate
+    }
+
+    /// The machine has stood still since `earlier`, and its clock with it.
+    package func forget(since earlier: Instant, at now: Instant) {
+        total = total(at: earlier)
+        since = now
+    }
+
+    /// The machine has started.
+    package func restart(at now: Instant) { begun = total(at: now) }
+
+    package func local(_ instant: Instant) -> Instant { Instant(nanoseconds: total(at: instant) - begun) }
+
+    /// The true time at which the clock will have shown `local`, if its rate stays the same. At most slightly later than necessary.
+    package func trueTime(of local: Instant) -> Instant {
+        if local == .distantFuture { return local }
+        return Instant(nanoseconds: since.nanoseconds + (local.nanoseconds + begun - total) * 1_000_000 / (1_000_000 + rate) + 1_000)
+    }
+
+    /// The time on a clock that continues over restarts of the machine.
+    package func total(at instant: Instant) -> Int64 {
+        let elapsed = instant.nanoseconds - since.nanoseconds
+        return total + elapsed + elapsed * rate / 1_000_000
+    }
+}

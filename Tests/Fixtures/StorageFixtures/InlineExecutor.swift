@@ -1,0 +1,39 @@
+package import DecreePaxos
+package import DecreeStorage
+package import Synchronization
+
+/// An executor that runs work at once. During `hold` it collects work, and runs it in order afterwards. Delayed work runs on request.
+package final class InlineExecutor: StorageExecutor {
+    private let delayed = Mutex<[@Sendable () -> Void]>([])
+    /// The collected work; nil if work runs at once.
+    private let held = Mutex<[@Sendable () -> Void]?>(nil)
+    /// Without it, all reads take the path of the table's thread.
+    package let allowsReads = Atomic(false)
+
+    package init() {}
+
+    package func readIfIdle(_ work: () -> Bool) -> Bool { allowsReads.load(ordering: .relaxed) && work() }
+
+    package func enqueue(_ work: @escaping @Sendable () -> Void) {
+        let isHeld = held.withLock { held in
+            held?.append(work)
+            return held != nil
+        }
+        if !isHeld { work() }
+    }
+
+    /// Collects work while `body` runs, as if the thread were busy.
+    package func hold<Result: ~Copyable>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
+        held.withLock { $0 = [] }
+        defer { for work in held.withLock({ $0.take() }) ?? [] { work() } }
+        return try body()
+    }
+
+    package func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {
+        delayed.withLock { $0.append(work) }
+    }
+
+    package func runDelayed() {
+        for work in delayed.withLock({ exchange(&$0, with: []) }) { work() }
+    }
+}

@@ -1,0 +1,88 @@
+package import DecreeCommands
+package import DecreePaxos
+package import DecreeReplica
+package import DecreeShardState
+package import DecreeStorage
+import Dispatch
+import Synchronization
+import Testing
+
+/// Records everything that the stores report.
+package final class Recorder: Sendable {
+    package struct Seen: Sendable {
+        package var receipts: [UInt64] = []
+        package var entries: [[SlottedEntry]] = []
+        package var appliedUpTo: [Slot] = []
+        package var outcomes: [AppliedCommand] = []
+        package var hashes: [TableHash] = []
+        package var answers: [Outcome] = []
+        package var longAnswers: [Outcome?] = []
+        package var failures: [StorageError] = []
+        package var stalls: [StorageStall] = []
+        package var notices: [String] = []
+        package var room: [Bool] = []
+        package var compactedUpTo: [Slot] = []
+        package var durableUpTo: [Slot] = []
+        package var sealed: [Slot] = []
+        package var offers: [SnapshotOffer?] = []
+        package var chunks: [SnapshotChunk?] = []
+        package var storedUpTo: [UInt64] = []
+        package var installed: [InstalledSnapshot] = []
+        package var shortages: [DiskShortage] = []
+        package var refusals: [String] = []
+        package var rowsHashes: [TableHash?] = []
+        package var droppedReadCount = 0
+        package var expiries: [TableExpiry] = []
+    }
+
+    private let state = Mutex(Seen())
+    private let receipt = DispatchSemaphore(value: 0)
+    private let stall = DispatchSemaphore(value: 0)
+
+    package init() {}
+
+    package var seen: Seen { state.withLock { $0 } }
+    package var lastAnswer: Outcome? { state.withLock { $0.answers.last } }
+
+    package var handlers: StorageHandlers {
+        StorageHandlers(
+            completed: { event in
+                self.state.withLock { seen in
+                    switch event {
+                    case .ledgerCommitted(let receipt): seen.receipts.append(receipt.upTo)
+                    case .ledgerEntries(_, let rows):
+                        seen.entries.append(rows.entries)
+                        seen.compactedUpTo.append(rows.compactedUpTo)
+                    case .roomChanged(let hasRoom): seen.room.append(hasRoom)
+                    case .applied(let upTo, let outcomes):
+                        seen.appliedUpTo.append(upTo)
+                        seen.outcomes += outcomes
+                    case .hashed(let hash): seen.hashes.append(hash)
+                    case .rowsHashed(let hash): seen.rowsHashes.append(hash)
+                    case .answers(let answers): seen.answers += answers
+                    case .readsDropped(let count): seen.droppedReadCount += count
+                    case .expiry(let expiry): seen.expiries.append(expiry)
+                    case .tableDurable(let upTo): seen.durableUpTo.append(upTo)
+                    case .snapshotSealed(let slot): seen.sealed.append(slot)
+                    case .snapshotOffered(let offer): seen.offers.append(offer)
+                    case .snapshotRead(_, let chunk): seen.chunks.append(chunk)
+                    case .snapshotStored(_, let upTo): seen.storedUpTo.append(upTo)
+                    case .snapshotInstalled(let installed): seen.installed.append(installed)
+                    case .snapshotRefused(_, let line): seen.refusals.append(line)
+                    case .longAnswer(_, _, let outcome): seen.longAnswers.append(outcome)
+                    case .snapshotLacksRoom(let shortage): seen.shortages.append(shortage)
+                    case .jobDone, .answeredLate, .wantsStep, .parts: break
+                    }
+                }
+                if case .ledgerCommitted = event { self.receipt.signal() }
+            }, failed: { failure in self.state.withLock { $0.failures.append(failure) } },
+            stalled: { stall in
+                self.state.withLock { $0.stalls.append(stall) }
+                self.stall.signal()
+            }, noticed: { notice in self.state.withLock { $0.notices.append(notice) } })
+    }
+
+    // Only a failing test reaches the time limit.
+    package func waitForReceipt() { #expect(receipt.wait(timeout: .now() + 60) == .success) }
+    package func waitForStall() { #expect(stall.wait(timeout: .now() + 60) == .success) }
+}

@@ -1,0 +1,96 @@
+import DecreePaxos
+package import DecreeStorage
+import Foundation
+
+/// A directory that is removed at the end of the test.
+package final class TemporaryDirectory: Sendable {
+    package let path: String
+
+    package init() {
+        path = FileManager.default.temporaryDirectory.path + "/decree-storage-" + UUID().uuidString
+        do { try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true) } catch { fatalError("\(error)") }
+    }
+
+    deinit {
+        try? FileManager.default.removeItem(atPath: path)
+    }
+}
+
+/// Opens the same replica repeatedly.
+package struct Replicas {
+    package let directory = TemporaryDirectory()
+    package var owner: ReplicaOwner
+    package var limits: StorageLimits
+    package let executor = InlineExecutor()
+    package let expiredTotals = ExpiredTotals()
+
+    package init(owner: ReplicaOwner = Replicas.owner(), limits: StorageLimits = StorageLimits()) {
+        (self.owner, self.limits) = (owner, limits)
+    }
+
+    package var path: String { directory.path + "/" + owner.shardName }
+    package var ledgerPath: String { path + "/ledger.sqlite" }
+    package func tablePath(_ generation: Int = 1) -> String { path + String(format: "/table-%06d.sqlite", generation) }
+
+    package static func owner(cluster: String = "demo", node: String = "dc1", id: UInt16 = 1, shard: String = "shard1") -> ReplicaOwner {
+        ReplicaOwner(cluster: cluster, nodeName: node, node: NodeID(rawValue: id), shardName: shard, shard: ShardID(rawValue: 7))
+    }
+
+    package func open(_ recorder: Recorder = Recorder(), incarnation: UInt64 = 0xABC) throws(StorageError) -> OpenReplica {
+        var medium = StorageMedium.operatingSystem(limits: limits)
+        medium.expiredTotals = expiredTotals
+        return try ReplicaDirectory(nodeDirectory: directory.path, owner: owner).open(
+            ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
+            handlers: recorder.handlers,
+            medium: medium, random: { incarnation })
+    }
+
+    /// Converts a closed ledger to the schema version in which rows had no places.
+    package func beforePlaces() throws {
+        let columns = "ballot_round INTEGER NOT NULL, ballot_node INTEGER NOT NULL, stamp INTEGER NOT NULL, kind INTEGER NOT NULL"
+        _ = try shell(
+            ledgerPath,
+            """
+            CREATE TABLE rows (slot INTEGER PRIMARY KEY, \(columns), payload BLOB NOT NULL, checksum INTEGER NOT NULL);
+            INSERT INTO rows SELECT * FROM log;
+            DROP VIEW replica; DROP VIEW log_entries; DROP VIEW log; DROP TABLE log_rows; DROP TABLE log_segments; DROP TABLE log_places;
+            DROP VIEW log_writes; DROP VIEW log_payloads; DROP TABLE operations; DROP TABLE operation_lists; DROP TABLE nodes;
+            DROP TABLE starts; DROP TABLE peer_starts; DROP TABLE older_copy; DROP TABLE replicated_settings; ALTER TABLE migrations DROP COLUMN release;
+            ALTER TABLE rows RENAME TO log; CREATE VIEW replica AS SELECT 1; CREATE VIEW log_entries AS SELECT 1;
+            DELETE FROM migrations WHERE number >= 3; PRAGMA user_version = 2;
+            """)
+    }
+
+    /// Copies the files in their present state, as a crash would leave them. Another process makes the copy, because closing a file here
+    /// would release SQLite's locks on it.
+    package func crashed() throws -> Replicas {
+        let copy = Replicas(owner: owner, limits: limits)
+        _ = try run("/bin/cp", ["-r", path, copy.path])
+        return copy
+    }
+}
+
+extension OpenReplica {
+    package func close() {
+        ledger.close()
+        table.close()
+        snapshots.close()
+    }
+}
+
+/// Runs a program to its end, and returns its output.
+@discardableResult
+package func run(_ program: String, _ arguments: [String]) throws -> String {
+    let process = Process()
+    let output = Pipe()
+    process.executableURL = URL(fileURLWithPath: program)
+    process.arguments = arguments
+    process.standardOutput = output
+    process.standardError = output
+    try process.run()
+    let bytes = output.fileHandleForReading.readDataToEndOfFile()
+    process.waitUntilExit()
+    return String(decoding: bytes, as: UTF8.self).trimmingCharacters(in: .whitespacesAndNewlines)
+}
+
+package func shell(_ path: String, _ sql: String) throws -> String { try run("/usr/bin/env", ["sqlite3", path, sql]) }

@@ -1,0 +1,73 @@
+import DecreeImport
+import DecreeRows
+import Foundation
+import Testing
+
+final class ExpiryListTests {
+    private let path = NSTemporaryDirectory() + "/expiry-list-\(UUID())"
+    private let band: Range<Int64> = (160 << 40)..<(164 << 40)
+    private let (minute, hour): (Int64, Int64) = (60_000, 3_600_000)
+    private let (a, b, c) = (Bytes("a".utf8), Bytes("b".utf8), Bytes("c".utf8))
+
+    deinit { unlink(path) }
+
+    private func open(isNew: Bool = true, counts: Range<Int> = 0..<100) throws -> ExpiryList {
+        try ExpiryList(path: path, isNew: isNew, band: band, counts: counts)
+    }
+
+    /// Returns whether the time stays held.
+    @discardableResult private func expire(_ key: Bytes, at time: Int64, in list: ExpiryList) -> Bool {
+        var words = [Bytes("PEXPIREAT".utf8), key, Bytes("\(band.lowerBound + time)".utf8)]
+        list.note(&words, keys: [key], at: 0)
+        return words[2] != Bytes("\(time)".utf8)
+    }
+
+    private func note(_ command: String, _ keys: Bytes..., in list: ExpiryList) {
+        var words = [Bytes(command.utf8)] + keys
+        list.note(&words, keys: keys, at: 0)
+    }
+
+    @Test func aFarTimeIsHeldOnlyWhenItComesNear() throws {
+        let list = try open()
+        #expect(expire(a, at: minute, in: list) && !expire(b, at: hour, in: list))
+        #expect(list.heldKeys == [a] && list.dueKeys(at: 0).isEmpty)
+        let now = hour - 4 * minute
+        #expect(Set(list.dueKeys(at: now)) == [a, b] && !list.hasLapsed(at: now) && list.hasLapsed(at: hour))
+        #expect(list.hold(a, expiringAt: -2, at: now) == nil)
+        #expect(list.hold(b, expiringAt: hour, at: now) == band.lowerBound + hour)
+        list.review(a, expiringAt: -2, at: now)
+        list.review(b, expiringAt: band.lowerBound + hour, at: now)
+        list.endReview()
+        #expect(list.heldKeys == [b] && !list.hasLapsed(at: hour))
+    }
+
+    @Test func aRenamedKeyKeepsWhatIsKnownOfIt() throws {
+        let list = try open()
+        expire(a, at: hour, in: list)
+        note("RENAME", a, b, in: list)
+        #expect(list.dueKeys(at: hour).contains(b))
+        expire(b, at: minute, in: list)
+        note("HPEXPIREAT", b, in: list)
+        note("COPY", b, c, in: list)
+        list.review(c, expiringAt: band.lowerBound + minute, at: hour)
+        #expect(list.heldKeys.contains(c) && list.keysWithHeldFields.contains(c))
+    }
+
+    @Test func theFirstKeysAndThoseBeyondTheLimitAreHeld() throws {
+        let list = try open(counts: 1..<2)
+        #expect(expire(a, at: hour, in: list) && !expire(b, at: hour, in: list) && list.isComplete)
+        #expect(expire(c, at: hour, in: list) && !list.isComplete)
+    }
+
+    @Test func theListOutlastsACrashWithinARecord() throws {
+        let list = try open()
+        for (key, time) in [(a, minute), (b, hour), (c, minute)] { expire(key, at: time, in: list) }
+        try list.save()
+        try Data(contentsOf: URL(fileURLWithPath: path)).dropLast(3).write(to: URL(fileURLWithPath: path))
+        let second = try open(isNew: false)
+        #expect(second.heldKeys == [a] && second.hasLapsed(at: hour))
+        expire(c, at: minute, in: second)
+        try second.save()
+        #expect(Set(try open(isNew: false).heldKeys) == [a, c])
+    }
+}

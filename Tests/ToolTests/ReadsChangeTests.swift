@@ -1,0 +1,118 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeOperator
+import DecreePaxos
+import DecreeSharding
+import DecreeStatus
+import Testing
+
+@Suite struct ReadsChangeTests {
+    private struct Down: Error {}
+
+    /// dc4 has no replica of a shard.
+    private func file(_ reads: String? = nil, ofA: String? = nil) throws -> ParsedFile {
+        let nodes = (1...4).map { "  dc\($0): { datacenter: D\($0), peer: \"h:1\($0)\", client: \"h:2\($0)\" }\n" }.joined()
+        return try ParsedFile(
+            text: """
+                cluster: c
+                \(reads.map { "reads: \($0)" } ?? "")
+                nodes:
+                \(nodes)shards:
+                  a: { keys: "a*", nodes: [dc1, dc2, dc3]\(ofA.map { ", reads: \($0)" } ?? "") }
+                  b: { keys: "b*", nodes: [dc1, dc2, dc3] }
+                """)
+    }
+
+    private func status(_ file: ParsedFile, level: UInt16 = 4, old: String? = nil, down: String? = nil) -> ClusterStatus {
+        let answers = file.cluster.nodes.map { node in
+            var document = StatusComposer(file.cluster).document(of: node) { _ in .init(report: nil) }
+            if node.name == old { (document.version, document.supportedFeatureLevel) = ("0.3.0", 3) }
+            for index in document.shards.indices where node.name != "dc4" {
+                document.shards[index].role = node.name == "dc1" ? "leader" : "follower"
+                document.shards[index].voters = ["dc1", "dc2", "dc3"]
+                document.shards[index].featureLevel = level
+            }
+            let result: Result<StatusDocument, Down> = node.name == down ? .failure(Down()) : .success(document)
+            return ClusterStatus.Answer(name: node.name, datacenter: node.datacenter, client: "h:1", result)
+        }
+        return ClusterStatus(cluster: "c", nodes: answers)
+    }
+
+    private func change(_ from: ParsedFile, _ to: ParsedFile) -> ReadsChange { ReadsChange(from: from.cluster, to: to.cluster) }
+
+    private func check(_ from: ParsedFile, _ to: ParsedFile, isOfFile: Bool = false) -> ReleaseCheck {
+        ReleaseCheck(from: from.cluster, rows: from.rows, isOfFile: isOfFile, to: to)
+    }
+
+    @Test(arguments: [
+        ("c\n", "c\nreplace: automatic\n"), ("c\n", "c\nreplace: manual\n"), ("D4", "D4, drained: true"),
+        ("c\n", "c\ncluster-mode: standalone\n"), ("D4", "D4, sentinel: h:26379"), ("D4", "D4, socket: /run/s"),
+    ])
+    func otherNewFieldsPassThroughTheMapOnceAllNodesKnowThem(old: String, new: String) throws {
+        let running = try file()
+        let next = try ParsedFile(text: running.text.replacing(old, with: new))
+        #expect(try next.rows.cluster(source: "the map").withSettings(of: running.cluster) == next.cluster)
+        #expect(!running.cluster.needsRestart(for: next.cluster))
+        #expect(check(running, next).obstacle(status(running)) == nil)
+        #expect(check(running, next).obstacle(status(running, level: 3, old: "dc2"))?.contains("dc2 runs 0.3.0") == true)
+        #expect(check(running, next).obstacle(status(running, level: 3, down: "dc2"))?.contains("dc2 does not answer") == true)
+    }
+
+    @Test(arguments: ["64Mi", "64mb", "64 MiB", "64mib", "64MiB", "67108864"]) func aNewUnitWaitsForANodeThatIsDown(size: String) throws {
+        let running = try file()
+        let next = try ParsedFile(text: running.text + "\nlimits: { cache-bytes: \(size), snapshots: 2 }")
+        #expect((check(running, next).obstacle(status(running, level: 3, down: "dc2")) == nil) == ["64MiB", "67108864"].contains(size))
+        #expect(check(next, next).obstacle(status(next, down: "dc4")) == nil)
+    }
+
+    @Test func aShardOverridesTheClusterAndTheMapHasNoReadLeases() throws {
+        func modes(_ file: ParsedFile) throws -> [ReadMode] {
+            let cluster = try file.rows.cluster(source: "the map")
+            return (cluster.shards + [cluster.map]).map(cluster.reads)
+        }
+        #expect(try modes(file(ofA: "everywhere")) == [.everywhere, .lease, .lease])
+        #expect(try modes(file("everywhere", ofA: "quorum")) == [.quorum, .everywhere, .lease])
+        #expect(try modes(file("quorum", ofA: "lease")) == [.lease, .quorum, .quorum])
+        #expect { try file(ofA: "fast") } throws: { "\($0)".contains("'fast' is not known") }
+    }
+
+    @Test(arguments: ["quorum", "everywhere"]) func aRunningNodeTakesTheSetting(reads: String) throws {
+        let (running, next) = (try file().cluster, try file(reads, ofA: "lease").cluster)
+        #expect(!running.needsRestart(for: next) && running.obstacle(to: next) == nil)
+        #expect(next.withSettings(of: running) == next)
+    }
+
+    @Test func thePlanNamesTheShardsThatChange() throws {
+        #expect(
+            try change(file(), file("everywhere", ofA: "lease")).plan == [
+                "b: each full replica will answer reads, and writes will wait for the farthest"
+            ])
+        #expect(try change(file(ofA: "everywhere"), file()).plan == ["a: the leader will answer reads, under its lease"])
+        #expect(try change(file(), file("lease")).plan.isEmpty)
+    }
+
+    @Test func anEarlierReleaseGetsNoMapThatItCannotParse() throws {
+        let mixed = status(try file(), old: "dc4")
+        #expect(
+            try check(file(), file("everywhere")).obstacle(mixed)
+                == "reads: everywhere needs decree 0.4.0 on every node, and dc4 runs 0.3.0: upgrade it first")
+        #expect(try check(file(), file(ofA: "lease")).obstacle(mixed)?.hasPrefix("reads: in the line of a needs") == true)
+        #expect(try check(file(), file("quorum")).obstacle(mixed) == nil)
+    }
+
+    @Test func aNodeThatIsDownCountsByTheLevelOfItsGroups() throws {
+        let (off, on) = (try file(), try file("everywhere"))
+        #expect(check(off, on).obstacle(status(off, down: "dc3")) == nil)
+        #expect(check(off, on).obstacle(status(off, level: 3, down: "dc3"))?.contains("dc3 does not answer") == true)
+        #expect(check(off, on).obstacle(status(off, down: "dc4")) != nil)
+        #expect(check(on, on, isOfFile: true).obstacle(status(on, down: "dc4")) != nil)
+        #expect(check(on, on).obstacle(status(on, down: "dc4")) == nil)
+    }
+
+    @Test func theStatusShowsTheSettingAndTheHolders() throws {
+        var status = status(try file(ofA: "everywhere"))
+        status.nodes[1].status?.shards[0].holdsReadLease = true
+        #expect(status.nodes.map { status.cell($0, "a")[0] } == ["★ leader", "follower, read lease", "follower", "no replica"])
+        #expect(status.table().matches(of: /reads: \w+/).map(\.output) == ["reads: everywhere"])
+    }
+}

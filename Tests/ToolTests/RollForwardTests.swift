@@ -1,0 +1,151 @@
+import DecreeBackup
+import DecreeCommandFixtures
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
+import Foundation
+import Testing
+
+private func id(_ number: UInt64) -> TransactionID { TransactionID(number: number, coordinator: 7) }
+
+private func prepare(_ number: UInt64, _ line: String, mayWait: Bool = false) -> Mutation {
+    let part = Transaction(conditions: [], commands: [.mutation(.request(line))])
+    return .twoPhase(.prepare(PrepareRequest(id: id(number), participants: ["a", "b"], mayWait: mayWait, transaction: part)))
+}
+
+private func commit(_ number: UInt64, a: UInt64, b: UInt64) -> Mutation {
+    .twoPhase(.commit(id(number), [PreparedSlot(shard: "a", slot: a), PreparedSlot(shard: "b", slot: b)]))
+}
+
+private func forget(_ number: UInt64) -> Mutation { .twoPhase(.forget([id(number)])) }
+
+/// One shard of a backup. Its first mutation has slot 2.
+private struct Copied {
+    private let replicas = Replicas()
+    let shard: RollForward.Shard
+    private let path: String
+
+    init(_ name: String, snapshot: [Mutation] = [], log: [Mutation] = [], workMax: UInt16? = nil) throws {
+        let entries =
+            [opening]
+            + (snapshot + log).enumerated().map { index, mutation in
+                var row = entry(UInt64(index + 2), mutation)
+                let command = SessionCommand(
+                    session: session, sequence: row.slot.rawValue, answeredBelow: 1, mutation: mutation, answerBytesMax: 1 << 20,
+                    workMax: workMax)
+                row.entry.content = .command(command.bytes)
+                return row
+            }
+        let (start, end) = (Slot(UInt64(snapshot.count + 1)), Slot(UInt64(entries.count)))
+        let replica = try replicas.open()
+        replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(1), entries: entries, chosenUpTo: end))
+        replica.table.apply(entries.filter { $0.slot <= start })
+        replica.snapshots.offer(atLeast: start, isFresh: true)
+        replica.close()
+        path = replicas.path + "/snapshots/\(start).sqlite"
+        let fetched = BackupLog(path: path + "-log", after: start, medium: .operatingSystem())
+        for row in entries where row.slot > start { #expect(try fetched.append(page: LogPage([row], availableUpTo: end).bytes) == end) }
+        shard = RollForward.Shard(name: name, table: BackupTable(path: path, medium: .operatingSystem()), log: fetched, end: end)
+    }
+
+    func query(_ sql: String) throws -> String { try shell(path, sql) }
+
+    func expectFinished() throws {
+        #expect(try query("SELECT count(*) FROM transaction_parts") == "0")
+        #expect(try query("SELECT count(*) FROM transaction_locks") == "0")
+        #expect(try query("SELECT count(*) FROM deferred WHERE id % 4 != 2") == "0")
+        #expect(try query("PRAGMA journal_mode") == "delete")
+        #expect(SnapshotVerification.findings(inSnapshot: path).map(\.severity) == [.sound])
+    }
+}
+
+/// The keys of both finished files.
+private func keys(_ a: Copied, _ b: Copied) throws -> [String] {
+    let rollForward = try RollForward([a.shard, b.shard])
+    #expect(rollForward.cut.isWhole)
+    _ = try rollForward.run()
+    return try [a, b].flatMap { file in
+        try file.expectFinished()
+        return try file.query("SELECT key || '=' || value FROM keys ORDER BY key").split(separator: "\n").map(String.init)
+    }
+}
+
+@Suite struct RollForwardTests {
+    @Test func whatAllHavePreparedIsCommitted() throws {
+        let a = try Copied("a", snapshot: [prepare(1, "INCR a"), .twoPhase(.stall(id(1)))])
+        #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b")])) == ["a=1", "b=1"])
+    }
+
+    @Test func whatOneHasRefusedOrNeverSeenIsDropped() throws {
+        let a = try Copied("a", log: [prepare(1, "INCR a1"), prepare(2, "INCR a2"), prepare(3, "INCR a3")])
+        let b = try Copied("b", log: [.twoPhase(.ask(id(1))), prepare(1, "INCR b1"), prepare(2, "INCR b2"), .twoPhase(.abort(id(2)))])
+        #expect(try keys(a, b) == [])
+    }
+
+    @Test func aCommitWhosePrepareIsMissingIsCutOffWithAllBehindIt() throws {
+        let a = try Copied("a", log: [.request("SET a0 0"), prepare(1, "INCR a"), commit(1, a: 3, b: 2), .request("INCR a")])
+        #expect(try keys(a, Copied("b")) == ["a0=0"])
+    }
+
+    @Test func aCommitThatOnlyASnapshotRemembersCounts() throws {
+        let a = try Copied("a", snapshot: [prepare(1, "INCR a"), commit(1, a: 2, b: 2)], log: [forget(1)])
+        #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b")])) == ["a=1", "b=1"])
+    }
+
+    @Test func aCommitBehindTheCutCountsForOneThatIsForgotten() throws {
+        let a = try Copied("a", snapshot: [prepare(1, "INCR a"), commit(1, a: 2, b: 2), forget(1)])
+        let b = try Copied("b", log: [prepare(1, "INCR b"), prepare(2, "INCR b2"), commit(2, a: 9, b: 3), commit(1, a: 2, b: 2)])
+        #expect(try keys(a, b) == ["a=1", "b=1"])
+    }
+
+    @Test func aPrepareThatStillWaitsIsNoVote() throws {
+        let a = try Copied("a", log: [prepare(1, "INCR a"), prepare(2, "INCRBY a 10", mayWait: true)])
+        #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b"), prepare(2, "INCR b2")])) == ["a=1", "b=1"])
+    }
+
+    /// The cluster may yet answer that nothing happened.
+    @Test func aWriteThatWaitsForALockIsLeftOut() throws {
+        let a = try Copied("a", log: [prepare(1, "INCR a"), .request("INCRBY a 100"), .request("INCR a2")])
+        #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b")])) == ["a=1", "a2=1", "b=1"])
+    }
+
+    @Test func aWriteThatWaitsOnlyForALongCommandRuns() throws {
+        let members = (0..<300).map { "m\($0)" }.joined(separator: " ")
+        let a = try Copied("a", log: [.request("SADD a \(members)"), .request("SET a 1")], workMax: 50)
+        #expect(try keys(a, Copied("b")) == ["a=1"])
+    }
+
+    @Test func aLockWithoutAPrepareIsNoVoteAndEnds() throws {
+        let lock = Mutation.twoPhase(.lock(id(1), Footprint([bytes("a")], isExclusive: true), milliseconds: 1000))
+        #expect(
+            try keys(Copied("a", snapshot: [.request("INCR a"), lock, .request("INCR a")]), Copied("b", log: [prepare(1, "INCR b")])) == [
+                "a=1"
+            ])
+    }
+
+    @Test func aLongCommandIsFinished() throws {
+        let members = (0..<300).map { "m\($0)" }.joined(separator: " ")
+        let a = try Copied("a", log: [.request("SADD a \(members)")], workMax: 50)
+        #expect(try RollForward([a.shard]).run()["a"]?.isEmpty == false)
+        try a.expectFinished()
+        #expect(try a.query("SELECT count(*) FROM elements") == "300")
+    }
+
+    @Test func aPageThatIsDamagedOrOutOfOrderIsRefused() throws {
+        let directory = TemporaryDirectory()
+        let fetched = BackupLog(path: directory.path + "/log", after: Slot(1), medium: .operatingSystem())
+        let page = LogPage([set(2, "k", "v"), set(3, "k", "w")], availableUpTo: Slot(9)).bytes
+        for count in page.indices { #expect(try fetched.append(page: Array(page.prefix(count))) == nil) }
+        for index in page.indices.dropFirst(8) {
+            var damaged = page
+            damaged[index] ^= 1
+            #expect(try fetched.append(page: damaged) == nil)
+        }
+        #expect(try fetched.append(page: LogPage([set(2, "k", "v"), set(4, "k", "w")], availableUpTo: Slot(9)).bytes) == nil)
+        #expect(try fetched.append(page: page) == Slot(9) && fetched.last == Slot(3))
+        #expect(try fetched.append(page: page) == nil)
+    }
+}

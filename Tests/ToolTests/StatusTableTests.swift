@@ -1,0 +1,131 @@
+import DecreeClient
+import DecreeStatus
+import Foundation
+import Testing
+
+@Suite struct StatusTableTests {
+    /// The status of one node, in the form that nodes send.
+    private func status(of node: String, peer: String, role: String, applied: UInt64) -> String {
+        """
+        {
+          "version": "0.1.0", "cluster": "demo", "node": "\(node)", "datacenter": "D", "processID": 1, "uptimeSeconds": 1,
+          "clients": 0, "nodes": [],
+          "shards": [{
+            "name": "shard1", "keys": "a*", "role": "\(role)", "leader": "dc1", "promised": { "round": 7, "node": "dc1" },
+            "chosenUpTo": \(applied), "appliedUpTo": \(applied), "lastSlot": \(applied), "incarnation": "0123456789abcdef",
+            "boot": 1, "configuration": 1, "voters": ["dc1", "dc2", "dc3"], "waitingFor": ["dc3"], "holdsLease": false,
+            "isHandingOver": false, "followers": []
+          }],
+          "peers": [
+            {
+              "node": "\(peer)", "path": "udp", "isConnected": true, "sentByDatagram": 1, "receivedByDatagram": 1,
+              "sentByStream": 0, "receivedByStream": 0, "queuedBytes": 0
+            },
+            {
+              "node": "dc3", "path": "down", "isConnected": false, "sentByDatagram": 0, "receivedByDatagram": 0,
+              "sentByStream": 0, "receivedByStream": 0, "queuedBytes": 0
+            }
+          ],
+          "transport": {
+            "datagramsSent": 0, "datagramsReceived": 0, "datagramBytesSent": 0, "datagramBytesReceived": 0,
+            "streamFramesSent": 0, "streamFramesReceived": 0, "streamBytesSent": 0, "streamBytesReceived": 0, "dropped": {},
+            "queueDropped": 0, "oversizeDropped": 0, "reconnects": 0, "sendErrors": 0
+          }
+        }
+        """
+    }
+
+    private func cluster(_ nodes: [String]) throws -> ClusterStatus {
+        let text = #"{ "cluster": "demo", "nodes": [\#(nodes.joined(separator: ", "))] }"#
+        return try JSONDecoder().decode(ClusterStatus.self, from: Data(text.utf8))
+    }
+
+    private func answer(_ number: Int, _ rest: String) -> String {
+        #"{ "name": "dc\#(number)", "datacenter": "Datacenter\#(number)", "client": "h:\#(number)", \#(rest) }"#
+    }
+
+    @Test(arguments: [("", "make"), (#""fetching": { "slot": 9, "storedBytes": 0, "byteCount": 9 },"#, "receive")])
+    func aDiskWithoutRoomForASnapshotIsNamedWithWhatItLacks(fetching: String, verb: String) throws {
+        let fields = #""boot": 1, \#(fetching) "snapshotLacks": { "bytes": 5242880, "inodes": 0 }"#
+        let status = status(of: "dc1", peer: "dc2", role: "follower", applied: 1).replacing(#""boot": 1"#, with: fields)
+        let findings = ClusterDiagnosis(try cluster([answer(1, #""status": \#(status)"#)])).findingsBesideTable
+        #expect(findings.map(\.text).contains("dc1 needs 5 MiB more room on its disk to \(verb) a snapshot of shard1."))
+    }
+
+    @Test func thePictureShowsLeadersLagAndWhoIsDown() throws {
+        let cluster = try cluster([
+            answer(1, #""status": \#(status(of: "dc1", peer: "dc2", role: "leader", applied: 12))"#),
+            answer(2, #""status": \#(status(of: "dc2", peer: "dc1", role: "follower", applied: 9))"#),
+            answer(3, #""error": "h:3: Connection refused""#),
+        ])
+        #expect(
+            cluster.table() == """
+                cluster demo   Datacenter1    Datacenter2        Datacenter3
+                               dc1 h:1        dc2 h:2            dc3 h:3
+                               decree 0.1.0   decree 0.1.0
+                shard1         ★ leader       follower           down
+                keys: a*       ballot 7.dc1   ballot 7.dc1
+                level 1        applied 12     applied 9, lag 3
+
+                peers          dc2 UDP        dc1 UDP
+                               dc3 down       dc3 down
+                Datacenter3 (dc3) does not answer: h:3: Connection refused
+
+                """)
+    }
+
+    @Test func aHalfUpgradedClusterSaysWhoIsStillToCome() throws {
+        func answer(_ number: Int, isNew: Bool, level: Int) -> String {
+            let status = status(of: "dc\(number)", peer: "dc2", role: "follower", applied: 1)
+            let upgraded = status.replacing(#""version": "0.1.0""#, with: #""version": "0.2.0", "supportedFeatureLevel": 2"#)
+                .replacing(#""boot": 1"#, with: #""boot": 1, "featureLevel": \#(level)"#)
+            return self.answer(number, #""status": \#(isNew ? upgraded : status)"#)
+        }
+        let half = try cluster([answer(1, isNew: true, level: 1), answer(2, isNew: false, level: 1)]).table()
+        #expect(half.contains("half upgraded: dc2 (0.1.0) still to come; what is new in 0.2.0 is used once every node has it\n"))
+        let whole = try cluster([answer(1, isNew: true, level: 1), answer(2, isNew: true, level: 1)]).table()
+        #expect(whole.contains("upgraded to 0.2.0; shards use what is new in it once every node has answered their leaders\n"))
+        let raised = try cluster([answer(1, isNew: true, level: 2), answer(2, isNew: true, level: 2)]).table()
+        #expect(!raised.contains("upgraded") && raised.contains("level 2 "))
+    }
+
+    @Test func aReplicaThatDoesNotVoteSaysWhy() throws {
+        let nodes = ["unborn", "stranger"].map { answer(1, #""status": \#(status(of: "dc1", peer: "dc2", role: $0, applied: 0))"#) }
+        let table = try cluster(nodes).table()
+        #expect(table.contains("waits for dc3"))
+        #expect(table.contains("stranger: does not vote"))
+    }
+
+    @Test(arguments: [
+        (#""hasRoom": false"#, "follower, no room"),
+        (#""members": [{ "node": "dc1", "incarnation": "07", "isVoter": false }]"#, "learner"),
+        (#""fetching": { "slot": 0, "storedBytes": 0, "byteCount": 0 }"#, "follower, waits for a snapshot"),
+        (
+            #""fetching": { "source": "dc2", "slot": 9, "storedBytes": 420, "byteCount": 1000 }, "hasRoom": true"#,
+            "follower, fetches a snapshot 42 %"
+        ),
+    ])
+    func whatAReplicaLacksIsMarked(fields: String, mark: String) throws {
+        let status = status(of: "dc1", peer: "dc2", role: "follower", applied: 1).replacing(#""boot": 1"#, with: #""boot": 1, \#(fields)"#)
+        #expect(try cluster([answer(1, #""status": \#(status)"#)]).table().contains(mark + "\n"))
+    }
+
+    @Test(arguments: [
+        ("udp", [true, true, true, true], "dc2 UDP"), ("udp", [true, true, false, true], "dc2 UDP, no TCP from dc2"),
+        ("udp", [true, true, true, false], "dc2 UDP, no TCP to dc2"), ("udp", [true, true, false, false], "dc2 UDP, no TCP"),
+        ("tcp", [false, false, true, true], "dc2 TCP, no UDP"), ("tcp", [true, false, true, true], "dc2 TCP, no UDP to dc2"),
+        ("down", [false, false, true, false], "dc2 down, no UDP, no TCP to dc2"), ("down", [false, false, false, false], "dc2 down"),
+    ])
+    func whatDoesNotPassBetweenTwoNodesIsSaid(path: String, ways: [Bool], text: String) throws {
+        let fields = zip(["hearsByUDP", "reachesByUDP", "hearsByTCP", "reachesByTCP"], ways).map { #""\#($0)": \#($1)"# }.joined(
+            separator: ", ")
+        let status = status(of: "dc1", peer: "dc2", role: "follower", applied: 1)
+            .replacing(#""path": "udp""#, with: #""path": "\#(path)", \#(fields)"#)
+        #expect(try cluster([answer(1, #""status": \#(status)"#)]).table().contains("   \(text)\n"))
+    }
+
+    @Test func theMergedDocumentReadsBackAsItWas() throws {
+        let cluster = try cluster([answer(1, #""status": \#(status(of: "dc1", peer: "dc2", role: "leader", applied: 12))"#)])
+        #expect(try JSONDecoder().decode(ClusterStatus.self, from: Data(JSONText.of(cluster).utf8)) == cluster)
+    }
+}
