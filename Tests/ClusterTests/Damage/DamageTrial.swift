@@ -147,8 +147,10 @@ struct DamageTrial {
     private func startTwice(isVerified: Bool) throws {
         let files = cluster.databases(of: victim)
         for node in cluster.nodes.dropLast() { try cluster.start(node) }
-        let serves = try [start(), start()]
-        if !serves[1] {
+        if try !start(), cluster.lastLines(victim, 1).contains("beneath a newer -wal") {
+            cluster.expect(FileManager.default.fileExists(atPath: "\(target)/\(damage.path)-wal"), "a refused table is checkpointed")
+        }
+        if try !start() {
             let reason = cluster.lastLines(victim, 1)
             expectCause(in: reason)
             cluster.expect(!isVerified, "verify passes what a start refuses: \(reason)")

@@ -99,7 +99,11 @@ struct TableRecovery: Sendable {
         if !log.isEmpty,
             let problem = try inconsistency(in: table.file, isCut: log.losesCommits, compactedUpTo: ledger.acceptor.compactedUpTo)
         {
-            return try rebuild(&ledger, instead: problem)
+            do { return try rebuild(&ledger, instead: problem) } catch {
+                // A checkpoint would hide the problem from the next start.
+                try? table.file.connection.keepLogAtClosing()
+                throw error
+            }
         }
         if table.applied.appliedUpTo < ledger.acceptor.compactedUpTo, try !awaitsPeer(table.applied.appliedUpTo, ledger) {
             let place = "it stands at slot \(table.applied.appliedUpTo), and the log begins behind slot \(ledger.acceptor.compactedUpTo)"
