@@ -9,7 +9,7 @@ let strict: [SwiftSetting] =
         .enableUpcomingFeature("ExistentialAny"),
         .enableUpcomingFeature("InternalImportsByDefault"),
         .enableUpcomingFeature("MemberImportVisibility"),
-        // The run-time checks take a tenth of a read's CPU. The tests and their simulations keep them.
+        // The run-time checks take a tenth of a read's CPU. Debug builds keep them.
         .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
     ] + (Context.environment["WARNINGS_AS_ERRORS"] == "1" ? [.treatAllWarnings(as: .error)] : [])
 
@@ -155,7 +155,7 @@ let package = Package(
         library("Tools/Import", ["Client"]),
         library("Tools/Backup", ["NodeDirectory", "Client"]),
         library("Tools/Inspection", ["Backup"]),
-        library("Tools/Operator", ["Client"], unoptimized),
+        library("Tools/Operator", ["Client"]),
         library("Tools/Launch", ["Node", "Client"], unoptimized),
         .systemLibrary(name: "DecreeCEpoll", path: "Sources/Tools/CEpoll"),
         // A client of any server: it knows the protocol on the wire, and nothing of what is behind it.

@@ -2,6 +2,7 @@ import Foundation
 package import NIOCore
 package import NIOSSL
 import SwiftASN1
+import Synchronization
 import X509
 
 /// The certificates of `authority.pem`. Each counts as a root, also one that another authority has issued.
@@ -16,16 +17,21 @@ package struct Authority: Sendable {
         .sha384WithRSAEncryption, .sha512WithRSAEncryption,
     ]
 
+    /// A tool reads its authorities for each connection, and a system has more than a hundred.
+    private static let last = Mutex<Authority?>(nil)
+
     private let certificates: [NIOSSLCertificate]
     let roots: [Certificate]
+    /// The library follows a chain only to a certificate that has signed itself.
+    let needsOwnCheck: Bool
 
     package init(_ certificates: [NIOSSLCertificate]) {
-        self.certificates = certificates
-        roots = certificates.compactMap(Certificate.init)
+        let known = Self.last.withLock { $0?.certificates == certificates ? $0 : nil }
+        let roots = known?.roots ?? certificates.compactMap(Certificate.init)
+        (self.certificates, self.roots) = (certificates, roots)
+        needsOwnCheck = known?.needsOwnCheck ?? !Set(roots.map(\.subject)).isSuperset(of: roots.map(\.issuer))
+        Self.last.withLock { [self] in $0 = self }
     }
-
-    /// The library follows a chain only to a certificate that has signed itself.
-    var needsOwnCheck: Bool { roots.contains { own in !roots.contains { $0.subject == own.issuer } } }
 
     package func add(to configuration: inout TLSConfiguration) {
         configuration.trustRoots = .certificates(certificates)

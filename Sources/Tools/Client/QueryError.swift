@@ -21,7 +21,10 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
 
     package init(_ description: String, _ kind: Kind = .disconnected) { (self.description, self.kind) = (description, kind) }
 
-    package init(reply text: String) { self.init(text, .answer(Code(rawValue: text.prefix { $0 != " " }.lowercased()))) }
+    package init(reply text: String) {
+        // A proxy may write `ERROR` or `ERR:`.
+        self.init(text, .answer(text.hasPrefix("ERR") ? .err : Code(rawValue: text.prefix(while: \.isLetter).lowercased())))
+    }
 
     package var code: Code? { if case .answer(let code) = kind { code } else { nil } }
     package var isAnswer: Bool { kind == .answer(code) }

@@ -69,14 +69,16 @@ package struct ClusterBalance: Hashable, Sendable {
             shard.preferredLeader.flatMap { cluster.node($0)?.name } ?? status.leader(of: shard.name)
         }
         var leaders = zip(present, hosts).map { leader, nodes in leader.flatMap { nodes.contains($0) ? $0 : nil } ?? nodes.first ?? "" }
-        func count(_ node: String) -> Int { leaders.count { $0 == node } }
+        var counts = Dictionary(leaders.map { ($0, 1) }, uniquingKeysWith: +)
+        func count(_ node: String) -> Int { counts[node, default: 0] }
         while let (ordinal, node) = hosts.indices.lazy.compactMap({ ordinal -> (Int, String)? in
             guard let least = hosts[ordinal].min(by: { count($0) < count($1) }), count(leaders[ordinal]) - count(least) > 1 else {
                 return nil
             }
             return (ordinal, least)
         }).first {
-            leaders[ordinal] = node
+            counts[exchange(&leaders[ordinal], with: node), default: 0] -= 1
+            counts[node, default: 0] += 1
         }
         for (ordinal, shard) in cluster.shards.enumerated() where leaders[ordinal] != present[ordinal] && !leaders[ordinal].isEmpty {
             advice.append(.leader(shard: shard.name, leaders[ordinal]))
