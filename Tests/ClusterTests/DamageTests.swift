@@ -39,7 +39,7 @@ extension ClusterTests {
             }
         }
 
-        /// What `make test` tries of all files' damages: one for each way in which a node or a tool can react.
+        /// What `make test-long` tries of all files' damages: one for each way in which a node or a tool can react.
         private static let usualDamages = [
             "1 stopped a/ledger.sqlite: missing", "1 killed a/ledger.sqlite: a bit of log_segments.position", "1 killed a: missing",
             "1 killed a/ledger.sqlite-wal: missing", "1 stopped a/table-000001.sqlite: older", "1 killed cluster.map/copy.json: bit",

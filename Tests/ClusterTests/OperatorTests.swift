@@ -59,6 +59,8 @@ extension ClusterTests {
                 let tls = ["--tls", "--cacert", trusting[1], "--cert", own[1], "--key", folder + "/ops.key"]
                 let shards = try Program.run([tool, "-p", "\(cluster.nodes[0].client.port)"] + tls + ["CLUSTER", "SHARDS"])
                 cluster.expect(shards.output.contains("tls-port\n\(cluster.nodes[0].client.port)"), "\(shards)")
+            } else {
+                print("skipped in part: no redis-cli")
             }
             try run(["apply", "--plan"] + file + own)
             try run(["balance"] + file + own)

@@ -42,7 +42,8 @@ import Testing
                 let violation = run.violation(lost: 1)
                 #expect(violation == nil, "byte \(offset) of \(length)")
             } catch {
-                refused += 1
+                // A table that is ahead of its ledger is refused too, but a table may lag.
+                if error.description.contains("-wal is damaged at frame") { refused += 1 }
                 #expect(error.kind == .damaged && error.description.contains("must not vote"), "byte \(offset): \(error)")
             }
         }

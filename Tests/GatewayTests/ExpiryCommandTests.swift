@@ -1,5 +1,4 @@
 import DecreeGateway
-import DecreeReplica
 import DecreeShardState
 import NIOEmbedded
 import Testing

@@ -1,5 +1,4 @@
 import DecreeGateway
-import DecreeReplica
 import NIOCore
 import NIOEmbedded
 import Testing

@@ -1,5 +1,4 @@
 import DecreeCommands
-import DecreeGateway
 import DecreeRouting
 import DecreeRows
 import DecreeShardState

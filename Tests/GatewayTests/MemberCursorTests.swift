@@ -1,6 +1,5 @@
 import DecreeCommands
 import DecreeHashing
-import DecreeRESP
 import DecreeReplica
 import Testing
 

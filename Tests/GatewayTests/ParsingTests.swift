@@ -1,7 +1,5 @@
 import DecreeGateway
 import DecreeRandomness
-import DecreeReplica
-import DecreeSharding
 import NIOCore
 import NIOEmbedded
 import Testing

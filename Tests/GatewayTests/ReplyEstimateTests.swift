@@ -1,4 +1,3 @@
-import DecreeGateway
 import NIOCore
 import NIOEmbedded
 import Testing

@@ -44,6 +44,10 @@ import Testing
             try give("on nopass ~* +@all " + rules)
             #expect(try client.ask("EXEC").hasPrefix("-EXECABORT") != isAllowed)
         }
+        _ = try client.ask("MULTI")
+        #expect(try client.ask("EVAL", "return 7", "0") == "+QUEUED\r\n")
+        try give("on nopass ~* +@all -eval")
+        #expect(try client.ask("EXEC").hasPrefix("-EXECABORT"))
     }
 
     @Test(arguments: [

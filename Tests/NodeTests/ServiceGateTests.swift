@@ -92,6 +92,7 @@ import Testing
 
     @Test mutating func aShardOfItsOwnDoesNotKeepACutOffNodeInService() {
         status.shards[0].role = "leader"
+        expect(inService: true)
         for index in 0..<2 { status.peers[index].path = "down" }
         expect(inService: false, silent: ["b"])
     }

@@ -107,8 +107,7 @@ import Testing
 
     /// As long as other acknowledgements are missing, nothing waits for the leader's own write.
     @Test func aLeadersOwnWriteMayChooseOnceOthersHaveAcknowledged() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         #expect(!fixture[n1].status.awaitsOwnWrite)
         fixture.stalled = [n1]
         fixture.propose(["a"], at: n1)
@@ -125,8 +124,7 @@ import Testing
     }
 
     @Test func aLeadersOwnVoteCountsOnceItIsDurable() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         let before = fixture[n1].chosenUpTo
         fixture.stalled = [n1]
         fixture.propose(["a"], at: n1)

@@ -101,8 +101,7 @@ extension Message {
 
     /// A link may have failed meanwhile, and the waits of the leader have become long. The peer says so again and again.
     @Test func aGapThatStaysIsFilledAgain() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         fixture.stalled = [n3]
         fixture.propose(["a"], at: n1)
         fixture.mail = []

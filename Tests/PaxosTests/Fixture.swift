@@ -167,6 +167,13 @@ struct Fixture {
     mutating func tick(_ node: NodeID) { step(node, .ticked(random: 0)) }
 }
 
+extension Fixture {
+    init(leader: NodeID) throws {
+        try self.init()
+        try elect(leader)
+    }
+}
+
 let n1 = NodeID(rawValue: 1)
 let n2 = NodeID(rawValue: 2)
 let n3 = NodeID(rawValue: 3)

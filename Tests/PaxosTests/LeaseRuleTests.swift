@@ -13,8 +13,7 @@ import Testing
     }
 
     @Test func aLeaseIsCountedFromTheSendingOfItsRequest() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         let messages = heartbeats(of: n1, &fixture)
         let sentAt = fixture.now
         fixture.pass(.milliseconds(200))
@@ -26,8 +25,7 @@ import Testing
     }
 
     @Test func stalenessIsCountedFromTheSendingOfTheProbe() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         try fixture.beat(n1, times: 2)
         let probedAt = fixture.now
         let messages = heartbeats(of: n1, &fixture)
@@ -37,8 +35,7 @@ import Testing
     }
 
     @Test func aGranterPromisesNobodyElseWhileItsGrantLasts() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         let leader = Ballot(round: 1, node: n1)
         let other = Ballot(round: 7, node: n3)
         let prepare = Message.prepare(Prepare(ballot: other, from: Slot(1), released: nil))
@@ -52,8 +49,7 @@ import Testing
 
     /// A heartbeat sent before the pause does not tell how long the pause was.
     @Test func aPauseEndsTheLeaseUntilALaterHeartbeatIsAnswered() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         try fixture.beat(n1, times: 2)
         #expect(fixture[n1].leaseHolds(at: fixture.now))
         let messages = heartbeats(of: n1, &fixture)
@@ -67,8 +63,7 @@ import Testing
     }
 
     @Test func afterAPauseNobodyKnowsHowOldATableIs() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         try fixture.beat(n1, times: 3)
         #expect(fixture[n2].staleness(at: fixture.now) != nil)
         fixture.step(n2, .pauseNoticed)
@@ -78,8 +73,7 @@ import Testing
     }
 
     @Test func aHandoverGivesTheLeaseUpFirst() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         try fixture.beat(n1, times: 2)
         #expect(fixture[n1].leaseHolds(at: fixture.now))
         fixture.step(n1, .handoverWanted)

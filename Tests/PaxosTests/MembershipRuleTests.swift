@@ -23,8 +23,7 @@ import Testing
     }
 
     @Test func aWipedMemberIsNoMemberAnyMore() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         fixture.ledgers[2] = LedgerModel(incarnation: Incarnation(rawValue: 999))
         fixture.restart(n3)
         fixture.tick(n3)
@@ -35,8 +34,7 @@ import Testing
     }
 
     @Test func anOlderCopyOfALedgerStopsVoting() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         fixture.propose(["a"], at: n1)
         try fixture.settle()
         let copy = fixture.ledgers[2]
@@ -54,8 +52,7 @@ import Testing
     }
 
     @Test func aRestartedReplicaPromisesNothingForALease() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         fixture.restart(n3)
         let prepare = Message.prepare(Prepare(ballot: Ballot(round: 7, node: n2), from: Slot(1), released: nil))
         fixture.pass(fixture.settings.lease)
@@ -67,8 +64,7 @@ import Testing
     }
 
     @Test func theWaitForALeaseBeginsWithTheEndOfTheEarlierLife() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         fixture.restart(n3, aloneFor: fixture.settings.lease)
         let prepare = Message.prepare(Prepare(ballot: Ballot(round: 7, node: n2), from: Slot(1), released: nil))
         fixture.handle(prepare, from: n2, at: n3)
@@ -103,8 +99,7 @@ import Testing
     }
 
     @Test func aHandoverDoesNotWaitForTheLease() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         fixture.propose(["a"], at: n1)
         try fixture.settle()
         fixture.pass(.milliseconds(1))
@@ -116,16 +111,14 @@ import Testing
     }
 
     @Test func aLeaderThatHoldsALeasePromisesNobody() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         fixture.handle(.prepare(Prepare(ballot: Ballot(round: 7, node: n2), from: Slot(1), released: nil)), from: n2, at: n1)
         #expect(fixture[n1].promised == Ballot(round: 1, node: n1))
         #expect(fixture[n1].isReadable)
     }
 
     @Test func aLeaderStaysWhileAllTablesAreEquallyBusy() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         fixture.stuck = [n1, n2, n3]
         fixture.propose(["a"], at: n1)
         try fixture.beat(n1, times: 60)
@@ -133,8 +126,7 @@ import Testing
     }
 
     @Test func aCrowdedLeaderSendsFewerHeartbeatsAndWaitsLongerForTheirReplies() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         var messageCount = 0
         for beat in 1...70 {
             fixture.pass(fixture.settings.heartbeatInterval)
@@ -146,8 +138,7 @@ import Testing
     }
 
     @Test func aStalledDiskMakesTheLeaderStepDown() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         fixture.stalled = [n1]
         fixture.propose(["a"], at: n1)
         try fixture.beat(n1, times: 25)
@@ -157,8 +148,7 @@ import Testing
     }
 
     @Test func aTableThatStandsStillMakesTheLeaderStepDown() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         fixture.stuck = [n1]
         fixture.propose(["a"], at: n1)
         try fixture.beat(n1, times: 25)
@@ -168,8 +158,7 @@ import Testing
 
     @Test func leadershipDoesNotGoToATableThatStandsStill() throws {
         for isStuck in [false, true] {
-            var fixture = try Fixture()
-            try fixture.elect(n1)
+            var fixture = try Fixture(leader: n1)
             fixture.groups[0].preferredLeader = n2
             if isStuck { fixture.stuck = [n2] }
             for round in 0..<80 {

@@ -25,8 +25,7 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func followersWaitForALeaderThatHasAnnouncedALongCommand(isAnnounced: Bool) throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         fixture.step(n1, .longCommandComes(byteCount: isAnnounced ? 64 << 20 : 100))
         try fixture.settle()
         fixture.pass(fixture.settings.electionTimeout * 4)

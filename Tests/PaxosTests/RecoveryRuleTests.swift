@@ -49,8 +49,7 @@ import Testing
 
     /// While as many of a node's replicas stand as may, the others wait, and try again.
     @Test func whoMayNotStandLeavesTheElectionToOthersForAWhile() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         try fixture.settle()
         var group = fixture[n2]
         let due = max(group.deadline, fixture.now + group.settings.electionTimeout * 2)
@@ -61,8 +60,7 @@ import Testing
     }
 
     @Test func thoseWhoWaitForATurnAskAtDifferentTimes() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         try fixture.settle()
         var (one, other) = (fixture[n2], fixture[n2])
         let late = fixture.now + .milliseconds(5000)

@@ -108,8 +108,7 @@ import Testing
     }
 
     @Test func aLivingMemberIsNotReplaced() throws {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         try fixture.beat(n1, times: 3)
         let stray = ReplicaIdentity(node: n3, incarnation: Incarnation(rawValue: 999), boot: Boot(rawValue: 1))
         let message = Message.introduction(Introduction(stage: .notMember, members: [], wantsAnswer: false))

@@ -4,8 +4,7 @@ import Testing
 /// Tests how a group reacts to full disks.
 @Suite struct RoomRuleTests {
     private func makeBench() throws -> Fixture {
-        var fixture = try Fixture()
-        try fixture.elect(n1)
+        var fixture = try Fixture(leader: n1)
         try fixture.beat(n1, times: 30)
         fixture.pass(.milliseconds(1))
         return fixture

@@ -199,7 +199,7 @@ import Testing
         try takeUpMerge(isRemoved: false)
         var (cursor, found) = (UInt64(0), [Bytes]())
         repeat {
-            guard case .outcome(.page(let next, let keys))? = try reply(to: .scan(cursor: cursor, count: 10, pattern: nil, isLocal: false))
+            guard case .outcome(.page(let next, let keys))? = try reply(to: .scan(cursor: cursor, count: 1, pattern: nil, isLocal: false))
             else {
                 break
             }

@@ -96,6 +96,16 @@ struct DistanceTests {
         #expect(reads.map { cluster.wait($0).roundTrips < 0.1 } == [false, false, true])
     }
 
+    /// The client's node would drop an early answer, and ask again.
+    @Test func theLeaderAnswersAPipelineInOrder() {
+        let cluster = Datacenters(.lease)
+        cluster.write("SET k new", at: 3)
+        cluster.pass(15)
+        let reads = [cluster.read("GET k", at: 2), cluster.read("GET other", at: 2)].map(cluster.wait)
+        #expect(reads[0].text == "new")
+        #expect(reads[1].roundTrips - reads[0].roundTrips < 0.1)
+    }
+
     @Test func readsAndEntriesWithoutKeysConcernAll() {
         let cluster = Datacenters(.lease)
         cluster.wait(cluster.write("SET third 1", at: 3))

@@ -4,7 +4,6 @@ import DecreePaxos
 import DecreeReplica
 import DecreeRows
 import DecreeShardState
-import DecreeSharding
 import Testing
 
 @Suite("Keys on their way to another shard")

@@ -1,4 +1,3 @@
-import DecreeCommands
 import DecreeReplica
 import DecreeShardState
 import Testing

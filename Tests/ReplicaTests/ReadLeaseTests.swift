@@ -1,7 +1,6 @@
 import DecreeCommands
 import DecreePaxos
 import DecreeReplica
-import DecreeRows
 import DecreeShardState
 import DecreeSharding
 import Testing
@@ -55,6 +54,8 @@ import Testing
                 let points = world.machines.compactMap { machine in machine.life.flatMap { point(of: $0) }.map { (machine.node, $0) } }
                 let shown = world.machines.map(\.disk.table.appliedUpTo).max() ?? .none
                 #expect(points.count <= 1 && points.allSatisfy { $0.1.slot >= shown }, "round \(round): \(points), \(shown)")
+                // Other event loops see the lease before this one has ended its iteration.
+                #expect(points.allSatisfy { $0.1.slot >= world.machine($0.0).life?.server.report.chosenUpTo ?? .none })
                 holders.formUnion(points.map(\.0))
                 return false
             }

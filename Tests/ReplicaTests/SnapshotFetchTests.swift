@@ -1,7 +1,5 @@
-import DecreeCommands
 import DecreePaxos
 import DecreeReplica
-import DecreeRows
 import DecreeShardState
 import Testing
 

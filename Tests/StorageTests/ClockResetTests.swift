@@ -1,7 +1,6 @@
 import DecreeCommandFixtures
 import DecreeCommands
 import DecreeReplica
-import DecreeRows
 import DecreeShardState
 import DecreeStorage
 import DecreeStorageFixtures

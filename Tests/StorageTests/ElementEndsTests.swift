@@ -1,6 +1,4 @@
-import DecreeCommands
 import DecreeRows
-import DecreeShardState
 import DecreeStorage
 import Testing
 

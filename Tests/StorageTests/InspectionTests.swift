@@ -1,6 +1,4 @@
-import DecreeCommands
 import DecreePaxos
-import DecreeReplica
 import DecreeShardState
 import DecreeStorage
 import DecreeStorageFixtures

@@ -1,5 +1,4 @@
 import DecreePaxos
-import DecreeReplica
 import DecreeStorage
 import DecreeStorageFixtures
 import Foundation

@@ -1,7 +1,6 @@
 import DecreeCommandFixtures
 import DecreeCommands
 import DecreePaxos
-import DecreeReplica
 import DecreeRows
 import DecreeShardState
 import DecreeStorage

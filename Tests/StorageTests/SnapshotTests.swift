@@ -2,7 +2,6 @@ import DecreeCommands
 import DecreeHashing
 import DecreePaxos
 import DecreeReplica
-import DecreeRows
 import DecreeSQLite
 import DecreeShardState
 import DecreeStorage

@@ -1,6 +1,5 @@
 import DecreeCommandFixtures
 import DecreeCommands
-import DecreeFuzzing
 import DecreePaxos
 import DecreeReplica
 import DecreeRows

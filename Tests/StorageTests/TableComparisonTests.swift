@@ -1,4 +1,3 @@
-import DecreeCommands
 import DecreePaxos
 import DecreeReplica
 import DecreeShardState

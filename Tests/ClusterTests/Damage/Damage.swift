@@ -19,7 +19,7 @@ struct Damage: Sendable, CustomTestStringConvertible {
         (testDescription, self.moment, self.apply) = (name, moment, apply)
     }
 
-    /// `make test` tries one damage for each way in which a node can react. `DECREE_DAMAGES` asks for all, and for so many random ones.
+    /// `make test-long` tries one damage for each way in which a node can react. `DECREE_DAMAGES` asks for all, and for so many random ones.
     static var selected: [Damage] {
         let environment = ProcessInfo.processInfo.environment
         guard let count = environment["DECREE_DAMAGES"].flatMap({ UInt64($0) }) else {

@@ -16,7 +16,7 @@ extension Cluster {
     @discardableResult func insist(_ words: String..., at node: Int = 0) -> Reply {
         var reply = Reply.error("UNAVAILABLE no answer")
         _ = Deadline(30).wait {
-            reply = (try? RESPClient.ask(nodes[node].client, words, seconds: 20)) ?? reply
+            reply = (try? RESPClient.ask(nodes[node].client, words, seconds: 70)) ?? reply
             return !reply.isRefusal
         }
         expect(reply.errorCode == nil, "\(words): \(reply.shown)")

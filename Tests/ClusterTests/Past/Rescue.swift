@@ -167,7 +167,9 @@ final class Rescue {
         let directory = deployment.newPath("redis")
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: false)
         try deployment.run(["export", "--from", saved, "--out", directory + "/dump.rdb"])
-        if RedisServer.program != nil {
+        if RedisServer.program == nil {
+            print("skipped in part: no Redis reads the export")
+        } else {
             let redis = try RedisServer(in: directory)
             defer { redis.stop() }
             try journal.compare(with: redis.address, promise)

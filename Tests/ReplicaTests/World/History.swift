@@ -1,6 +1,5 @@
 import DecreeCheckers
 import DecreeLinearizability
-import DecreePaxos
 import DecreeReplica
 
 /// The clients' requests, and the answers to them.

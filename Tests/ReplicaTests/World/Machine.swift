@@ -1,5 +1,4 @@
 import DecreePaxos
-import DecreeReplica
 import DecreeVirtualWorld
 
 /// A machine. Its clock and its disk outlive each process.
