@@ -66,7 +66,7 @@ endif
 test-program: dependencies
 	WARNINGS_AS_ERRORS=1 $(BUILD) debug --build-tests
 
-test: test-program ## run the quick tests of every kind (options: ONLY=WaitQueue, a pattern of names, also of long tests)
+test: test-program ## run the quick tests of every kind (options: ONLY=LedgerTests, a pattern of names or files, also of long tests)
 	@$(TEST) -- '$(value ONLY)'
 
 # The tests of clusters mostly wait, so two of them share a core.
@@ -80,7 +80,7 @@ test-past: test-program ## give real clusters a random history, rescue their dat
 	$(WITH_RELEASED) DECREE_SEED=$(SEED) DECREE_SEEDS=$(HISTORIES) $(TEST) --minutes 0 aRescueAfterAnyHistory
 
 soak: dependencies ## run all cases of all tests, and the random checks on fresh seeds (options: MINUTES=60 for each timed one, HISTORIES, DAMAGES)
-	DECREE_SOAK=1 DECREE_SEED=$(SEED) $(MAKE) -j1 --keep-going test test-long test-past test-damage second-opinion fuzz simulate
+	DECREE_SOAK=1 DECREE_SEED=$(SEED) $(MAKE) -j1 --keep-going ONLY=. test test-long test-past test-damage second-opinion fuzz simulate
 
 test-damage: test-program ## damage a running node's files in every listed way, and at random (options: DAMAGES=100)
 	DECREE_SEED=$(SEED) DECREE_DAMAGES=$(DAMAGES) $(TEST) --minutes 0 ClusterTests/Damaged

@@ -7,7 +7,8 @@ is_dependency() {
     scratch=${1%/checkouts/*}
     checkout=${1#"$scratch"/checkouts/}
     checkout=$scratch/checkouts/${checkout%%/*}
-    [[ -f $scratch/workspace-state.json && $2 == "$scratch"/* ]]
+    # No revision says what is in a package that is being edited, and others may import it.
+    [[ -f $scratch/workspace-state.json && $2 == "$scratch"/* && $(<"$scratch/workspace-state.json") != *'"edited"'* ]]
 }
 
 # restore FOLDER ARGUMENT…: unpacks what these arguments have made before, in any clone with the same revisions. Sets `entry`.
