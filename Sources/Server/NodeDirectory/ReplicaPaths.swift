@@ -11,6 +11,7 @@ package enum ReplicaPaths {
     /// The folder with the new replicas of a recovery, until they have taken the place of the former ones.
     package static let decidedRecovery = "recovery.ready"
 
+    /// Whether the directory may have replicas from both before and after a recovery.
     package static func hasUnfinishedRecovery(_ directory: String) -> Bool { access("\(directory)/\(decidedRecovery)", F_OK) == 0 }
 
     /// The folders of the replicas that the node has set aside, oldest first. Each is laid out like a node's directory.

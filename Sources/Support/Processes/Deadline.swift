@@ -1,6 +1,6 @@
 import Glibc
 
-/// The one way in which tools and tests wait for a condition. A wall clock that jumps does not move a deadline.
+/// A timeout for polling a condition. A wall clock that jumps does not move it.
 package struct Deadline {
     private let end: ContinuousClock.Instant?
 

@@ -22,7 +22,7 @@ package struct NodeAccess: Sendable {
     /// A server that is reached by its IP address may show a certificate for this name instead. The nodes of a hosted cluster share one.
     package let serverName: String?
     /// Copies share what has been found out from this endpoint.
-    package let routes: RouteTable = RouteTable()
+    package let routes = RouteTable()
 
     package init(
         endpoint: String, user: String? = nil, password: String? = nil, authorityPath: String? = nil, certificate: ClientCertificate? = nil,
