@@ -11,12 +11,6 @@ import Testing
         case kill
     }
 
-    private func expectSound(_ run: inout ReplicaRun, _ place: String) throws {
-        let violation = run.violation()
-        // Further steps would build on a wrong state.
-        try #require(violation == nil, "\(place)")
-    }
-
     /// Plays the script once for each operation that changes the disk, and ends the process at that operation.
     @Test(arguments: End.allCases) func itMayEndAtEveryWriteAndSync(end: End) throws {
         let script = ReplicaScript(writes: 16)

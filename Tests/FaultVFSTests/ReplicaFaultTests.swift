@@ -6,11 +6,6 @@ import DecreeStorageFixtures
 import Testing
 
 @Suite struct ReplicaFaultTests {
-    private func expectSound(_ run: inout ReplicaRun, _ place: String) throws {
-        let violation = run.violation()
-        // Further steps would build on a wrong state.
-        try #require(violation == nil, "\(place)")
-    }
 
     private func expectClear(_ failure: StorageError, _ kind: StorageError.Kind, _ number: Int) {
         #expect(failure.kind == kind, "operation \(number): \(failure)")
@@ -142,4 +137,10 @@ import Testing
         #expect(reports.seen.notices.count == 1)
         #expect(reports.seen.notices.first?.contains("slot 3") == true)
     }
+}
+
+func expectSound(_ run: inout ReplicaRun, _ place: String) throws {
+    let violation = run.violation()
+    // Further steps would build on a wrong state.
+    try #require(violation == nil, "\(place)")
 }

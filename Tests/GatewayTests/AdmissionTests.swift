@@ -18,10 +18,6 @@ import Testing
         service.answersAtOnce = false
     }
 
-    private func lines(_ text: String, times: Int) -> String {
-        String(repeating: text.replacing(";", with: "\r\n") + "\r\n", count: times)
-    }
-
     private func answerOne() {
         service.answer()
         first.channel.embeddedEventLoop.run()

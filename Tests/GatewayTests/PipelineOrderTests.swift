@@ -28,10 +28,6 @@ import Testing
         }
     }
 
-    private func lines(_ text: String, times: Int = 1) -> String {
-        String(repeating: text.replacing(";", with: "\r\n") + "\r\n", count: times)
-    }
-
     @Test(arguments: [
         ("SET a 1;GET a;TTL a;SET a 2;GET a", ["write", "2 logged", "write", "1 logged"]),
         ("SET a 1;MULTI;GET a;EXEC;SET a 2", ["write", "1 logged", "write"]),
@@ -153,4 +149,8 @@ import Testing
         _ = try client.received()
         #expect(try client.ask("GET", "a") == "$-1\r\n" && sent.count == 2)
     }
+}
+
+func lines(_ text: String, times: Int = 1) -> String {
+    String(repeating: text.replacing(";", with: "\r\n") + "\r\n", count: times)
 }

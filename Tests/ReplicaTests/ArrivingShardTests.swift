@@ -373,5 +373,3 @@ import Testing
         #expect(try reply(to: .count(isLocal: false)) == .outcome(.integer(1)))
     }
 }
-
-private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }

@@ -6,6 +6,9 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
+func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
+func set(_ key: String, _ value: String) -> Mutation { .write(SetString(key: bytes(key), value: bytes(value))) }
+
 /// A shard server whose ports are controlled by the test. Its group has either one member, which leads by itself, or three. In that case
 /// this is the first, and the test plays the others.
 final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, NetworkPort, TimingPort {

@@ -7,9 +7,6 @@ import DecreeShardState
 import DecreeSharding
 import Testing
 
-private func bytes(_ text: String) -> [UInt8] { [UInt8](text.utf8) }
-private func set(_ key: String, _ value: String) -> Mutation { .write(SetString(key: bytes(key), value: bytes(value))) }
-
 /// Scripts without Lua. Each answers what it has found at its key: a string, the length of a collection, or "-".
 struct Scripts: QuickProcedurePort {
     func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {

@@ -85,8 +85,6 @@ import Testing
         return replies.first
     }
 
-    private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
-
     @Test func aCommandForOneKeyGoesToItsShardAsItIs() {
         let command = Command.mutation(.write(Increment(key: bytes("b1"), by: 2)))
         second.answer = { _ in .outcome(.integer(5)) }

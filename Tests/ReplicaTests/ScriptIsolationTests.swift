@@ -6,12 +6,6 @@ import DecreeRows
 import DecreeShardState
 import Testing
 
-private func bytes(_ text: String) -> [UInt8] { [UInt8](text.utf8) }
-
-private func set(_ key: String, _ value: String) -> Mutation {
-    .write(SetString(key: bytes(key), value: bytes(value)))
-}
-
 private func push(_ key: String) -> Mutation { .request("RPUSH ? ?", [bytes(key)], [[1]]) }
 
 private func transaction(_ number: UInt64) -> TransactionID { TransactionID(number: number, coordinator: 7) }
@@ -294,15 +288,15 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["a", "script", "b"])
     }
 
-    @Test func laterLocksWaitForAScriptThatHasMetOne() throws {
+    @Test(arguments: [nil, Procedure.Position.amongCommands]) func laterLocksWaitForAScriptThatHasMetOne(at: Procedure.Position?) throws {
         let leader = try Leader()
         leader.lock("k", number: 1)
-        leader.sendScript("script", key: "k")
+        leader.sendScript("script", key: "k", at: at, connection: 1)
         #expect(leader.find("k") == nil)
         leader.giveUp()
         leader.lock("k", number: 2)
         leader.lock("other", number: 3)
-        leader.send("abort", .twoPhase(.abort(transaction(1))))
+        leader.send("abort", .twoPhase(.abort(transaction(1))), connection: 1)
         leader.shard.run(for: .milliseconds(60))
         if leader.find("k") == nil { leader.giveUp() }
         leader.finish(set("k", "1"))
@@ -364,7 +358,7 @@ private final class Leader: ProcedurePort {
         leader.find("k")
         leader.abandon()
         leader.killCount += 1
-        leader.send("abort", .twoPhase(.abort(transaction(1))))
+        leader.send("abort", .twoPhase(.abort(transaction(1))), connection: 1)
         leader.shard.run(for: .milliseconds(60))
         if leader.find("k") == nil { leader.giveUp() }
         leader.finish(set("k", "1"))

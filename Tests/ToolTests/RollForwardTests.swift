@@ -26,6 +26,7 @@ private func forget(_ number: UInt64) -> Mutation { .twoPhase(.forget([id(number
 private struct Copied {
     private let replicas = Replicas()
     let shard: RollForward.Shard
+    let logged: LoggedShard
     private let path: String
 
     init(_ name: String, snapshot: [Mutation] = [], log: [Mutation] = [], workMax: UInt16? = nil) throws {
@@ -48,7 +49,8 @@ private struct Copied {
         path = replicas.path + "/snapshots/\(start).sqlite"
         let fetched = BackupLog(path: path + "-log", after: start, medium: .operatingSystem())
         for row in entries where row.slot > start { #expect(try fetched.append(page: LogPage([row], availableUpTo: end).bytes) == end) }
-        shard = RollForward.Shard(name: name, table: BackupTable(path: path, medium: .operatingSystem()), log: fetched, end: end)
+        logged = try LoggedShard(name: name, table: BackupTable(path: path, medium: .operatingSystem()), log: fetched)
+        shard = RollForward.Shard(name: name, table: logged.table, log: fetched, end: end)
     }
 
     func query(_ sql: String) throws -> String { try shell(path, sql) }
@@ -74,6 +76,13 @@ private func keys(_ a: Copied, _ b: Copied) throws -> [String] {
 }
 
 @Suite struct RollForwardTests {
+    @Test func beforeAFlushEachShardEndsAtItsOwnPart() throws {
+        let copies = [
+            try Copied("a", log: [prepare(2, "FLUSHALL")]), try Copied("b", log: [prepare(1, "FLUSHALL"), prepare(2, "FLUSHALL")]),
+        ]
+        #expect(try RestorePoint.before(shard: "a", Slot(2)).ends(of: copies.map(\.logged)) == [Slot(1), Slot(2)])
+    }
+
     @Test func whatAllHavePreparedIsCommitted() throws {
         let a = try Copied("a", snapshot: [prepare(1, "INCR a"), .twoPhase(.stall(id(1)))])
         #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b")])) == ["a=1", "b=1"])

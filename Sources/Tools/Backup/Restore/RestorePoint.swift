@@ -17,7 +17,9 @@ package struct LoggedShard {
     let times: EntryTimes
 
     /// `takenBy` is a time at which the table is known to have existed. `followedUntil` is that of a follower's last round.
-    init(name: String, table: BackupTable, log: BackupLog, takenBy: UInt64 = .max, followedUntil: UInt64? = nil) throws(StorageError) {
+    package init(name: String, table: BackupTable, log: BackupLog, takenBy: UInt64 = .max, followedUntil: UInt64? = nil)
+        throws(StorageError)
+    {
         var times: EntryTimes = try log.times()
         if let followedUntil, let last = try log.entry(at: log.last) {
             times.endsAhead = last.stamp.rawValue > followedUntil + EntryTimes.skewMillisecondsMax
@@ -48,7 +50,7 @@ package enum RestorePoint: Hashable, Sendable {
     private static let flushMilliseconds: UInt64 = 10_000
 
     /// The last slot of each shard that may be applied.
-    func ends(of shards: [LoggedShard]) throws -> [Slot] {
+    package func ends(of shards: [LoggedShard]) throws -> [Slot] {
         switch self {
         case .end: return shards.map(\.log.last)
         case .until(let time): return try shards.map { try Self.end(of: $0, at: time) }

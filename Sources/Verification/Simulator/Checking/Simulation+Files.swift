@@ -95,6 +95,13 @@ extension Simulation {
         }
     }
 
+    func areTablesWritten(ofShard ordinal: Int) -> Bool {
+        nodes.filter { !$0.isOut && isMember($0, shard: ordinal) }.compactMap { $0.life?.shards[ordinal] }.allSatisfy { shard in
+            peek(at: shard.node) { try? TableContents(path: shard.tablePath, vfs: shard.life.vfs.name) }?.appliedUpTo
+                == chosen[ordinal].lastSlot
+        }
+    }
+
     /// At the end, without faults, every replica holds the whole log, and the table that results from it.
     func checkFilesAtEnd(ofShard ordinal: Int) {
         for node in nodes where !node.isOut && isMember(node, shard: ordinal) {

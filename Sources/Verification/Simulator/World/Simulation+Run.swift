@@ -140,7 +140,7 @@ extension Simulation {
     private func rest(_ ordinals: [Int]) -> Bool {
         var entryCounts: [Int] { ordinals.map { chosen[$0].entries.count } }
         var counts = entryCounts
-        var changedAt = now
+        var (changedAt, unequalAt) = (now, now)
         // Sessions are kept alive at fixed intervals. Steps as long as the pause itself could miss every gap between those entries.
         for _ in 0..<4000 {
             run(for: .milliseconds(25))
@@ -148,6 +148,7 @@ extension Simulation {
                 counts = entryCounts
                 changedAt = now
             }
+            if !ordinals.allSatisfy(areTablesEqual) { unequalAt = now }
             guard now >= changedAt + .milliseconds(250) else { continue }
             // A leader keeps what it sent to a node that does not come back, so its queues need not be empty.
             let isQuiet = nodes.allSatisfy { node in
@@ -160,6 +161,8 @@ extension Simulation {
             // A node that has found a wrong table starts again, and writes what it has applied only after its first seconds.
             let areSettled = nodes.allSatisfy { now >= $0.startedAt + .milliseconds(3_000) }
             guard isQuiet, areSettled, ordinals.allSatisfy(areTablesEqual) else { continue }
+            // A far replica applies an entry later than the first one, and its batch is due that much later.
+            guard now >= unequalAt + .milliseconds(250) || ordinals.allSatisfy(areTablesWritten) else { continue }
             if areLogsTidy { return true }
             // Reading all ledgers is too slow for each step.
             changedAt = now
