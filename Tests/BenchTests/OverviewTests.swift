@@ -41,6 +41,9 @@ final class OverviewTests {
             | `SET` | 1.5 × | – |
             | `SET`, 3 ms more for each sync | – | – |
             | `GET` | – | – |
+            | a rate limiter in Lua | – | – |
+            | `GET`, pipelines of 16 | – | – |
+            | `SET`, pipelines of 16 | – | – |
 
             <!-- end -->
             after

@@ -154,7 +154,7 @@ import Testing
         ),
         (
             "client: 127.0.0.1:7002", "client: 7002",
-            "cluster.yaml:4: nodes.dc2.client: '7002' is no address: write HOST:PORT, or [HOST]:PORT for IPv6"
+            "cluster.yaml:4: nodes.dc2.client: '7002' is not an address: write HOST:PORT, or [HOST]:PORT for IPv6"
         ),
         (
             "peer: 127.0.0.1:7103", "peer: 127.0.0.1:7002",

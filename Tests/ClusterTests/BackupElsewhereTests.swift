@@ -11,7 +11,7 @@ extension ClusterTests {
             let (backup, restore) = ("decree backup --endpoint \(node.client) --out", "decree restore --from - --node \(node.name) --data")
             try cluster.startAll()
             cluster.insist("MSET", "a", "1", "z", "2")
-            try cluster.script("mkdir -p scratch plain volume/lost+found; \(backup) - > b.tar", says: "the stream is whole")
+            try cluster.script("mkdir -p scratch plain volume/lost+found; \(backup) - > b.tar", says: "the stream is complete")
             try cluster.script("tar -C plain -xf b.tar; decree verify plain; tar -c --format=pax plain | decree verify -", says: "sound")
             try cluster.script(
                 "decree restore --from - --out - < b.tar | decree export --from - --out - > b.rdb; head -c 5 b.rdb", says: "REDIS")
@@ -20,7 +20,7 @@ extension ClusterTests {
             }
             try cluster.script("\(backup) - > /dev/full", endsWith: 74, says: "No space left")
             try cluster.script("\(backup) - > mixed 2>&1 || cat mixed", says: "would damage it")
-            try cluster.script("test ! -e new; \(backup) volume", says: "volume is whole")
+            try cluster.script("test ! -e new; \(backup) volume", says: "volume is complete")
             try cluster.script("\(backup) volume", endsWith: 78, says: "is there already")
             cluster.insist("ACL", "SETUSER", "reader", "on", ">secret", "+get")
             try cluster.script("\(backup) - | sed s/+get/+set/ | decree verify -", endsWith: 74, says: "DAMAGED     stream/users.json")
@@ -32,7 +32,7 @@ extension ClusterTests {
                 mkdir killed; mkfifo pipe; "$program" restore --from - --out killed < pipe & exec 3> pipe; head -c 9000 b.tar >&3
                 until find killed -name a.sqlite | grep -q .; do kill -0 $!; done; kill -9 $!; wait
                 \(backup) killed; test -z "$(find killed -mindepth 1 -type d)"
-                """, says: "killed is whole")
+                """, says: "killed is complete")
             try cluster.script("echo >> plain/b.sqlite; decree verify plain", endsWith: 74, says: "DAMAGED     plain/b.sqlite")
             cluster.kill(cluster.nodes)
             try FileManager.default.removeItem(atPath: cluster.data(of: node))

@@ -23,7 +23,7 @@ extension ClusterTests {
 
             let out = cluster.directory + "/backup"
             let (ending, output) = try Program.run([DecreeExecutable.path, "backup", "--endpoint", "\(cutOff.client)", "--out", out])
-            cluster.expect(ending == .exited(0) && output.contains("is whole"), "the backup ended with \(ending): \(output)")
+            cluster.expect(ending == .exited(0) && output.contains("is complete"), "the backup ended with \(ending): \(output)")
             let sqlite = try #require(Program.path(of: "sqlite3"))
             let rows = try Program.run([sqlite, out + "/shard1.sqlite", "SELECT value FROM keys WHERE key = 'a:kept'"]).output
             cluster.expect(rows == "value\n", "the backup holds '\(rows)'")

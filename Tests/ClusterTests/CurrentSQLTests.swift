@@ -127,7 +127,7 @@ extension ClusterTests {
             let client = try RESPClient(node.client, seconds: 30)
             for words in [["WATCH", "k"], ["SET", "k", "1"], ["MULTI"], ["SET", "k", "2"], ["EXEC"]] { _ = try client.ask(words) }
             try cluster.script(
-                "mkdir scratch; decree sql \(node.name) 'SELECT redis_command FROM writes'", says: "SET k 1\nSET k 2\n# unless WATCH")
+                "mkdir scratch; decree sql \(node.name) 'SELECT group_concat(redis_command), count(*) FROM writes'", says: "SET k 1|1")
             try cluster.script(
                 """
                 mkfifo queries answers; "$program" sql \(node.name) < queries > answers & exec 3> queries 4< answers

@@ -235,7 +235,7 @@ extension ClusterTests {
             try move.expect(damaged, ends: 74, saying: ["is cut off"])
             cluster.expect(try move.ask("DBSIZE") == .integer(0), "a refused import has written")
             try (Data(contentsOf: URL(fileURLWithPath: dump)) + Data(count: 40)).write(to: URL(fileURLWithPath: dump))
-            try move.expect(dump, "--skip-unsupported", saying: ["without 1 keys", "40 bytes behind the end"])
+            try move.expect(dump, "--skip-unsupported", saying: ["without 1 key", "40 bytes behind the end"])
             try move.expect(dump, "--skip-unsupported", ends: 78, saying: ["keys already"])
 
             // The key's first TTL is over when the AOF is read, and its second one is not.
@@ -268,7 +268,7 @@ extension ClusterTests {
             let again = try RedisServer(in: back)
             defer { again.stop() }
             _ = try RESPClient.ask(again.address, ["CONFIG", "SET", "repl-diskless-sync", "no"])
-            try move.expect("redis://\(again.address)", "--check", saying: ["51 keys and 1 function libraries compared: 0 differences"])
+            try move.expect("redis://\(again.address)", "--check", saying: ["51 keys and 1 function library compared: 0 differences"])
         }
     }
 }

@@ -1,4 +1,5 @@
 import DecreeProcesses
+import DecreeRESP
 import Foundation
 import Testing
 
@@ -11,6 +12,32 @@ private func questions() throws -> [(question: String, query: String)] {
 }
 
 extension ClusterTests {
+    @Test(.timeLimit(.minutes(3))) func writesLeavesOutWhatWasRefusedAcrossShards() async throws {
+        try await withCluster(try Cluster(nodeCount: 1)) { cluster in
+            try cluster.startAll()
+            cluster.insist("MSET", "a", "x", "b", "x")
+            let client = try RESPClient(cluster.nodes[0].client, seconds: 30)
+            for line in ["INCR a", "MULTI", "GET a", "INCR a", "SET a 2", "SET b 2 NX", "SET b 3", "EXEC"] {
+                _ = try client.ask(line.split(separator: " ").map(String.init))
+            }
+            let query = "SELECT redis_command FROM writes WHERE redis_command NOT LIKE '% x' ORDER BY key"
+            let found = try cluster.succeed("sql", cluster.data(of: cluster.nodes[0]), query)
+            cluster.expect(found == "SET a 2\nSET b 3\n", found)
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3))) func emptyFilesOfTheShellHarmNoNodeAndNoTool() async throws {
+        try await withCluster(try Cluster(nodeCount: 1)) { cluster in
+            try cluster.startAll()
+            cluster.insist("SET", "a", "kept")
+            cluster.kill(cluster.nodes)
+            let strays = "for folder in dc1 dc1/*/; do touch $folder/ledger.sqlite $folder/table.sqlite $folder/table-000009.sqlite; done"
+            try cluster.script("mkdir scratch; \(strays); decree verify dc1; decree sql dc1 'SELECT value FROM strings'", says: "kept")
+            try cluster.startAll()
+            cluster.expect(cluster.insist("GET", "a").text == "kept", "the key is gone")
+        }
+    }
+
     /// Beyond ten shards the views are copies.
     @Test(.timeLimit(.minutes(3)), arguments: [0, 10])
     func theQuestionsOfTheManualAreAnsweredOnALiveNode(furtherShards: Int) async throws {
@@ -47,12 +74,17 @@ extension ClusterTests {
                 }
                 cluster.expect(isRight, "\(question) \(found)")
             }
+            for (_, query) in try questions() where !query.contains(/writes|shard/) {
+                _ = try Program.sqlite(data + "/low/table.sqlite", [query])
+            }
+            let guide = try cluster.succeed("sql", data, "SELECT count(*) FROM guide WHERE name IN ('writes', 'strings')")
+            cluster.expect(guide == "2\n", "the guide has \(guide)")
             // Older shells exit with SQLite's code, and newer ones with 1.
             let write = try Program.run([DecreeExecutable.path, "sql", data, "DELETE FROM logged_keys"])
             cluster.expect([.exited(8), .exited(1)].contains(write.ending) && write.output.contains("readonly"), "it may write: \(write)")
             let command = try cluster.succeed("sql", data, "SELECT command FROM writes WHERE key = 'order:1'")
             cluster.expect(command == "hash set 'order:1' 'status' 'open' 'total' '5'\n", "a released column has changed: \(command)")
-            for (view, count) in [("hashes", 3), ("sorted_sets", 2), ("state", shards.count)] {
+            for (view, count) in [("hashes", 3), ("sorted_sets", 2), ("state", shards.count), ("freshness", shards.count)] {
                 let found = try cluster.succeed("sql", data, "SELECT count(*) FROM \(view)")
                 cluster.expect(found == "\(count)\n", "rows of \(view): \(found)")
             }

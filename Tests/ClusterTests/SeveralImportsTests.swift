@@ -141,7 +141,7 @@ extension ClusterTests {
             let path = sources.folder(0) + "/slots-0/import.json"
             try String(contentsOfFile: path, encoding: .utf8).replacingOccurrences(of: "\"writing\"", with: "\"finishing\"")
                 .write(toFile: path, atomically: true, encoding: .utf8)
-            try sources.expect(0, saying: "the cluster has 2 keys")
+            try sources.expect(0, saying: " has 2 keys")
         }
     }
 
@@ -167,7 +167,7 @@ extension ClusterTests {
             let second = try sources.follow(1, options: [])
             defer { second.killAndWait() }
             sources.wait("no changes") { try sources.ask("EXISTS", "a:list{a}", "a:list{b}") == .integer(2) }
-            try sources.expect(1, "--cut-over", saying: "the cluster has 4 keys")
+            try sources.expect(1, "--cut-over", saying: " has 4 keys")
             try sources.expect(0, "--check", saying: "4 keys and 0 function libraries compared: 0 differences")
             cluster.expect(!FileManager.default.fileExists(atPath: sources.folder(1)), "the folder is left")
         }
@@ -240,7 +240,7 @@ extension ClusterTests {
             try sources.expect(1, "--merge", "--cut-over", ends: 78, saying: "have moved")
             try sources.expect(0, "--abandon", saying: "is abandoned")
             try sources.expect(0, "--merge", "--cut-over", saying: "not cut over yet")
-            try sources.expect(1, "--merge", "--cut-over", saying: "the cluster has 2 keys")
+            try sources.expect(1, "--merge", "--cut-over", saying: " has 2 keys")
         }
     }
 
@@ -254,8 +254,8 @@ extension ClusterTests {
             try sources.send(0, "MIGRATE", "127.0.0.1", "\(sources.servers[1].address.port)", "a:key", "0", "30000")
             try sources.expect(1, "--merge", "--cut-over", saying: "is complete")
             try sources.expect(0, "--cut-over", ends: 78, saying: "import that one again")
-            try sources.expect(0, "--cut-over", "--skip-unsupported", saying: "without 1 keys or commands")
-            try sources.expect(1, "--merge", "--cut-over", saying: "the cluster has 1 keys")
+            try sources.expect(0, "--cut-over", "--skip-unsupported", saying: "without 1 key or command")
+            try sources.expect(1, "--merge", "--cut-over", saying: " has 1 key")
         }
     }
 

@@ -45,7 +45,7 @@ extension ClusterTests {
             for (file, statements, value, says) in [
                 (ledger, "BEGIN IMMEDIATE; SELECT 1;", small, "is locked by"),
                 (table, "BEGIN IMMEDIATE; SELECT 1;", small, "is locked by"),
-                (ledger, "BEGIN; SELECT count(*) > 0 FROM log;", large, "has a write-ahead log that can't be begun anew:"),
+                (ledger, "BEGIN; SELECT count(*) > 0 FROM log;", large, "has a write-ahead log that can't be reset:"),
             ] {
                 let shell = try Shell(sqlite, file)
                 cluster.expect(try shell.row(statements) == "1", "the shell has no transaction")

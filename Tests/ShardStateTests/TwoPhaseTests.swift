@@ -7,6 +7,7 @@ import Testing
 private struct Participant {
     private(set) var table = ReferenceTable()
     private(set) var late: [Outcome] = []
+    private(set) var refusedSlots: [UInt64] = []
     private var sequence: UInt64 = 0
     var time: UInt64 = 1000
     var workMax: UInt16 = 10_000
@@ -19,10 +20,11 @@ private struct Participant {
             session: SessionID(node: 1, random: 1), sequence: sequence, answeredBelow: 0, mutation: mutation, time: time,
             answerBytesMax: 1 << 20, workMax: workMax)
         #expect(try SessionCommand(bytes: command.bytes).mutation == mutation)
-        var late = late
-        defer { self.late = late }
+        var (late, refused) = (late, refusedSlots)
+        defer { (self.late, refusedSlots) = (late, refused) }
         return try table.apply(command, slot: sequence, stamp: 0) { turn, _ in
             if case .finished(_, let outcome) = turn { late.append(outcome) }
+            if case .refused(.all, let slot) = turn { refused.append(slot) }
         }
     }
 
@@ -73,6 +75,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
         #expect(shard.late == [.failed(.conflict)])
         try shard.commit(1)
         #expect(try shard.send("GET k") == value("1b"))
+        #expect(shard.refusedSlots == [3])
     }
 
     @Test(arguments: [true, false]) func anExpiredKeyThatStaysLockedHoldsUpNoOther(skipsUsed: Bool) throws {

@@ -159,7 +159,7 @@ import Testing
         let findings = LedgerVerification.findings(inReplica: replicas.path)
         #expect(findings.map(\.severity) == [.damaged])
         #expect(findings.first?.line.contains("where the log's rows lie") == true)
-        try expectRefusal("what says where the log's rows lie is not what this program wrote")
+        try expectRefusal("the index of the log's segments is not what this program wrote")
     }
 
     @Test func rowsInWrongPlacesAreSaid() throws {

@@ -129,6 +129,7 @@ import Testing
         to.close()
         from.close()
         #expect(!FileManager.default.fileExists(atPath: receiver.tablePath(1)))
+        #expect(try shell(receiver.linkPath, "SELECT slot FROM freshness") == "40")
         let again = try receiver.open(incarnation: 0xDEF)
         #expect(again.appliedUpTo == Slot(40) && again.state.chosenUpTo == Slot(40) && again.state.compactedUpTo == Slot(40))
         #expect(again.state.promise == ballot(9) && again.state.entries.map(\.slot) == [Slot(41)])

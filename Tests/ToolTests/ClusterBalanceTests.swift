@@ -48,6 +48,6 @@ import Testing
 
     @Test func aShardFarLargerThanOthersIsWorthASplit() throws {
         let advice = try advice([("", "n1", 3_000), ("", "n2", 100), ("", "n3", 100)])
-        #expect(advice == ["sa: split it, it has 3000 MiB: see \"Splitting a shard\" in docs/running.md"])
+        #expect(advice == ["sa: split it, it has 3000 MiB: see \"Splitting a shard\" in docs/shards.md"])
     }
 }

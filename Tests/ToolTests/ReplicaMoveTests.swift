@@ -95,7 +95,7 @@ import Testing
         let leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "c"))
         let former = Replica(role: "stranger", chosen: 9, isDispensable: true)
         #expect(try steps(["a": leader, "b": follower, "c": follower, "d": former]) == [.removeReplica(on: "d")])
-        let late = [ReplicaMove.Step.wait("d has not heard yet that the group does without it")]
+        let late = [ReplicaMove.Step.wait("d has not heard yet that it is no longer a member")]
         #expect(try steps(["a": leader, "b": follower, "c": follower, "d": follower]) == late)
     }
 

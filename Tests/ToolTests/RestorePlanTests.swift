@@ -68,7 +68,7 @@ import Testing
     }
 
     @Test func halfABackupIsNone() throws {
-        #expect(try refusal(cluster())?.description.contains("a backup, and whole?") == true)
+        #expect(try refusal(cluster())?.description.contains("a complete backup?") == true)
         try makeBackup()
         defer { try? FileManager.default.removeItem(atPath: directory) }
         try FileManager.default.removeItem(atPath: directory + "/shard1.sqlite")

@@ -93,7 +93,7 @@ import Testing
         let nodes = ["unborn", "stranger"].map { answer(1, #""status": \#(status(of: "dc1", peer: "dc2", role: $0, applied: 0))"#) }
         let table = try cluster(nodes).table()
         #expect(table.contains("waits for dc3"))
-        #expect(table.contains("stranger: does not vote"))
+        #expect(table.contains("data lost: does not vote"))
     }
 
     @Test(arguments: [

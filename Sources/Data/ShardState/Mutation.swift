@@ -55,6 +55,14 @@ package enum Mutation: Sendable {
         case cancel = 45
     }
 
+    /// Whether it is a client's write or transaction within one shard.
+    var isFromClient: Bool {
+        switch self {
+        case .write, .transaction: true
+        default: false
+        }
+    }
+
     var kind: UInt8 {
         switch self {
         case .write(let write): write.code.kind(ofCollections: Kind.collection.rawValue)

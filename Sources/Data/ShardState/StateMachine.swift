@@ -66,7 +66,9 @@ package struct StateMachine: Hashable, Sendable {
         default: break
         }
         switch sessions.admit(command, stamp: stamp) {
-        case .settled(let outcome): return outcome
+        case .settled(let outcome):
+            if command.mutation.isFromClient { try report(.refused(.all, slot: slot), &rows) }
+            return outcome
         case .fresh(let index):
             interpreter.noteArrival(of: command.mutation)
             if case .transfer(let transfer) = command.mutation { try refuseLockRequests(for: transfer, stamp: stamp, &rows, report) }
@@ -75,6 +77,7 @@ package struct StateMachine: Hashable, Sendable {
             }
             let outcome = try holdBack(command, slot: slot, at: rows.time) ?? begin(command, slot: slot, on: &rows, report: report)
             sessions.keep(outcome, of: command, at: index)
+            if let refusal = RefusedCommands(of: command.mutation, outcome) { try report(.refused(refusal, slot: slot), &rows) }
             return outcome
         }
     }
@@ -119,6 +122,7 @@ package struct StateMachine: Hashable, Sendable {
     ) throws {
         for refused in commands {
             try report(.finished(refused.command.id, outcome), &rows)
+            try report(.refused(.all, slot: refused.slot), &rows)
             // This wakes the reads that have waited behind a request for locks.
             if case .twoPhase(let step) = refused.command.mutation, let id = step.id {
                 try report(.part(id, deferred.parts[id]?.open), &rows)
@@ -175,11 +179,15 @@ package struct StateMachine: Hashable, Sendable {
         let command: SessionCommand = participant.command
         // The decisions that finish a backup have no session.
         let admission: Sessions.Admission? = command.session == .none ? nil : sessions.admit(command, stamp: stamp)
-        if case .settled(let outcome)? = admission { return outcome }
+        if case .settled(let outcome)? = admission {
+            try report(.refused(.all, slot: participant.slot), &rows)
+            return outcome
+        }
         interpreter.noteArrival(of: command.mutation)
         let hadPart: Bool = participant.step.id.map { deferred.parts[$0] != nil } ?? false
         let outcome: Outcome = try participant.perform(&deferred, &interpreter, on: &rows, report: report)
         if case .fresh(let index)? = admission { sessions.keep(outcome, of: command, at: index) }
+        if let refusal = RefusedCommands(of: command.mutation, outcome) { try report(.refused(refusal, slot: participant.slot), &rows) }
         // A step of their own would cost the waiting commands another commit.
         if hadPart {
             deferred.unlocked(at: rows.time)
@@ -203,6 +211,7 @@ package struct StateMachine: Hashable, Sendable {
         var interpreter = interpreter
         func finish(_ next: DeferredCommand, with outcome: Outcome) throws -> Bool {
             try report(.finished(next.command.id, outcome), &rows)
+            if let refusal = RefusedCommands(of: next.command.mutation, outcome) { try report(.refused(refusal, slot: next.slot), &rows) }
             if next.command.session != .none { kept.append(.init(outcome, of: next.command.id, slot: next.slot, stamp: stamp)) }
             return true
         }

@@ -21,6 +21,7 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 9, name: "V0009_step", release: "0.3.0", sql: PackageResources.V0009_step_sql),
         Migration(number: 10, name: "V0010_two_phase", release: "0.3.0", sql: PackageResources.V0010_two_phase_sql),
         Migration(number: 11, name: "V0011_clock_reset", release: "0.4.0", sql: PackageResources.V0011_clock_reset_sql),
+        Migration(number: 12, name: "V0012_guide", release: "0.5.0", sql: PackageResources.V0012_guide_sql),
     ]
     package static let table = [
         Migration(number: 1, name: "V0001_table", release: "0.1.0", sql: PackageResources.V0001_table_sql),
@@ -43,5 +44,6 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 17, name: "V0017_views_by_key", release: "0.3.0", sql: PackageResources.V0017_views_by_key_sql),
         Migration(number: 18, name: "V0018_ttl_counts", release: "0.4.0", sql: PackageResources.V0018_ttl_counts_sql),
         Migration(number: 19, name: "V0019_state_checksum", release: "0.5.0", sql: PackageResources.V0019_state_checksum_sql),
+        Migration(number: 20, name: "V0020_guide_and_refusals", release: "0.5.0", sql: PackageResources.V0020_guide_and_refusals_sql),
     ]
 }

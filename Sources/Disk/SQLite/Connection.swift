@@ -109,8 +109,14 @@ package struct Connection: ~Copyable {
     /// Pages beyond the limit are freed at once.
     package borrowing func limitCache(byteCount: Int) throws(SQLiteError) { try execute("PRAGMA cache_size = -\(byteCount >> 10)") }
 
-    /// The write-ahead log and its index stay when this connection closes, even if it is the last one.
-    package borrowing func keepLogAtClosing() throws(SQLiteError) {
+    /// The last connection empties the `-wal` when it closes. After this call it leaves that file and the `-shm` in place.
+    package borrowing func keepWALFiles() throws(SQLiteError) {
+        var isOn: Int32 = 1
+        try database.check(sqlite3_file_control(database.pointer, "main", SQLITE_FCNTL_PERSIST_WAL, &isOn))
+    }
+
+    /// The write-ahead log stays as it is when this connection closes, even if it is the last one.
+    package borrowing func skipCheckpointAtClosing() throws(SQLiteError) {
         try database.check(decree_sqlite3_db_config(database.pointer, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1))
     }
 

@@ -46,7 +46,7 @@ package struct StorageStall: Hashable, Sendable, CustomStringConvertible {
         case .lock(let holders): return "\(path) is locked by \(Self.names(holders)); \(waiting)"
         case .reader(let holders):
             return
-                "\(path) has a write-ahead log that can't be begun anew: \(Self.names(holders)) reads from it in a transaction that stays "
+                "\(path) has a write-ahead log that can't be reset: \(Self.names(holders)) reads from it in a transaction that stays "
                 + "open; \(waiting)"
         case .noRoom: return "\(path): no room on the disk; \(waiting): make room, and it goes on by itself"
         }

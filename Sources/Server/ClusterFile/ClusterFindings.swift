@@ -29,7 +29,7 @@ package enum ClusterFindings {
             ? "it works while \(majority(of: nodes)) of \(nodes) can reach each other"
             : "each shard works while most of its nodes can reach each other"
         return .sound(
-            "cluster \(cluster.name): \(nodes == 1 ? "1 node" : "\(nodes) nodes"), \(shards == 1 ? "1 shard" : "\(shards) shards"); \(need)"
+            "cluster \(cluster.name): \(counted(nodes, "node")), \(counted(shards, "shard")); \(need)"
         )
     }
 

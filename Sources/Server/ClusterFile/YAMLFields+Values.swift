@@ -12,7 +12,7 @@ extension YAMLFields {
     mutating func optionalHost(_ field: String) throws(ConfigurationProblem) -> String? {
         guard let text = try optionalText(field) else { return nil }
         guard let host = ClusterFile.host(text) else {
-            throw problem(field, "'\(text)' is no address without a port, as in 0.0.0.0: the ports are those of peer and client")
+            throw problem(field, "'\(text)' is not an address without a port, as in 0.0.0.0: the ports are those of peer and client")
         }
         return host
     }

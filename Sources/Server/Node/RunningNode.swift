@@ -110,7 +110,7 @@ package final class RunningNode: Sendable {
         polling.cancel()
         requests.finish()
         await following.value
-        if await !runtime.stop() { log.warning("stopping took too long: going on without") }
+        if await !runtime.stop() { log.warning("stopping took too long: the node exits without waiting") }
         storage.close()
         log.notice("stopped")
     }

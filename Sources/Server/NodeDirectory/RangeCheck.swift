@@ -114,7 +114,7 @@ package struct RangeCheck {
         let fact =
             "\(shard.name) has keys of its own, such as \(KeyText.quoted(Database.name(of: key))), so it can't get any from another shard"
         guard try hasNoKeys(shard.source, in: [KeyBounds(shard.keys)]) else {
-            return "\(fact), and clients do not find them: see \"Splitting a shard\" in docs/running.md"
+            return "\(fact), and clients do not find them: see \"Problems with a split\" in docs/running.md"
         }
         throw StorageError(.foreign, "\(fact): remove its from: in the cluster file")
     }

@@ -34,13 +34,21 @@ package enum ReplicaPaths {
                 throw .inputOutput(
                     "\(directory)/\(lost) is missing or empty, and has held a replica: put it back, or use another node or a backup")
             }
-            throw .inputOutput("\(directory) holds no replica: name a directory with a ledger.sqlite, or a node's directory")
+            let node = names.sorted().map { "\(directory)/\($0)" }.first { access($0 + "/LOCK", F_OK) == 0 }
+            throw .inputOutput("\(directory) holds no replica: name a node's directory" + (node.map { ", such as \($0)" } ?? ""))
         }
         return paths
     }
 
+    package static func hasLedger(_ directory: String) -> Bool { access(directory + "/ledger.sqlite", F_OK) == 0 && isReplica(directory) }
+
     package static func isReplica(_ directory: String) -> Bool {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
-        return names.contains { $0 == "ledger.sqlite" || $0.hasPrefix("table-") && $0.hasSuffix(".sqlite") }
+        let files = names.filter { $0 == "ledger.sqlite" || $0.hasPrefix("table-") && $0.hasSuffix(".sqlite") }
+        // The sqlite3 shell leaves an empty file wherever it is sent. A replica whose files were emptied still has its folder of snapshots.
+        return files.contains { name in
+            var status = stat()
+            return stat("\(directory)/\(name)", &status) != 0 || status.st_size > 0 || names.contains("snapshots")
+        }
     }
 }

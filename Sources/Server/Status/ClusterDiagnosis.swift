@@ -205,7 +205,7 @@ package struct ClusterDiagnosis {
                 )
             case .spare(let node):
                 (
-                    .warning, "\(name(node)) has \(isOne ? "a " : "")\(replica) of \(names) that the group does without.",
+                    .warning, "\(name(node)) has \(isOne ? "a " : "")\(replica) of \(names) that the group does not use.",
                     "Run decree apply: it makes a replica a member if the cluster file says so, and removes it otherwise."
                 )
             case .lost(let node):

@@ -1,3 +1,5 @@
+import DecreeSharding
+
 /// A condition of the cluster that an operator should know about, with advice.
 package struct ClusterFinding: Codable, Hashable, Sendable {
     /// Ascending: the worst is the last.
@@ -60,7 +62,7 @@ extension StatusDocument.Certificate {
         return all.compactMap { seconds, name, advice in
             guard let seconds, seconds < Self.warnedDays * 86_400 else { return nil }
             let text: String =
-                seconds < 0 ? "has expired, so peers and clients refuse new connections" : "expires in \(seconds / 86_400) days"
+                seconds < 0 ? "has expired, so peers and clients refuse new connections" : "expires in \(counted(seconds / 86_400, "day"))"
             return ClusterFinding(weight: seconds < 0 ? .failure : .warning, text: "\(name) \(text).", advice: advice)
         }
     }

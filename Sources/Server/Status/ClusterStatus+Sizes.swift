@@ -1,3 +1,5 @@
+import DecreeSharding
+
 /// How much a shard, or all of them, hold.
 package struct ShardSize: Hashable, Sendable {
     package let keyCount: UInt64
@@ -6,7 +8,7 @@ package struct ShardSize: Hashable, Sendable {
     package var text: String {
         let (amount, unit): (UInt64, String) =
             byteCount < 10 << 20 ? (byteCount >> 10, "KiB") : byteCount < 10 << 30 ? (byteCount >> 20, "MiB") : (byteCount >> 30, "GiB")
-        return "\(keyCount) \(keyCount == 1 ? "key" : "keys"), \(amount) \(unit)"
+        return "\(counted(keyCount, "key")), \(amount) \(unit)"
     }
 }
 
@@ -27,7 +29,7 @@ extension ClusterStatus {
                 ? "\(seconds) s"
                 : seconds < 7200 ? "\(seconds / 60) min" : seconds < 172_800 ? "\(seconds / 3600) h" : "\(seconds / 86_400) days"
         }
-        let part: String = sizes.count < shardNames.count ? " in the \(sizes.count) shards that answer" : ""
+        let part: String = sizes.count < shardNames.count ? " in \(counted(sizes.count, "shard")) of \(shardNames.count)" : ""
         return [sum.text + part, age.map { "the newest backup is \($0) old" } ?? "no backup is known"]
     }
 }

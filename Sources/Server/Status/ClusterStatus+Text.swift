@@ -11,14 +11,15 @@ extension ClusterStatus {
             case "leader": "★ leader" + (shard.isHandingOver ? ", hands over" : "")
             case "unborn": "waits for \(shard.waitingFor.joined(separator: ", "))"
             case "stranger" where shard.olderCopy != nil: "older copy: does not vote"
-            case "stranger": isMember(node.name, name) ? "stranger: does not vote" : "spare: does not vote"
+            case "stranger": isMember(node.name, name) ? "data lost: does not vote" : "spare: does not vote"
             default: isLearner(node.name, shard) ? "learner" : shard.hasKeys ? shard.role : "witness"
             }
         let marks: [String] = [
             shard.holdsReadLease == true ? "read lease" : nil, shard.fetching.map(text), shard.hasRoom == false ? "no room" : nil,
         ].compactMap { $0 }
         let lines = [
-            ([role] + marks).joined(separator: ", "), "ballot \(shard.promised.round).\(shard.promised.node)",
+            ([role] + marks).joined(separator: ", "),
+            shard.promised.round == 0 ? "no ballot yet" : "ballot \(shard.promised.round).\(shard.promised.node)",
             "applied \(shard.appliedUpTo)" + (lag > 0 ? ", lag \(lag)" : ""),
         ]
         return lines + [""]

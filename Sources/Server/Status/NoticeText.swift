@@ -64,7 +64,7 @@ package enum NoticeText {
                 "\(name(node)) is in a group that knows another incarnation of it: its leader takes an empty replica instead"
             case .knownOtherwise(let node): "\(name(node)) is in a group that knows another incarnation of it: run decree replace"
             case .notNamed(let node):
-                "\(name(node)) is in a group that does without this node: decree apply gives it a place, or removes this replica"
+                "\(name(node)) is in a group of which this node is not a member: decree apply adds it, or removes this replica"
             case .knowsNothing(let node):
                 """
                 \(name(node)) is in a group that its ledger knows nothing of: stop the node, move this shard's directory away and keep it, \
@@ -100,8 +100,8 @@ package enum NoticeText {
             }
         }
         return switch notice {
-        case .waitingFor(let nodes): "the group waits to be born until \(nodes.map(name).joined(separator: ", ")) can be reached"
-        case .groupBootstrapped: "the group is born: from now on any majority will do"
+        case .waitingFor(let nodes): "the bootstrap waits until \(nodes.map(name).joined(separator: ", ")) can be reached"
+        case .groupBootstrapped: "the bootstrap is complete: from now on a majority is enough"
         case .isNotMember(let reason): "this replica is not a member of its group and does not vote: \(text(reason))"
         case .isCandidate(let ballot): "stands for election with \(name(ballot))"
         case .leads(let ballot): "leads with \(name(ballot))"
@@ -118,15 +118,15 @@ package enum NoticeText {
             "the members become \(members.map { name($0.node) + ($0.isVoter ? "" : " (learner)") }.joined(separator: ", "))"
         case .replacement(let node, let answer): "replacement of \(name(node)): \(text(answer))"
         case .raisesLevel(let level): "every member supports feature level \(level): the group uses it from now on"
-        case .promotes(let node): "\(name(node)) has caught up and gets its vote"
+        case .promotes(let node): "\(name(node)) has caught up, and is promoted to a voter"
         case .awaitsSnapshot(let slot): "no log holds what this replica lacks: it waits for a snapshot at slot \(slot) or above"
         case .snapshotInstalled(let slot): "the table is that of a snapshot at slot \(slot)"
         case .logTooLarge(let node, let slot):
             "the log has reached log-bytes, and \(name(node)), which needs it from slot \(slot) on, has to take a newer snapshot"
-        case .joined: "this replica has got a place in its group"
+        case .joined: "this replica has become a member of its group"
         case .tooManyWitnesses:
             "most replicas were made as witnesses: stop the nodes, move only this shard's directories away, and start them with one cluster file"
-        case .differsInOrigin(let node): "\(name(node)) began with another backup, or with none: they are not born together"
+        case .differsInOrigin(let node): "\(name(node)) was restored from another backup, or from none: the group can't bootstrap"
         }
     }
 }

@@ -63,6 +63,11 @@ extension ClusterStatus {
         try NodeClient(address, access).status(seconds: 1)
     }
 
+    /// Names the cluster that a command uses. The default endpoint may lead to another one than the operator thinks.
+    package func title(_ access: NodeAccess) -> String {
+        "cluster \(cluster) at \(access.endpoint.isEmpty ? nodes.first { $0.status != nil }?.client ?? "no address" : access.endpoint)"
+    }
+
     /// Otherwise a command would work on either cluster, as it happens.
     package func requireOneHistory() throws(ExitFailure) {
         for (ordinal, shard) in shardNames.enumerated() {

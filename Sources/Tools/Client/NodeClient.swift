@@ -116,7 +116,8 @@ package final class NodeClient: Sendable {
     package func answer(by deadline: DispatchTime) throws(QueryError) -> Reply {
         let reply = try reply(by: deadline)
         guard case .error(let text) = reply else { return reply }
-        let error = QueryError(reply: text)
+        // The node's advice is for the users of redis-cli.
+        let error = QueryError(reply: text.replacing("connect with TLS, as redis-cli --tls does", with: "add --tls authority.pem"))
         throw error.code == .noauth ? QueryError("\(text) \(passwordHint)", error.kind) : error
     }
 

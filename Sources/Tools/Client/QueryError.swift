@@ -31,4 +31,10 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     /// A retry would get the same answer.
     package var isFinal: Bool { isAnswer && code != .busy && code != .unavailable }
     package var reason: String { String(description.trimmingPrefix("ERR ")) }
+
+    /// A line of progress, without the error's code: the command has not failed.
+    package func waitingLine(for node: String) -> String {
+        let cause = code == .noperm ? description[...] : description.trimmingPrefix(/[A-Z]{3,}\s/)
+        return "waiting for \(node): \(cause)"
+    }
 }

@@ -15,7 +15,9 @@ package final class TLSRelay {
 
     /// Throws if the node at `access.endpoint` can't be reached, or refuses the certificate.
     package init(_ access: NodeAccess) throws(ExitFailure) {
-        guard let address = try? Address(text: access.endpoint) else { throw .usage("'\(access.endpoint)' is no address: write host:port") }
+        guard let address = try? Address(text: access.endpoint) else {
+            throw .usage("'\(access.endpoint)' is not an address: write host:port")
+        }
         let context = try Self.testedContext(address, access)
         let directory = FileManager.default.temporaryDirectory.path + "/decree-\(UUID().uuidString.prefix(8))"
         guard mkdir(directory, 0o700) == 0 else { throw OutputFile.failure("make", directory) }

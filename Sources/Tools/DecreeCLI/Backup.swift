@@ -3,8 +3,8 @@ import DecreeBackup
 
 struct Backup: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Copy each shard into a plain SQLite file, with whole transactions, while the cluster goes on.",
-        discussion: "The directory gets SHARD.sqlite for each shard, cluster.yaml, and backup.json, which says what they are.")
+        abstract: "Save a consistent copy of each shard as a SQLite file, while the cluster serves.",
+        discussion: "The directory gets SHARD.sqlite for each shard, cluster.yaml, and backup.json, which lists their sizes and hashes.")
 
     @OptionGroup var connection: Connection
 
@@ -14,7 +14,7 @@ struct Backup: ParsableCommand {
             valueName: "directory-or-file.sqlite"))
     var out: String
 
-    @Flag(help: "Go on if a shard has no leader. Its last writes may be missing then, also its parts of transactions.")
+    @Flag(help: "Continue if a shard has no leader. Its last writes may be missing then, also its parts of transactions.")
     var withoutMajority: Bool = false
 
     @Flag(help: "Keep running, and add the logs, so that decree restore can go back to any instant. It continues in the same directory.")

@@ -1,3 +1,4 @@
+import DecreeSharding
 import ArgumentParser
 import DecreeBench
 import DecreeClient
@@ -20,7 +21,7 @@ struct BenchCommand: ParsableCommand {
 struct BenchRun: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",
-        abstract: "A load, closed (each client waits for its answers) or open (at a fixed rate), by one process.",
+        abstract: "Load a running server, in a closed loop (each client waits for its replies) or at a fixed rate.",
         discussion: """
             With --rate, latency is counted from when an operation should have been sent: a server that stalls is charged for all that \
             had to wait meanwhile.
@@ -41,7 +42,10 @@ struct BenchRun: ParsableCommand {
             defer { withExtendedLifetime(relays) {} }
             for (index, relay) in relays.enumerated() { settings.endpoints[index].relayPath = relay.path }
             try Server.check(settings.endpoints)
-            if fill { printProgress("filled \(settings.keys.count) keys in \(Text.seconds(try settings.filling().run().result.seconds))") }
+            if fill {
+                printProgress(
+                    "filled \(counted(settings.keys.count, "key")) in \(Text.seconds(try settings.filling().run().result.seconds))")
+            }
             let outcome = try LoadLoop(settings) { printProgress(LoadReport.progressLine($0)) }.run()
             let report = LoadReport(title: "decree bench", settings: settings, result: outcome.result)
             StandardOutput.write(lines: report.text)

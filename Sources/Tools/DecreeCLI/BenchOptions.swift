@@ -8,13 +8,13 @@ struct LoadOptions: ParsableArguments {
     @Option(help: ArgumentHelp("A server; give several to spread the clients over them.", valueName: "host:port"))
     var endpoint: [String] = ["127.0.0.1:7001"]
 
-    @Option(help: "Connections.")
+    @Option(help: "The number of connections.")
     var clients = 64
 
-    @Option(help: "Operations that a client has under way at once.")
+    @Option(help: "Operations that a client has in flight at once.")
     var pipeline = 1
 
-    @Option(help: ArgumentHelp("An open loop: so many operations a second, whatever the server does.", valueName: "per-second"))
+    @Option(help: ArgumentHelp("Send this many operations a second, without waiting for replies (an open loop).", valueName: "per-second"))
     var rate: Double?
 
     @Option(help: "How many keys there are.")
@@ -26,32 +26,34 @@ struct LoadOptions: ParsableArguments {
     @Option(help: "Bytes of a value.", transform: OptionValue.byteCount)
     var valueSize = 256
 
-    @Option(help: "How often which key: uniform, or zipfian (few keys often).")
+    @Option(help: "How keys are chosen: uniform, or zipfian (a few hot keys).")
     var distribution = KeySpace.Distribution.uniform
 
     @Option(help: "set, get, ycsb-a, ycsb-b, ycsb-c, ycsb-f, or the percentage of reads.")
     var mix = "set"
 
-    @Option(help: ArgumentHelp("What keys begin with, so which shards they are of: ab, or with weights a:9,b:1.", valueName: "prefixes"))
+    @Option(
+        help: ArgumentHelp("The first letters of the keys, which decide their shards: ab, or with weights a:9,b:1.", valueName: "prefixes"))
     var prefixes = "a"
 
     @Flag(help: "Send READONLY first: reads from the server's own data.")
     var readonly = false
 
-    @Option(help: ArgumentHelp("Redis: WAIT for so many replicas after each SET, as one operation.", valueName: "replicas"))
+    @Option(help: ArgumentHelp("Redis: WAIT for this many replicas after each SET, as one operation.", valueName: "replicas"))
     var wait = 0
 
-    @Option(help: ArgumentHelp("Not measured, before the rest.", valueName: "seconds"), transform: OptionValue.fractionalSeconds)
+    @Option(
+        help: ArgumentHelp("How long the load runs before it is measured.", valueName: "seconds"), transform: OptionValue.fractionalSeconds)
     var warmUp = 2.0
 
-    @Option(help: "How long is measured.", transform: OptionValue.fractionalSeconds)
+    @Option(help: "How long the load is measured.", transform: OptionValue.fractionalSeconds)
     var seconds = 10.0
 
     @Option(
         help: ArgumentHelp("An operation that takes longer has failed.", valueName: "seconds"), transform: OptionValue.fractionalSeconds)
     var timeout = 10.0
 
-    @Option(help: "The same seed, the same keys in the same order.")
+    @Option(help: "The random seed. The same one gives the same keys in the same order.")
     var seed: UInt64 = 1
 
     func settings() throws -> LoadSettings {
@@ -78,10 +80,10 @@ extension KeySpace.Distribution: ExpressibleByArgument {}
 
 /// The files that get the results, besides the printed table.
 struct ReportOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("Everything that was measured, for programs.", valueName: "file"))
+    @Option(help: ArgumentHelp("Write all results to this file, as JSON.", valueName: "file"))
     var json: String?
 
-    @Option(help: ArgumentHelp("A page with plots; it needs nothing but itself.", valueName: "file"))
+    @Option(help: ArgumentHelp("Write a self-contained HTML report with plots to this file.", valueName: "file"))
     var html: String?
 
     /// Called before the measurement, so that none is lost because a file can't be written.

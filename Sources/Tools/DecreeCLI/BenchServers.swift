@@ -7,7 +7,7 @@ import Foundation
 struct BenchCompare: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "compare",
-        abstract: "Decree and other stores side by side: throughput, latency, and what the servers take for each operation.",
+        abstract: "Compare the throughput, latency and resource use of Decree and other stores.",
         discussion: "Starts each system's servers on this machine (etcd, Redis, Valkey and Kvrocks if installed), with full durability.")
 
     @OptionGroup var benchmark: Comparison
@@ -35,7 +35,7 @@ struct BenchRecovery: ParsableCommand {
 struct BenchWan: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "wan",
-        abstract: "Three datacenters far apart, on this machine: latencies of clients in each against what geometry allows.",
+        abstract: "Emulate three distant datacenters, and compare the latency in each with its lower bound.",
         discussion: """
             A relay between the nodes delays datagrams and connections. It reports its own lateness. Measures each kind of operation, and \
             then a mixed load without and with reads: everywhere. --html has a plot.
@@ -50,7 +50,7 @@ struct BenchWan: ParsableCommand {
 struct BenchCluster: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Decree alone: how it scales, what it stores, and what backups, splits and new nodes cost.",
+        abstract: "Measure how Decree scales, what it stores, and what backups, splits and new nodes cost.",
         discussion:
             "Starts a new cluster on this machine for each size of each scenario. Fails if a key is lost or a figure is out of bounds.")
 
@@ -63,7 +63,7 @@ struct BenchCluster: ParsableCommand {
 struct BenchOverview: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "overview",
-        abstract: "The figures of the manual in one run: throughput, latency and recovery beside other stores, shards, and operations.",
+        abstract: "Measure all figures of the manual: throughput, latency and recovery beside other stores, shards, and operations.",
         discussion: """
             Runs compare, recovery, wan and cluster, and prints the command of each part. Takes about ten minutes. Only the slow parts \
             have --sync-delay, which is 2ms by default. Fails, and leaves the docs as they are, if a key or a write is lost.
@@ -77,11 +77,11 @@ struct BenchOverview: ParsableCommand {
 
 /// The options of all benchmarks that start their own servers.
 struct TestbedOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("Where a folder for data is made meanwhile: on the disk that is to be measured.", valueName: "dir"))
+    @Option(help: ArgumentHelp("Where the servers' temporary data goes. Choose the disk that you want to measure.", valueName: "dir"))
     var directory: String = "."
 
     @Option(
-        help: ArgumentHelp("Added to each sync of each server, as on a slower disk: 2ms, 500us.", valueName: "time"),
+        help: ArgumentHelp("Delay each sync of each server by this time, as on a slower disk: 2ms, 500us.", valueName: "time"),
         transform: { $0 == "0" ? 0 : try OptionValue.time($0, in: .microseconds, defaultUnit: nil) })
     var syncDelay: Int = 0
 

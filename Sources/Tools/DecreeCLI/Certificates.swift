@@ -5,7 +5,7 @@ struct Certificates: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Make the certificates with which a cluster encrypts its connections.",
         discussion: """
-            The folder gets an authority, and a certificate and key for each node. Run it again to renew them: nodes read changed files \
+            The folder gets a certificate authority (CA), and a certificate and key for each node. Run it again to renew them: nodes read changed files \
             by themselves.
             """)
 
@@ -18,7 +18,7 @@ struct Certificates: ParsableCommand {
     @Option(help: ArgumentHelp("How long the certificates are valid.", valueName: "days"))
     var days = 825
 
-    @Option(help: ArgumentHelp("Make one for a client of this name instead.", valueName: "name"))
+    @Option(help: ArgumentHelp("Make a client certificate with this name, and none for the nodes.", valueName: "name"))
     var client: String?
 
     func validate() throws {

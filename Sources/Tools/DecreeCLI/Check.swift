@@ -5,9 +5,9 @@ import DecreeNode
 
 struct Check: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Say whether a cluster file is sound, and whether a node would start with it on this machine.",
+        abstract: "Check whether a cluster file is valid, and whether a node would start with it on this machine.",
         discussion: """
-            One line for each finding; nothing is changed. It ends with 0 if the node would start, otherwise with the exit code that the node would \
+            It prints a line for each finding, and changes nothing. It exits with 0 if the node would start, otherwise with the exit code that the node would \
             have. A certificate that other nodes would refuse is an error too. Run it as the user that the node runs as.
             """)
 
@@ -17,7 +17,7 @@ struct Check: AsyncParsableCommand {
     @Option(help: "The name of a node in it: check this machine's ports and limits for the node, too.")
     var node: String?
 
-    @Option(help: "The node's directory: whose it is, and whether its disk has room.", completion: .directory)
+    @Option(help: "The node's directory: check its owner and its free space, too.", completion: .directory)
     var data: String?
 
     mutating func validate() throws {
@@ -27,7 +27,7 @@ struct Check: AsyncParsableCommand {
             node = node ?? Variable.node.text
             if node != nil { data = data ?? Variable.data.text }
         }
-        guard data == nil || node != nil else { throw ValidationError("--data needs --node: whose directory is it to be?") }
+        guard data == nil || node != nil else { throw ValidationError("--data needs --node") }
     }
 
     func run() async throws {

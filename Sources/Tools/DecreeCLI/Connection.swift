@@ -24,10 +24,16 @@ struct Connection: ParsableArguments {
 
 /// The credentials of a command.
 struct Login: ParsableArguments {
-    @Option(help: ArgumentHelp("Who asks, where the cluster has users. The password comes from DECREE_PASSWORD.", valueName: "name"))
+    @Option(help: ArgumentHelp("The ACL user to log in as. The password comes from DECREE_PASSWORD.", valueName: "name"))
     var user: String?
 
     @OptionGroup var encryption: TLSOptions
+
+    /// The given options as a shell reads them, each after a blank.
+    var words: String {
+        let options = [("--tls", encryption.tls), ("--certificate", encryption.certificate), ("--key", encryption.key), ("--user", user)]
+        return options.compactMap { name, value in value.map { " \(name) '\($0.replacing("'", with: "'\\''"))'" } }.joined()
+    }
 
     func access(endpoint: String) throws(ExitFailure) -> NodeAccess {
         let user: String? = user ?? Variable.user.text
@@ -38,10 +44,10 @@ struct Login: ParsableArguments {
 
 /// The options for a cluster with TLS.
 struct TLSOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("The authority's certificate, where the cluster encrypts.", valueName: "authority.pem"))
+    @Option(help: ArgumentHelp("Connect with TLS, and trust this CA certificate.", valueName: "authority.pem"))
     var tls: String?
 
-    @Option(help: ArgumentHelp("The client's own certificate, where the cluster has clients: certified.", valueName: "name.pem"))
+    @Option(help: ArgumentHelp("The client certificate, for a cluster with clients: certified.", valueName: "name.pem"))
     var certificate: String?
 
     @Option(help: ArgumentHelp("Its private key. By default name.key beside it, or else the same file.", valueName: "name.key"))

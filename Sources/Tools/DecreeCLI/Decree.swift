@@ -34,11 +34,26 @@ struct Decree: AsyncParsableCommand {
                 try command.run()
             }
         } catch let failure as ExitFailure {
-            LineOutput.standardError.write(LogLine.of(failure))
-            LineOutput.standardError.flush()
-            Foundation.exit(failure.code)
+            end(with: failure)
         } catch {
-            exit(withError: error)
+            guard !(error is ExitCode), exitCode(for: error) == .validationFailure else { exit(withError: error) }
+            end(with: .usage(usageLine(for: error)))
         }
+    }
+
+    private static func end(with failure: ExitFailure) -> Never {
+        LineOutput.standardError.write(LogLine.of(failure))
+        LineOutput.standardError.flush()
+        Foundation.exit(failure.code)
+    }
+
+    private static func usageLine(for error: any Error) -> String {
+        var cause = message(for: error).split(whereSeparator: \.isWhitespace).joined(separator: " ")
+        // A stray word may be the second half of a password.
+        if ProcessSetup.arguments.contains(where: { $0.hasPrefix("--password") }), cause.lowercased().contains("unexpected argument") {
+            cause = "Unexpected argument: put a password with blanks in quotes"
+        }
+        let help = fullMessage(for: error).firstMatch(of: /See '(decree[a-z ]* --help)'/)?.1 ?? "decree --help"
+        return "\(cause) (see \(help))"
     }
 }

@@ -5,13 +5,14 @@ import DecreeLaunch
 
 struct Demo: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Run three nodes, as of three datacenters, on this machine, until Ctrl-C.",
-        discussion: "Three real processes and two shards: a* led from Datacenter1, b* led from Datacenter2.")
+        abstract: "Run a cluster of three nodes on this machine, until Ctrl-C.",
+        discussion:
+            "Each node is a process. Datacenter1 leads shard1, with the keys before b. Datacenter2 leads shard2, with the keys from b on.")
 
     @Option(help: "Where the cluster file, the nodes' directories and their logs go.", completion: .directory)
     var data = "decree-demo"
 
-    @Option(help: "The first of three client ports; peers use those from 100 above it.")
+    @Option(help: "The first of three client ports. The peer ports are 100 higher, and the HTTP ports 200.")
     var port = 7001
 
     @Option(help: ArgumentHelp("The round trip between any two nodes, such as 30ms.", valueName: "time"), transform: Self.milliseconds)

@@ -4,12 +4,12 @@ import DecreeRDB
 
 struct Export: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        abstract: "Make an RDB file of a backup, which Redis and Valkey load.")
+        abstract: "Convert a backup to an RDB file, which Redis and Valkey load.")
 
     @Option(help: "What decree backup made: a directory, the file of a single shard, or - for standard input.", completion: .file())
     var from: String
 
-    @Option(help: ArgumentHelp("A file that is not there yet, or - for standard output.", valueName: "dump.rdb"))
+    @Option(help: ArgumentHelp("A new file, or - for standard output.", valueName: "dump.rdb"))
     var out: String
 
     @Option(

@@ -5,12 +5,12 @@ import Foundation
 
 struct Health: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        abstract: "End with 0 if the node on this machine answers its clients, and otherwise with 1.",
+        abstract: "Exit with 0 if the node on this machine answers its clients, and otherwise with 1.",
         discussion: "It takes the node's options or variables, and needs no password. decree status --check judges the whole cluster.")
 
     @OptionGroup var node: NodeOptions
 
-    @Flag(help: "Take the options from process 1. If that runs a command other than decree serve, end with 0.")
+    @Flag(help: "Take the options from process 1. If that runs a command other than decree serve, exit with 0.")
     var container: Bool = false
 
     func run() throws {

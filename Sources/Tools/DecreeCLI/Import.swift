@@ -21,10 +21,10 @@ struct Import: ParsableCommand {
     @Flag(help: "Only say what the cluster could not take.")
     var plan: Bool = false
 
-    @Flag(help: "Only compare the source with the cluster. Ends with 1 if they differ.")
+    @Flag(help: "Only compare the source with the cluster. Exits with 1 if they differ.")
     var check: Bool = false
 
-    @Flag(help: "End once the source takes no more writes and the cluster has them all. This also ends an import that is running.")
+    @Flag(help: "Finish once the source takes no more writes and the cluster has them all. This also ends an import that is running.")
     var cutOver: Bool = false
 
     @Flag(help: "With --cut-over: the source is gone, so end with the changes that have come.")
@@ -33,7 +33,7 @@ struct Import: ParsableCommand {
     @Flag(help: "Give up an import, also one whose --data is lost. The keys that it has written stay, and get their TTLs.")
     var abandon: Bool = false
 
-    @Flag(help: "First delete all keys and functions of the cluster, and begin anew.")
+    @Flag(help: "First delete all keys and functions of the cluster, and start over.")
     var flush: Bool = false
 
     @Flag(help: "Keep the keys that the cluster has. One of the same name is replaced if the source's snapshot has it.")
@@ -52,7 +52,7 @@ struct Import: ParsableCommand {
         help: ArgumentHelp("How long the cluster may fail before the command ends.", valueName: "seconds"), transform: OptionValue.seconds)
     var wait: Int = 120
 
-    @Option(help: ArgumentHelp("The authority's certificate, where the source encrypts.", valueName: "authority.pem"))
+    @Option(help: ArgumentHelp("The CA certificate of a source that uses TLS.", valueName: "authority.pem"))
     var sourceTls: String?
 
     @Option(help: ArgumentHelp("A certificate for the source, with its key in name.key or in the same file.", valueName: "name.pem"))

@@ -8,7 +8,7 @@ import Foundation
 struct Inspect: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Show the promise, the log and the table of a replica, whether its node is up or down.",
-        discussion: "Ends with 74 where one of several can't be read; the others are shown.")
+        discussion: "If a replica can't be read, it shows the others and exits with 74.")
 
     @Argument(help: "A replica's directory, or a node's with all its replicas.", completion: .directory)
     var directory: String

@@ -3,9 +3,9 @@ import DecreeOperator
 
 struct Recover: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        abstract: "Make a serving cluster of the last node, after all others are lost for good.",
+        abstract: "Turn the last surviving node into a cluster of its own, after all others are lost for good.",
         discussion: """
-            The endpoint is that node's, and it has to run. Without --lost the command only says what may be missing. The node keeps its former \
+            That node has to run, and --endpoint has to name it. Without --lost the command only says what may be missing. The node keeps its former \
             files.
             """)
 

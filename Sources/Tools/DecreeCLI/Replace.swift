@@ -3,9 +3,9 @@ import DecreeOperator
 
 struct Replace: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Give a node that has lost its directory its place in every shard back.",
+        abstract: "Make a node that has lost its directory a member of its shards again.",
         discussion: """
-            Start the node with an empty directory first. Through the log it becomes a learner, catches up by snapshot, and then votes; \
+            Start the node with an empty directory first. It joins as a learner, catches up from a snapshot, and then votes; \
             the other nodes go on meanwhile.
             """)
 

@@ -7,9 +7,9 @@ import Foundation
 
 struct Restore: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Make a node's directory of a backup: once for each node of a new cluster, before any of them is started.",
+        abstract: "Restore a backup into a node's directory. Run it for each node of the new cluster, before you start them.",
         discussion: """
-            The new cluster may have other nodes and other shards. Its replicas can't be taken for those of the old one. With the logs of \
+            The new cluster may have other nodes and other shards. Its replicas never join those of the old one. With the logs of \
             decree backup --follow, or of stopped nodes, it can go back to any instant.
             """)
 
@@ -31,11 +31,11 @@ struct Restore: ParsableCommand {
     @Option(help: "The new cluster's file. By default that of the backup, which the directory then gets.", completion: .file())
     var config: String?
 
-    @Option(help: "The name of the node in it.")
+    @Option(help: "The name of the node in the cluster file. By default DECREE_NODE.")
     var node: String?
 
     @Option(
-        help: "The node's directory; must not be there yet, or be empty, or hold a restore that did not finish.", completion: .directory)
+        help: "The node's directory: new, empty, or left by an unfinished restore. By default DECREE_DATA.", completion: .directory)
     var data: String?
 
     @Option(
@@ -44,12 +44,12 @@ struct Restore: ParsableCommand {
             valueName: "directory"))
     var out: String?
 
-    @Flag(help: "Take what is sound from the damaged replicas of stopped nodes, although writes may be missing.")
+    @Flag(help: "Save what is intact in the damaged replicas of stopped nodes, although writes may be missing.")
     var salvage = false
 
     @OptionGroup var log: LogOptions
 
-    func validate() throws {
+    mutating func validate() throws {
         _ = try point
         guard from.count == 1 || !from.contains(StandardStream.path) else {
             throw ValidationError("--from - does not go with another --from")
@@ -58,6 +58,8 @@ struct Restore: ParsableCommand {
             guard node == nil, data == nil else { throw ValidationError("--out does not go with --node and --data") }
             return
         }
+        node = node ?? Variable.node.text
+        data = data ?? Variable.data.text
         if node == nil { throw ValidationError("Missing expected argument '--node <node>'") }
         if data == nil { throw ValidationError("Missing expected argument '--data <data>'") }
     }

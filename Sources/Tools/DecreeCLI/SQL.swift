@@ -1,4 +1,5 @@
 import ArgumentParser
+import DecreeClusterFile
 import DecreeInspection
 
 struct SQL: ParsableCommand {
@@ -6,26 +7,27 @@ struct SQL: ParsableCommand {
         commandName: "sql",
         abstract: "Open the sqlite3 shell, read-only, on all shards of a node or a backup.",
         discussion: """
-            Its views are keys, strings, key_sizes, hash_fields, set_members, zset_members, list_elements and stream_fields. The view writes has \
-            a node's logs. For example: decree sql decree-data -box "SELECT * FROM key_sizes ORDER BY bytes DESC LIMIT 10"
+            SELECT * FROM guide lists the views, and says what each shows. \
+            For example: decree sql decree-data -box "SELECT * FROM key_sizes ORDER BY bytes DESC LIMIT 10"
             """)
 
-    @Option(help: "Only this shard. It may be repeated, and stands before the directory.")
+    @Option(help: "Only this shard. It may be repeated. Write it before the directory.")
     var shard: [String] = []
 
-    @Flag(help: "Answer from the shards that the node has, although it lacks others. It stands before the directory.")
+    @Flag(help: "Answer from the shards that the node has, although it lacks others. Write it before the directory.")
     var partial: Bool = false
 
-    @Flag(help: "Read the logs into writes, however long they are. It stands before the directory.")
+    @Flag(help: "Read the logs into writes, however long they are. Write it before the directory.")
     var writes: Bool = false
 
-    @Argument(help: "The directory of a node, whether it runs or not, or a backup.", completion: .file())
-    var directory: String
+    @Argument(help: "The directory of a node, whether it runs or not, or a backup. By default DECREE_DATA.", completion: .file())
+    var directory: String?
 
     @Argument(parsing: .captureForPassthrough, help: "Options and queries for sqlite3.")
     var arguments: [String] = []
 
     func run() throws {
+        guard let directory = directory ?? Variable.data.text else { throw ExitFailure.usage("name the directory of a node, or a backup") }
         let shell: SQLShell = try SQLShell(directory, only: shard, isPartial: partial)
         let code: Int32 = try shell.run(arguments, readsLogs: writes)
         if code != 0 { throw ExitCode(code) }

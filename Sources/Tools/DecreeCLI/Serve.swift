@@ -9,7 +9,7 @@ struct Serve: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Run one node in the foreground, until SIGTERM or SIGINT.",
         discussion: """
-            Without options: a cluster of one node on 127.0.0.1:6379, with its data in ./decree-data. decree apply can add nodes later. \
+            Without options: a cluster of one node on 127.0.0.1:6379, with its data in ./decree-data. It remembers its addresses and ports for later starts. decree apply can add nodes. \
             Variables stand in for all options but --join and those of TLS: DECREE_HTTP_PORT for --http-port, and so on.
             """)
 
@@ -31,7 +31,7 @@ struct Serve: AsyncParsableCommand {
 
     @OptionGroup var log: LogOptions
 
-    @Option(help: "The least weight of what is written to the log; by default notice.")
+    @Option(help: "The lowest level that is logged. By default notice.")
     var logLevel: LogSettings.Level?
 
     private var isSingle: Bool { node.configurationPath == nil && join == nil }

@@ -5,25 +5,25 @@ import Foundation
 
 /// The options of `decree serve` without a cluster file.
 struct SingleNodeOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("The address for clients and HTTP, such as 0.0.0.0; at first 127.0.0.1.", valueName: "host"))
+    @Option(help: ArgumentHelp("The address for clients and HTTP, such as 0.0.0.0. By default 127.0.0.1.", valueName: "host"))
     var bind: String?
 
-    @Option(help: "The client port; at first 6379.")
+    @Option(help: "The client port. By default 6379.")
     var port: Int?
 
-    @Option(help: ArgumentHelp("The port for the status page, metrics and probes; 0 or at first none.", valueName: "port"))
+    @Option(help: ArgumentHelp("The port for the status page, metrics and probes; 0 closes it. By default none.", valueName: "port"))
     var httpPort: Int?
 
-    @Option(help: ArgumentHelp("A port at which the node is only a Sentinel; 0 or at first none.", valueName: "port"))
+    @Option(help: ArgumentHelp("A port at which the node is only a Sentinel; 0 closes it. By default none.", valueName: "port"))
     var sentinelPort: Int?
 
-    @Option(help: ArgumentHelp("A Unix socket for clients, or none, as at first.", valueName: "path"))
+    @Option(help: ArgumentHelp("A Unix socket for clients; 'none' closes it. By default none.", valueName: "path"))
     var socket: String?
 
-    @Option(help: ArgumentHelp("The socket's permissions; at first 600.", valueName: "mode"))
+    @Option(help: ArgumentHelp("The socket's permissions. By default 600.", valueName: "mode"))
     var socketMode: String?
 
-    @Option(help: ArgumentHelp("emulated for clients that need a Redis Cluster; at first standalone.", valueName: "mode"))
+    @Option(help: ArgumentHelp("emulated for clients that need a Redis Cluster. By default standalone.", valueName: "mode"))
     var clusterMode: String?
 
     @Option(help: "The clients' password. Other users of the machine can see it: prefer DECREE_PASSWORD or DECREE_PASSWORD_FILE.")

@@ -4,11 +4,11 @@ import DecreeStatus
 
 struct Status: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show the shards by datacenters: leaders, ballots, slots, lag, and how the peers reach each other.")
+        abstract: "Show each shard's leader and replicas, their lag, and the links between the nodes.")
 
     @OptionGroup var connection: Connection
 
-    @Flag(help: "Everything that the nodes say, as one JSON document.")
+    @Flag(help: "Print everything that the nodes report, as one JSON document.")
     var json = false
 
     @Option(help: "Ask the nodes of this cluster file, instead of an endpoint.", completion: .file())
@@ -17,7 +17,7 @@ struct Status: ParsableCommand {
     @Flag(help: "List every shard, also of a cluster with many.")
     var all: Bool = false
 
-    @Flag(help: "End with 2 if commands are not served, and with 1 if the cluster serves and needs an operator.")
+    @Flag(help: "Exit with 2 if commands are not served, and with 1 if the cluster serves and needs an operator.")
     var check: Bool = false
 
     func validate() throws {
@@ -29,8 +29,13 @@ struct Status: ParsableCommand {
             if let config { try .gather(configurationPath: config, connection.login.access(endpoint: "")) } else {
                 try .gather(from: connection.access)
             }
-        StandardOutput.write(lines: json ? JSONText.of(status) + "\n" : status.table(listsAll: all))
+        StandardOutput.write(lines: json ? JSONText.of(status) + "\n" : advising(status.table(listsAll: all)))
         guard check, let worst = ClusterDiagnosis(status).findings(downSince: nil).first?.weight, worst != .passing else { return }
         throw ExitCode(worst == .failure ? 2 : 1)
+    }
+
+    /// The commands that the text advises need the same login as this one.
+    private func advising(_ text: String) -> String {
+        text.replacing(/decree (?:recover|replace|trust)(?= --)/) { "\($0.0)\(connection.login.words)" }
     }
 }

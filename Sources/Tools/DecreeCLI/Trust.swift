@@ -5,8 +5,8 @@ struct Trust: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Say which node's table is right, where tables differ and no majority has the same.",
         discussion: """
-            decree status names them. Compare the keys with sqlite3, in each node's table, before you decide: the others' tables are \
-            given up, and made again from the right one.
+            decree status names them. Compare the keys with decree sql on each node before you decide: the others' tables are \
+            discarded, and rebuilt from the right one.
             """)
 
     @OptionGroup var connection: Connection
@@ -14,7 +14,7 @@ struct Trust: ParsableCommand {
     @Option(help: "The name of the node whose table is right.")
     var node: String
 
-    @Option(help: ArgumentHelp("Only this shard; without it all whose tables differ.", valueName: "name"))
+    @Option(help: ArgumentHelp("Only this shard. By default all shards whose tables differ.", valueName: "name"))
     var shard: String?
 
     func run() throws { try TableTrust.run(access: connection.access, node: node, shard: shard) }

@@ -112,7 +112,7 @@ struct ChangeFollower {
             let behind: Int = spool.end - offset
             progress.print(
                 trouble.map { "has lost the source, and tries again: \($0)" }
-                    ?? "follows: \(count) changes written, \(PeriodicLine.size(behind)) behind, lag \(PeriodicLine.time(lag))")
+                    ?? "follows: \(counted(count, "change")) written, \(PeriodicLine.size(behind)) behind, lag \(PeriodicLine.time(lag))")
             if !hasMore, !isOver(offset) { spool.wait() }
         } while !isOver(commands.offset)
     }
@@ -123,7 +123,8 @@ struct ChangeFollower {
         guard let repair = writer.state.repair, case let count = try repairs.changedKeys(since: repair, before: .max).count, count > 0
         else { return }
         try reader.refuse(
-            "the last changes of \(count) keys", "these may have expired while the import stood still, and only the source has them")
+            "the last changes of \(counted(count, "key"))",
+            "these may have expired while the import stood still, and only the source has them")
     }
 
     /// Returns whether more may be there.

@@ -37,7 +37,7 @@ package final class ClusterImport {
     /// Returns false if the cluster can't take everything.
     package func plan() throws -> Bool {
         _ = try survey(try currentFiles().flatMap(\.self), by: reader(isHolding: false, isMerging: options.merges))
-        printNow(refusedCount == 0 ? "the cluster can take all of it" : "the cluster can't take \(refusedCount) of them")
+        printNow(refusedCount == 0 ? "cluster \(target.cluster.name) can take all of it" : "the cluster can't take \(refusedCount) of them")
         return refusedCount == 0
     }
 
@@ -122,8 +122,10 @@ package final class ClusterImport {
             try reader.survey(file) { progress.print("has read \(PeriodicLine.share($0, of: file.byteCount))") }
         }
         func sum(_ count: KeyPath<ImportReader.Survey, Int>) -> Int { surveys.reduce(0) { $0 + $1[keyPath: count] } }
-        let commands: String = sum(\.commandCount) > 0 ? ", and \(sum(\.commandCount)) commands after them" : ""
-        printNow("the source has \(sum(\.keyCount)) keys and \(sum(\.libraryCount)) function libraries\(commands)")
+        let commands: String = sum(\.commandCount) > 0 ? ", and \(counted(sum(\.commandCount), "command")) after them" : ""
+        printNow(
+            "the source has \(counted(sum(\.keyCount), "key")) and \(counted(sum(\.libraryCount), "function library", plural: "function libraries"))\(commands)"
+        )
         return surveys
     }
 
@@ -198,7 +200,8 @@ package final class ClusterImport {
     private func begin(_ state: ImportState, _ folder: ImportFolder, _ reader: ImportReader) throws -> ImportWriter {
         guard refusedCount == 0 || options.skipsUnsupported || state.done > ImportPosition() else {
             throw ExitFailure.configuration(
-                "the cluster can't take \(refusedCount) keys or commands, so nothing was written. --skip-unsupported leaves them out")
+                "the cluster can't take \(counted(refusedCount, "key or command", plural: "keys or commands")), so nothing was written. --skip-unsupported leaves them out"
+            )
         }
         member?.waitForStart()
         let writer: ImportWriter = try ImportWriter(state, folder, target, times: reader.times, refuse: reader.refuse)
@@ -339,10 +342,12 @@ package final class ClusterImport {
     // MARK: - Ending
 
     private func report(skippedCount: Int, missing: [SlotShare.Primary]) throws {
-        let skipped: String = skippedCount > 0 ? ", without \(skippedCount) keys or commands" : ""
+        let skipped: String = skippedCount > 0 ? ", without \(counted(skippedCount, "key or command", plural: "keys or commands"))" : ""
         let count: Int64 = try target.keyCount()
         let outcome: String = "after \(PeriodicLine.time(startedAt.duration(to: .now)))\(skipped)"
-        guard !missing.isEmpty else { return printNow("the import is complete \(outcome): the cluster has \(count) keys") }
+        guard !missing.isEmpty else {
+            return printNow("the import is complete \(outcome): cluster \(target.cluster.name) has \(counted(count, "key"))")
+        }
         printNow("this part of the Redis Cluster is imported \(outcome). These primaries are not cut over yet: \(SlotShare.list(missing))")
     }
 

@@ -1,3 +1,4 @@
+import DecreeSharding
 import DecreeClient
 import DecreeClusterFile
 import DecreeHashing
@@ -58,7 +59,9 @@ final class ImportComparison {
         for (database, count) in try target.sizes() where !allowsOtherKeys && count != foundCounts[UInt64(database.number)] {
             try findOtherKeys(in: database, than: files)
         }
-        printNow("\(keyCount) keys and \(libraries.count) function libraries compared: \(differenceCount) differences")
+        printNow(
+            "\(counted(keyCount, "key")) and \(counted(libraries.count, "function library", plural: "function libraries")) compared: \(counted(differenceCount, "difference"))"
+        )
         return differenceCount == 0
     }
 

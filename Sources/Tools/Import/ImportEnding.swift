@@ -65,7 +65,7 @@ struct ImportEnding {
         }
         var progress: PeriodicLine = PeriodicLine()
         try TimeRelease(target: target, band: band, others: others, includesFields: includesFields).run(list) {
-            progress.print("has looked at the TTLs of \($0) keys")
+            progress.print("has looked at the TTLs of \(counted($0, "key"))")
         }
     }
 }

@@ -1,3 +1,4 @@
+import DecreeSharding
 import DecreeClusterFile
 
 /// The flags of `decree import`, and what follows from them.
@@ -28,7 +29,7 @@ package struct ImportOptions: Sendable {
         guard !merges, !flushes, case let count = try target.keyCount(), count > 0 else { return }
         throw ExitFailure.configuration(
             cutsOver
-                ? "\(folder) has no import to cut over, and the cluster has \(count) keys: the import has ended, or has another --data"
-                : "the cluster has \(count) keys already: add to them with --merge, or delete them with --flush")
+                ? "\(folder) has no import to cut over, and the cluster has \(counted(count, "key")): the import has ended, or has another --data"
+                : "the cluster has \(counted(count, "key")) already: add to them with --merge, or delete them with --flush")
     }
 }

@@ -1,3 +1,4 @@
+import DecreeSharding
 import DecreeClient
 import DecreeClusterFile
 import DecreeProcesses
@@ -90,7 +91,7 @@ struct ScanFollower {
         try writer.save()
         try drain()
         if scan.changeCount > 0 {
-            printNow("follows: \(scan.changeCount) changed keys written, lag \(PeriodicLine.time(start.duration(to: .now)))")
+            printNow("follows: \(counted(scan.changeCount, "changed key")) written, lag \(PeriodicLine.time(start.duration(to: .now)))")
         }
     }
 

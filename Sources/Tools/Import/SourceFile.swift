@@ -29,7 +29,7 @@ final class SourceFile: RDBSource {
         var status: stat = stat()
         guard fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
             close(descriptor)
-            throw .usage("\(path) is no regular file: an import reads its source twice, so save it as a file first")
+            throw .usage("\(path) is not a regular file: an import reads its source twice, so save it as a file first")
         }
         self.name = name ?? path
         self.descriptor = descriptor

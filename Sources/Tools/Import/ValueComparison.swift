@@ -1,3 +1,4 @@
+import DecreeSharding
 import DecreeCommands
 import DecreeRDB
 import DecreeRESP
@@ -138,7 +139,7 @@ struct ValueComparison {
             question(name) { [count, fieldTimes] reply in
                 let now: Int64 = Self.now
                 guard case .integer(let found) = reply else { return "has another type" }
-                return count - fieldTimes.count { $0 <= now }...count ~= Int(found) ? nil : "has \(found) elements, not \(count)"
+                return count - fieldTimes.count { $0 <= now }...count ~= Int(found) ? nil : "has \(counted(found, "element")), not \(count)"
             }
         }
     }

@@ -1,3 +1,4 @@
+import DecreeSharding
 import DecreePaxos
 import DecreeProcesses
 import DecreeRows
@@ -188,13 +189,13 @@ final class CurrentTable {
         if let first = missing.first {
             let time: String = Date(timeIntervalSince1970: Double(first.stamp.rawValue) / 1000).ISO8601Format()
             let cause: String = obstacle?.description ?? "this node does not know what slot \(loggedUpTo.next) has chosen; ask another node"
-            lines.append("\(name) is \(Self.writes(missing.count)) behind its log, from \(time) on: \(cause)")
+            lines.append("\(name) is \(counted(missing.count, "write")) behind its log, from \(time) on: \(cause)")
         } else if let obstacle, hasUnfinishedCommand {
             lines.append("\(name) shows only a part of a long command: \(obstacle)")
         }
         let uncertain: Int = tail.writes.count { $0.slot > chosenUpTo && $0.slot <= loggedUpTo }
         if uncertain > 0, try replica?.meetsEveryQuorum(with: []) == false {
-            lines.append("\(name) shows \(Self.writes(uncertain)) after slot \(chosenUpTo) that the cluster may not have chosen")
+            lines.append("\(name) shows \(counted(uncertain, "write")) after slot \(chosenUpTo) that the cluster may not have chosen")
         }
         if let slot = undecided.map(\.slot).min() {
             lines.append("\(name) has not decided the transaction across shards of slot \(slot), and shows none of it")
@@ -202,6 +203,4 @@ final class CurrentTable {
         if avoidsCopy, copy != nil { lines.append("\(name) is read from a copy, which gets no later writes") }
         return lines
     }
-
-    private static func writes(_ count: Int) -> String { count == 1 ? "1 write" : "\(count) writes" }
 }

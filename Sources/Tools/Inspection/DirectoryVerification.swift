@@ -37,10 +37,10 @@ package struct DirectoryVerification {
     }
 
     package var summary: String {
-        let replicas = replicaCount == 1 ? "1 replica" : "\(replicaCount) replicas"
+        let replicas = counted(replicaCount, "replica")
         let unchecked: String? = uncheckedCount > 0 ? "\(uncheckedCount) that could not be checked" : nil
         guard damagedCount + repairableCount > 0 else { return "\(replicas): \(unchecked ?? "sound")" }
-        return "\(replicas): \(damagedCount) damaged, \(repairableCount) that the node puts right by itself"
+        return "\(replicas): \(damagedCount) damaged, \(repairableCount) that the node repairs by itself"
             + (unchecked.map { ", \($0)" } ?? "")
     }
 

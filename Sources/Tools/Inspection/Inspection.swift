@@ -1,3 +1,4 @@
+import DecreeSharding
 import DecreeClient
 package import DecreeClusterFile
 import DecreeNodeDirectory
@@ -25,19 +26,22 @@ package enum Inspection {
 
     private static func text(of replica: StoredReplica) throws(StorageError) -> String {
         let owner = replica.owner
+        let nodeNames = try replica.nodeNames()
         var lines = TextTable()
         func row(_ name: String, _ value: String) { lines.append([["  " + name], [value]]) }
         row("owner", "cluster \(owner.cluster), node \(owner.nodeName), shard \(owner.shardName)")
-        row("incarnation", "\(replica.identity.incarnation), started \(replica.identity.boot.count) times")
+        row("incarnation", "\(replica.identity.incarnation), started \(counted(replica.identity.boot.count, "time"))")
         if replica.identity.incarnation.isWitness { row("role", "witness: keeps the log, and has no keys") }
         row("stage", text(replica.stage))
-        row("promise", replica.promise == .zero ? "none" : "ballot \(replica.promise)")
+        row("promise", replica.promise == .zero ? "none" : text(replica.promise, nodeNames))
         row("chosen up to", "\(replica.chosenUpTo)")
         let log = replica.lastSlot == replica.compactedUpTo ? "empty" : "slots \(replica.compactedUpTo.next) to \(replica.lastSlot)"
-        row("log", log + (replica.compactedUpTo == .none ? "" : ", given up to \(replica.compactedUpTo)"))
+        row("log", log + (replica.compactedUpTo == .none ? "" : ", compacted up to \(replica.compactedUpTo)"))
         let newest = replica.configurations.max { $0.configuration.number < $1.configuration.number }
         let members = newest?.configuration.members ?? replica.firstMembers
-        let names = members.map { "\($0.node)\($0.isWitness ? " (witness)" : "")" + ($0.isVoter ? "" : " (learner)") }.joined(
+        let names = members.map {
+            "\(nodeNames[$0.node] ?? "\($0.node)")\($0.isWitness ? " (witness)" : "")" + ($0.isVoter ? "" : " (learner)")
+        }.joined(
             separator: ", ")
         row("members", names.isEmpty ? "not known yet" : "configuration \(newest?.configuration.number ?? 0): \(names)")
         if let table = try StoredTable.ifPresent(replica.tablePath) {
@@ -48,14 +52,14 @@ package enum Inspection {
         } else {
             row("table", replica.chosenUpTo == .none ? "nothing has been applied" : "missing, or nothing has been written into it yet")
         }
-        return "\(replica.directory)\n" + lines.text() + (try lastEntries(of: replica))
+        return "\(replica.directory)\n" + lines.text() + (try lastEntries(of: replica, nodeNames))
     }
 
-    private static func lastEntries(of replica: StoredReplica) throws(StorageError) -> String {
+    private static func lastEntries(of replica: StoredReplica, _ names: [NodeID: String]) throws(StorageError) -> String {
         var rows: [Slot: [[String]]] = [:]
         let damage = try replica.log.scan(after: Slot(replica.lastSlot.rawValue - min(replica.lastSlot.rawValue, UInt64(entriesMax)))) {
             page in
-            for row in page { rows[row.slot] = cells(row.entry) }
+            for row in page { rows[row.slot] = cells(row.entry, names) }
         }
         for slots in damage.chosen + damage.open { rows[slots.lowerBound] = [["DAMAGED: is missing, or does not match its checksum"]] }
         var entries = TextTable()
@@ -63,17 +67,20 @@ package enum Inspection {
         return rows.isEmpty ? "" : "  the last entries of the log\n" + entries.text()
     }
 
-    /// The stage as the `replica` view names it, with the usual term in brackets.
+    private static func text(_ ballot: Ballot, _ names: [NodeID: String]) -> String {
+        names[ballot.node].map { "ballot \(ballot.round).\($0)" } ?? "ballot \(ballot)"
+    }
+
     private static func text(_ stage: Stage) -> String {
         switch stage {
-        case .bootstrapping: "gathering (bootstrapping)"
+        case .bootstrapping: "bootstrapping"
         case .ready: "ready"
-        case .bootstrapped: "born (bootstrapped)"
-        case .notMember: "stranger (not a member): does not vote"
+        case .bootstrapped: "bootstrapped"
+        case .notMember: "not a member: does not vote"
         }
     }
 
-    private static func cells(_ entry: Entry) -> [[String]] {
+    private static func cells(_ entry: Entry, _ names: [NodeID: String]) -> [[String]] {
         let content =
             switch entry.content {
             case .noOperation: "no operation"
@@ -81,7 +88,7 @@ package enum Inspection {
             case .configuration(let configuration): "configuration \(configuration.number)"
             case .settings(let settings): "feature level \(settings.level)"
             }
-        return [["ballot \(entry.ballot)"], [content]]
+        return [[text(entry.ballot, names)], [content]]
     }
 
     private static func text(ofCommand bytes: [UInt8]) -> String {

@@ -9,10 +9,10 @@ enum MutationText {
     static func of(_ mutation: Mutation) -> String {
         switch mutation {
         case .write(let write): write.operation.text(keys)
-        case .removeExpired(let keys, _): keys.isEmpty ? "say what time it is" : "remove expired \(Self.keys(keys))"
+        case .removeExpired(let keys, _): keys.isEmpty ? "advance the time" : "remove expired \(Self.keys(keys))"
         case .transaction(let transaction): (transaction.reply == nil ? "EXEC " : "EVAL ") + text(transaction)
         case .watchAbsent(let all): "WATCH \(keys(all))"
-        case .procedure(let procedure): "\(procedure.requests.count) requests of a procedure"
+        case .procedure(let procedure): "\(counted(procedure.requests.count, "request")) of a procedure"
         case .changeLibraries(.delete(let name)): "FUNCTION DELETE \(KeyText.quoted(name))"
         case .changeLibraries(.load(let libraries, _)):
             libraries.isEmpty ? "FUNCTION FLUSH" : "FUNCTION LOAD \(keys(libraries.map(\.name)))"
@@ -21,10 +21,10 @@ enum MutationText {
         case .openSession(let timeToLive): "open a session, for \(timeToLive) ms"
         case .keepSession: "keep the session"
         case .resetClock: "DECREE RESETCLOCK"
-        case .cancel(let ids): "refuse \(ids.count) overdue commands"
+        case .cancel(let ids): "refuse \(counted(ids.count, "overdue command"))"
         case .step: "go on with long commands"
         case .compareTables(let slot, let hash): "a quorum's tables had hash \(String(hash, radix: 16)) at slot \(slot)"
-        case .compareRows(let slot, let hash): "right tables had rows with hash \(String(hash, radix: 16)) at slot \(slot)"
+        case .compareRows(let slot, let hash): "correct tables had rows with hash \(String(hash, radix: 16)) at slot \(slot)"
         }
     }
 
@@ -39,7 +39,7 @@ enum MutationText {
             "\(isAwaited ? "wait for" : "serve") the keys from \(KeyText.quoted(keys.lower)) \(keys.upper.map { "to \(KeyText.quoted($0))" } ?? "on")"
         case .libraries: "copy function libraries from another shard"
         case .absentKeys: "copy the versions of watched keys from another shard"
-        case .put(_, let rows, _): "copy \(rows.count) rows of keys from another shard"
+        case .put(_, let rows, _): "copy \(counted(rows.count, "row")) of keys from another shard"
         case .open: "serve keys that have come from another shard"
         case .callOff: "call off a split"
         case .clear: "delete the rows of an earlier copy"
@@ -55,7 +55,7 @@ enum MutationText {
         case .commit(let id, _): "commit transaction \(id)"
         case .abort(let id): "abort transaction \(id)"
         case .stall(let id): "the decision on transaction \(id) is overdue"
-        case .forget(let ids): "forget \(ids.count) committed transactions"
+        case .forget(let ids): "forget \(counted(ids.count, "committed transaction"))"
         }
     }
 

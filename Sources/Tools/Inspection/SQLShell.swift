@@ -43,6 +43,7 @@ package struct SQLShell {
             try prepare(named, of: parts, key: lookUp?.key, readsLogs: readsLogs, scratch)
         }
         let script: String = ".timeout 5000\n" + (statements + ["PRAGMA query_only = ON"]).map { $0 + ";\n" }.joined()
+        if arguments.isEmpty, isatty(STDIN_FILENO) == 1 { printNow("SELECT * FROM guide; lists the views.") }
         let code: Int32 = try shell.run(on: file ?? ":memory:", after: script, arguments)
         for part in parts where source.isRunning && part.table.haveKeysMoved {
             printWarning("\(part.table.name) has moved keys meanwhile, so an answer may lack them or have them twice: ask again")

@@ -18,12 +18,13 @@ struct SQLViews {
     private static let elementViews: [String] = ["hashes", "sets", "sorted_sets", "lists", "streams"]
     private static let shardViews: [String] = [
         "key_range", "moved_keys", "open_transactions", "locks", "libraries", "open_sessions", "deferred_commands", "state", "migrations",
+        "freshness",
     ]
     /// These rows refer to each other by numbers that every shard uses, so a join over all shards would mix up keys.
     private static let internalNames: [String] = [
         "key_values", "named_keys", "found_keys", "key_elements", "elements", "element_rows", "long_values", "removed_collections",
         "absent_keys", "sessions", "deferred", "function_libraries", "key_transfers", "transaction_parts", "transaction_locks",
-        "transaction_floor", "configurations", "replicated_settings", "digits",
+        "transaction_floor", "configurations", "replicated_settings", "digits", "refusals",
     ]
     /// The limit of the usual builds of SQLite.
     private static let attachedMax: Int = 10
@@ -33,8 +34,8 @@ struct SQLViews {
 
     /// `named` has the words of the queries, if these are known.
     func statements(for named: Set<String>?) -> [String] {
-        guard parts.count > 1 else { return attaching(Self.keyViews) }
-        let views: [String] = Self.keyViews + Self.shardViews
+        guard parts.count > 1 else { return attaching(Self.keyViews + ["guide"]) }
+        let views: [String] = Self.keyViews + Self.shardViews + ["guide"]
         let refusals: [String] = Self.internalNames.map { name in
             let advice: String = needsCopies ? "" : "write SHARD.\(name), or "
             return Self.refusal(of: name, "each shard has its own \(name): \(advice)run decree sql --shard SHARD")
@@ -56,7 +57,7 @@ struct SQLViews {
         let schemas: [String] = parts.map(\.table.name).enumerated().map { taken.insert($1.lowercased()).inserted ? $1 : "\($1).\($0)" }
         return zip(parts, schemas).map { attach($0.table, as: $1) }
             + views.map { view in
-                let selects: [String] = zip(parts, schemas).map { select(view, of: $0, in: $1) }
+                let selects: [String] = zip(parts, schemas).prefix(view == "guide" ? 1 : .max).map { select(view, of: $0, in: $1) }
                 return "CREATE TEMP VIEW \(view) AS \(selects.joined(separator: " UNION ALL "))"
             }
     }
@@ -64,7 +65,7 @@ struct SQLViews {
     private func copying(_ views: [String]) -> [String] {
         var script: [String] = ["PRAGMA synchronous = OFF"]
         for (index, part) in parts.enumerated() where !views.isEmpty {
-            let copies: [String] = views.map {
+            let copies: [String] = views.filter { index == 0 || $0 != "guide" }.map {
                 (index == 0 ? "CREATE TABLE main.\($0) AS " : "INSERT INTO main.\($0) ") + select($0, of: part, in: "one")
             }
             script += [attach(part.table, as: "one")] + copies + ["DETACH one"]
@@ -81,8 +82,13 @@ struct SQLViews {
     }
 
     private func select(_ view: String, of part: SQLTables.Part, in schema: String) -> String {
-        // `state` has such a column of its own.
-        let shard: String = view == "state" || Self.elementViews.contains(view) ? "" : ", \(Self.quoted(part.table.name)) AS shard"
+        guard view != "guide" else {
+            return
+                "SELECT 'writes' AS name, 'who wrote each key and when, from the logs' AS shows UNION ALL SELECT * FROM \(Self.quoted(schema)).guide"
+        }
+        // These two have such a column of their own.
+        let shard: String =
+            view == "state" || view == "freshness" || Self.elementViews.contains(view) ? "" : ", \(Self.quoted(part.table.name)) AS shard"
         return "SELECT *\(shard) FROM \(Self.quoted(schema)).\(view)" + (Self.keyViews.contains(view) ? Self.filter(part.ranges) : "")
     }
 

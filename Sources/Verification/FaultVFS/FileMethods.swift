@@ -41,7 +41,13 @@ extension sqlite3_io_methods {
         methods.addReadingAndWriting()
         methods.addLocks()
         methods.addSharedMemory()
-        methods.xFileControl = { _, _, _ in SQLITE_NOTFOUND }
+        methods.xFileControl = { file, operation, argument in
+            guard operation == SQLITE_FCNTL_PERSIST_WAL, let handle = FaultFile.handle(file),
+                let value = argument?.assumingMemoryBound(to: Int32.self)
+            else { return SQLITE_NOTFOUND }
+            if value.pointee < 0 { value.pointee = handle.keepsWAL ? 1 : 0 } else { handle.keepsWAL = value.pointee > 0 }
+            return SQLITE_OK
+        }
         // These are the answers of SQLite's unix VFS. SQLite pads to 4096 bytes, whatever the sectors are. The bytes next to a write are safe.
         methods.xSectorSize = { _ in 4096 }
         methods.xDeviceCharacteristics = { _ in SQLITE_IOCAP_POWERSAFE_OVERWRITE }

@@ -8,6 +8,7 @@ final class OpenFile {
     let kind: FileKind
     let path: String
     let node: SharedNode?
+    var keepsWAL = false
     var lockLevel = SQLITE_LOCK_NONE
     var sharedSlots = [Bool](repeating: false, count: Int(SQLITE_SHM_NLOCK))
     var exclusiveSlots = [Bool](repeating: false, count: Int(SQLITE_SHM_NLOCK))

@@ -51,6 +51,9 @@ package struct SimulatedFiles: StorageFileSystem {
         try storing("rename", path) { () throws(DiskError) in try process.rename(path, to: other) }
     }
 
+    /// Links are only for other programs, and a simulated disk has none.
+    package func link(_ path: String, to target: String) {}
+
     package func delete(_ path: String) throws(StorageError) {
         try storing("delete", path) { () throws(DiskError) in
             do throws(DiskError) { try process.delete(path) } catch { if error != .missing { throw error } }

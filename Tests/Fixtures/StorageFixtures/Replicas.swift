@@ -30,6 +30,7 @@ package struct Replicas {
 
     package var path: String { directory.path + "/" + owner.shardName }
     package var ledgerPath: String { path + "/ledger.sqlite" }
+    package var linkPath: String { path + "/table.sqlite" }
     package func tablePath(_ generation: Int = 1) -> String { path + String(format: "/table-%06d.sqlite", generation) }
 
     package static func owner(cluster: String = "demo", node: String = "dc1", id: UInt16 = 1, shard: String = "shard1") -> ReplicaOwner {
@@ -54,7 +55,7 @@ package struct Replicas {
             CREATE TABLE rows (slot INTEGER PRIMARY KEY, \(columns), payload BLOB NOT NULL, checksum INTEGER NOT NULL);
             INSERT INTO rows SELECT * FROM log;
             DROP VIEW replica; DROP VIEW log_entries; DROP VIEW log; DROP TABLE log_rows; DROP TABLE log_segments; DROP TABLE log_places;
-            DROP VIEW log_writes; DROP VIEW log_payloads; DROP TABLE operations; DROP TABLE operation_lists; DROP TABLE nodes;
+            DROP VIEW guide; DROP VIEW log_writes; DROP VIEW log_payloads; DROP TABLE operations; DROP TABLE operation_lists; DROP TABLE nodes;
             DROP TABLE starts; DROP TABLE peer_starts; DROP TABLE older_copy; DROP TABLE replicated_settings; ALTER TABLE migrations DROP COLUMN release;
             ALTER TABLE rows RENAME TO log; CREATE VIEW replica AS SELECT 1; CREATE VIEW log_entries AS SELECT 1;
             DELETE FROM migrations WHERE number >= 3; PRAGMA user_version = 2;

@@ -168,7 +168,8 @@ extension KeySender {
         switch stage {
         case nil, .calledOff: "begins to move"
         case .copying:
-            "\(copiedCount) keys copied" + (copiedElementCount > 0 ? ", and \(copiedElementCount) rows of large collections" : "")
+            "\(counted(copiedCount, "key")) copied"
+                + (copiedElementCount > 0 ? ", and \(copiedElementCount) rows of large collections" : "")
         case .handingOver: "hands the keys over"
         case .handedOver where access.isMerge: "\(receiver.name) serves its keys; their former rows are being deleted"
         case .handedOver: "serves its keys; their former rows are being deleted"

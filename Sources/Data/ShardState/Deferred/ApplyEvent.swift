@@ -7,6 +7,8 @@ package enum ApplyEvent {
     case wrote(Mutation, slot: UInt64, isLast: Bool)
     /// A deferred command has finished.
     case finished(CommandID, Outcome)
+    /// The entry at `slot`, or a part of it, has no effect.
+    case refused(RefusedCommands, slot: UInt64)
     /// The reads of this command are too long for the log. A replica that needs their outcome answers them from a copy of the present rows.
     case read(LongRead)
     /// The shard's part of a transaction across shards has changed. Nil if it is gone.

@@ -204,12 +204,7 @@ package struct DeferredCommands: Sendable {
 
     /// The writes of clients that have not begun. None of them has been acknowledged, and each may still be cancelled.
     package var waitingWrites: [CommandID] {
-        waiting.map(\.command).filter { command in
-            switch command.mutation {
-            case .write, .transaction: command.session != .none
-            default: false
-            }
-        }.map(\.id)
+        waiting.map(\.command).filter { $0.mutation.isFromClient && $0.session != .none }.map(\.id)
     }
 
     /// Removes those of these commands that wait only for transactions. A long command that runs makes progress, so the wait for it ends.

@@ -36,6 +36,7 @@ extension ReplicaDirectory {
             directory: path, owner: owner, medium: medium, hashEvery: hashEvery, folder: folder, writerExecutor: writerExecutor,
             handlers: handlers)
         let recovered = try recovery.recover(&ledger)
+        files.link(to: ledger.acceptor.tableGeneration, noticed: handlers.noticed)
         // An old table may be all that is left of a group, unless this replica is a member and has a complete one.
         if ledger.acceptor.stage == .bootstrapped, recovered.leastSlot == nil {
             try files.delete { [current = ledger.acceptor.tableGeneration] in $0 != current }

@@ -33,15 +33,19 @@ package struct ReplicaDirectory: Hashable, Sendable {
     static func ledgerPath(_ directory: String) -> String { directory + "/ledger.sqlite" }
 
     static func tablePath(_ directory: String, generation: UInt64) -> String {
-        directory + "/" + tablePrefix + zeroPadded(generation) + tableSuffix
+        directory + "/" + tableName(generation: generation)
     }
+
+    static func tableName(generation: UInt64) -> String { tablePrefix + zeroPadded(generation) + tableSuffix }
 
     static func snapshotsPath(_ directory: String) -> String { directory + "/snapshots" }
 
     /// Nil if `name` is not the name of a table's file.
     static func tableGeneration(ofName name: Substring) -> UInt64? {
         guard name.hasPrefix(tablePrefix), name.hasSuffix(tableSuffix) else { return nil }
-        return UInt64(name.dropFirst(tablePrefix.count).dropLast(tableSuffix.count))
+        let generation = UInt64(name.dropFirst(tablePrefix.count).dropLast(tableSuffix.count))
+        // A mistyped name such as `table-1.sqlite` is not that of generation 1.
+        return generation.flatMap { $0 < .max / 4 && tableName(generation: $0) == name ? $0 : nil }
     }
 
     private static let tablePrefix = "table-"

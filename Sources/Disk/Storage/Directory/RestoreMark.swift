@@ -5,7 +5,7 @@ import Glibc
 package struct RestoreMark {
     private static let name = "RESTORING"
     /// The files that a restore makes in the directory of a shard or the map, before the node has ever run.
-    private static let prefixes = ["restoring.sqlite", "table-", "ledger.sqlite", "users.json", "held"]
+    private static let prefixes = ["restoring.sqlite", "table-", "table.sqlite", "ledger.sqlite", "users.json", "held"]
 
     /// A directory for the files that a restore needs only while it runs. No shard has a dot in its name.
     package static let scratch: String = "restoring.files"
@@ -26,7 +26,7 @@ package struct RestoreMark {
     }
 
     package static func problem(_ directory: String) -> String {
-        "\(directory) holds half a restore: run decree restore again, which begins anew, or name another directory"
+        "\(directory) holds an unfinished restore: run decree restore again, which begins anew, or name another directory"
     }
 
     /// Deletes what an earlier attempt has left, and makes the mark, which is durable on return. `directory` exists, and the caller holds its
@@ -56,7 +56,7 @@ package struct RestoreMark {
                 guard name == Self.scratch || Self.prefixes.contains(where: { file.hasPrefix($0) }) else {
                     throw StorageError(
                         .foreign,
-                        "\(directory)/\(name)/\(file) is nothing that a restore has left: name another directory")
+                        "\(directory)/\(name)/\(file) was not left by a restore: name another directory")
                 }
                 files.append("\(directory)/\(name)/\(file)")
             }

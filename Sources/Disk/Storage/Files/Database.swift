@@ -18,6 +18,8 @@ enum Database {
             // From here on readers and the writer never wait for each other. The file keeps the mode.
             let mode = try connection.text("PRAGMA journal_mode = WAL")
             try connection.execute(kind.pragmas)
+            // SQLite needs these files to read, and a user who may only read can't make them.
+            try connection.keepWALFiles()
             return mode
         }
         guard mode == "wal" else { throw StorageError(.inputOutput, "\(path): this file system can't hold a write-ahead log") }

@@ -35,6 +35,21 @@ struct FileSystem: StorageFileSystem {
         guard fsync(descriptor) == 0 else { throw Self.failure("sync directory", path) }
     }
 
+    func link(_ path: String, to target: String) throws(StorageError) {
+        var present = [UInt8](repeating: 0, count: target.utf8.count + 1)
+        let length = readlink(path, &present, present.count)
+        guard !present.prefix(max(0, length)).elementsEqual(target.utf8) else { return }
+        let part = path + ".link"
+        try delete(part)
+        guard symlink(target, part) == 0 else { throw Self.failure("make the link", path) }
+        // `scp -r` puts a copy in a link's place. It would never be current again, but it is not ours to delete.
+        if length < 0, try byteCount(of: path) ?? 0 > 0 {
+            let number = (1...).first { !Self.exists("\(path).copy\($0)") } ?? 0
+            for suffix in ["-wal", ""] where Self.exists(path + suffix) { try rename(path + suffix, to: "\(path).copy\(number)\(suffix)") }
+        }
+        try rename(part, to: path)
+    }
+
     func renew(_ path: String, _ piece: ([UInt8]) -> Void) throws(StorageError) -> Bool {
         let descriptor = open(path, O_RDWR | O_CLOEXEC)
         if descriptor < 0, errno == ENOENT { return false }

@@ -183,7 +183,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     private func tell(hasRoom: Bool) {
         handlers.completed(.roomChanged(hasRoom: hasRoom))
         _ = file.perform { (file) throws(StorageError) in file.compaction.hasRoom = hasRoom }
-        let change = hasRoom ? "has room again" : "has less room than its reserve: until there is more, only what makes room is taken"
+        let change = hasRoom ? "has room again" : "has less room than its reserve: until there is more, only deletes are accepted"
         handlers.noticed("the disk of \(path) \(change)")
         if !hasRoom { state.withLock { $0.table }?.makeDurable() }
     }

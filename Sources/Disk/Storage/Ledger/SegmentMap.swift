@@ -135,7 +135,7 @@ struct SegmentMap: Hashable, Sendable {
         try stored(path, else: .ledgerDamaged(path, damage)) { () throws(SQLiteError) in try checked(connection) }
     }
 
-    static let damage = "what says where the log's rows lie is not what this program wrote"
+    static let damage = "the index of the log's segments is not what this program wrote"
 
     /// Nil if the rows are not what was written.
     static func checked(_ connection: borrowing Connection) throws(SQLiteError) -> SegmentMap? {

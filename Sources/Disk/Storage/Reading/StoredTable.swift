@@ -59,6 +59,11 @@ package struct StoredTable: Sendable {
         try read { (connection) throws(StorageError) in try SessionRows.read(connection, path) }
     }
 
+    /// Requires `hasCurrentSchema`.
+    package func refusals() throws(StorageError) -> RefusalTable {
+        try read { (connection) throws(StorageError) in try stored(path) { () throws(SQLiteError) in try RefusalTable(connection) } }
+    }
+
     /// Throws if any page or row is damaged.
     package func checkRows() throws(StorageError) {
         if let problem = try problems().first { throw .damaged(path, problem) }

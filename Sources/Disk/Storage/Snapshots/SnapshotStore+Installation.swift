@@ -37,7 +37,7 @@ extension SnapshotStore {
     private func verified(_ slot: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) -> SnapshotContents {
         let path = desk.folder.adoptingPath
         guard let incoming = desk.receiver.incoming, incoming.offer.slot == slot, incoming.isWhole else {
-            throw StorageError(.other, "the snapshot at slot \(slot) is not whole")
+            throw StorageError(.other, "the snapshot at slot \(slot) is incomplete")
         }
         guard
             try SnapshotHash.of(desk.receiver.partPath(slot), byteCount: incoming.offer.byteCount, medium.fileSystem) == incoming.offer.hash
@@ -115,6 +115,7 @@ extension SnapshotStore {
 
     private func deleteTables(before state: TableState) {
         _ = desk.perform { (desk) throws(StorageError) in
+            TableFiles(directory, medium.fileSystem).link(to: state.generation, noticed: handlers.noticed)
             try TableFiles(directory, medium.fileSystem).delete { $0 < state.generation }
             desk.tableHealth = .trusted
             desk.isInstalling = false

@@ -18,6 +18,7 @@ struct TableBatch: Sendable {
     let libraries: [FunctionLibrary]?
     /// The same.
     let transfers: [KeyTransfer]?
+    let refusals: [RefusalTable.Row]
     let state: TableState
 }
 
@@ -40,6 +41,7 @@ struct AppliedTable: ~Copyable {
         /// Applied and in no batch yet.
         fileprivate var entryCount = 0
         fileprivate var byteCount = 0
+        fileprivate var refusals: [RefusalTable.Row] = []
 
         var appliedUpTo: Slot { state.appliedUpTo }
         var stamp: Stamp { state.stamp }
@@ -131,6 +133,7 @@ struct AppliedTable: ~Copyable {
         writtenDeferred = memory.writtenDeferred
         writtenParts = memory.writtenParts
         recorder = ApplyRecorder(node: memory.state.owner.node)
+        recorder.refusals = memory.refusals
         recorder.owesAllParts = !memory.machine.deferred.parts.all.isEmpty
         writtenLibraries = memory.writtenLibraries
         writtenTransfers = memory.writtenTransfers
@@ -145,7 +148,7 @@ struct AppliedTable: ~Copyable {
             writtenLibraries: writtenLibraries,
             writtenTransfers: writtenTransfers,
             entryCount: schedule.entryCount,
-            byteCount: schedule.byteCount)
+            byteCount: schedule.byteCount, refusals: recorder.refusals)
     }
 
     var appliedUpTo: Slot { state.appliedUpTo }
@@ -426,9 +429,9 @@ struct AppliedTable: ~Copyable {
 
     /// It is time to write what has been applied since the last batch: `schedule` says so, or memory is full, or a flush or a snapshot waits for it.
     var isBatchDue: Bool {
-        (isFull || !flushes.isEmpty || snapshotSeal != nil || schedule.isDue(pagedBytes: rows.memory.changes.pagedBytes)) && isDirty
-            && !isBatchUnderWay
-            && !isPaused
+        guard isDirty, !isBatchUnderWay, !isPaused else { return false }
+        return isFull || !flushes.isEmpty || snapshotSeal != nil
+            || schedule.isDue(pagedBytes: rows.memory.changes.pagedBytes, keyCount: rows.count, writtenKeyCount: state.keyCount)
     }
 
     mutating func dueBatch() -> TableBatch? { isBatchDue ? takeBatch() : nil }
@@ -454,7 +457,7 @@ struct AppliedTable: ~Copyable {
             rows: changes, obsolete: obsolete, sessions: machine.takeSessionChanges(), absentKeys: absentKeys,
             deferred: machine.deferred.takeChanges(since: &writtenDeferred),
             parts: machine.deferred.parts.takeChanges(since: &writtenParts), libraries: libraries,
-            transfers: transfers, state: state)
+            transfers: transfers, refusals: exchange(&recorder.refusals, with: []), state: state)
     }
 
     mutating func batchIsWritten() { isBatchUnderWay = false }

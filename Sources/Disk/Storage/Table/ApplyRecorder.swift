@@ -18,6 +18,8 @@ final class ApplyRecorder {
     private var parts: [TransactionID: OpenTransaction?] = [:]
     /// The replica knows nothing of the parts that this table has begun with.
     var owesAllParts: Bool = false
+    /// The refusals that no batch has taken yet.
+    var refusals: [RefusalTable.Row] = []
 
     init(node: NodeID) { self.node = node }
 
@@ -27,6 +29,7 @@ final class ApplyRecorder {
             let changes = rows.takeChanges(of: mutation, notified: notified[slot])
             notified[slot] = isLast ? nil : changes?.changes.last?.key ?? notified[slot]
             if let changes { late.append(AppliedCommand(changes)) }
+        case .refused(let refusal, let slot): refusals.append((Slot(slot), refusal))
         case .part(let id, let open): parts[id] = .some(open)
         case .finished(let id, let outcome): late.append(AppliedCommand(id, late: outcome))
         case .read(let read):
@@ -52,7 +55,8 @@ final class ApplyRecorder {
         guard isAnswering else { return }
         notices.append(
             "FLUSHALL or FLUSHDB at slot \(slot): if decree backup --follow has covered it, decree restore --from ITS-DIRECTORY "
-                + "--before \(shard):\(slot) --out NEW-DIRECTORY has the keys; otherwise they may be only in earlier backups")
+                + "--before \(shard):\(slot) --out NEW-DIRECTORY has the keys; otherwise stop one node at once, before it "
+                + "compacts its log, and try its directory as --from. Failing that, they may be only in earlier backups")
     }
 
     /// Lines for the node's log.

@@ -73,9 +73,17 @@ struct BatchSchedule {
 
     /// Enough intervals have passed for the next batch. A paged string is written whole, however little of it has changed. So the batch waits
     /// for further changes.
-    func isDue(pagedBytes: Int) -> Bool {
-        intervals >= (isQuiet || entryCount <= Self.smallBatchEntriesMax ? 1 : currentShare)
+    func isDue(pagedBytes: Int, keyCount: UInt64, writtenKeyCount: UInt64) -> Bool {
+        let isEarly = isQuiet || entryCount <= Self.smallBatchEntriesMax || isFilling(from: writtenKeyCount, to: keyCount)
+        return intervals >= (isEarly ? 1 : currentShare)
             && intervals >= min(pagedBytes / Self.pagedBytesOfInterval, Self.pagedIntervalsMax)
+    }
+
+    /// Whether the batch mostly adds keys, and grows the table by a quarter. New rows go to new pages, so waiting would save only the
+    /// pages of the index. Since such batches grow with the table, they write the index no more than five times over.
+    private func isFilling(from before: UInt64, to now: UInt64) -> Bool {
+        guard startIntervals == 0, now > before else { return false }
+        return now - before >= max(before / 4, UInt64(entryCount - entryCount / 8))
     }
 
     mutating func batchTaken() {

@@ -38,7 +38,7 @@ extension StorageError {
     fileprivate init(_ obstacle: StorageObstacle, path: String) {
         switch obstacle {
         case .lock: self = .locked(path)
-        case .reader: self.init(.busy, "\(path) has a write-ahead log that can't be begun anew: another program reads from it")
+        case .reader: self.init(.busy, "\(path) has a write-ahead log that can't be reset: another program reads from it")
         case .noRoom: self.init(.full, "\(path): no room on the disk")
         }
     }

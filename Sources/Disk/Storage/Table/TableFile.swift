@@ -147,8 +147,6 @@ struct TableFile: ~Copyable {
         guard idlePasses >= passes, waiting.isEmpty, backup == nil else { return nil }
         try checkNames()
         guard try Database.emptyLog(connection, path) else { return nil }
-        // Readers assume that a file without a log is not in use.
-        try stored(path) { () throws(SQLiteError) in try connection.keepLogAtClosing() }
         return Closed(path: path, state: state)
     }
 
@@ -166,6 +164,7 @@ struct TableFile: ~Copyable {
             try PartRows.write(batch.parts, connection)
             if let libraries = batch.libraries { try LibraryRows.write(libraries, connection) }
             if let transfers = batch.transfers { try TransferRows.write(transfers, connection) }
+            try RefusalTable.write(batch.refusals, at: batch.state.appliedUpTo, connection)
             try batch.state.update(with: updateState)
             try transaction.commit()
             state = batch.state

@@ -10,8 +10,24 @@ struct TableFiles: Sendable {
 
     private static let companions = ["-wal", "-shm", "-journal"]
 
-    /// The generations of the files that exist, in no order.
+    /// The generations of the tables, in no order. An empty file is no table: the `sqlite3` shell makes one of any name that it is given.
     func generations() throws(StorageError) -> [UInt64] {
+        var found: [UInt64] = []
+        for generation in try namedGenerations()
+        where try fileSystem.byteCount(of: ReplicaDirectory.tablePath(directory, generation: generation)) ?? 0 > 0 {
+            found.append(generation)
+        }
+        return found
+    }
+
+    /// Points `table.sqlite` to a generation. SQLite follows the link before it looks for the `-wal`, so readers share the node's locks.
+    /// The node itself never uses the link, and so goes on without it. Each start makes it again.
+    func link(to generation: UInt64, noticed: (String) -> Void) {
+        let name = ReplicaDirectory.tableName(generation: generation)
+        do { try fileSystem.link(directory + "/table.sqlite", to: name) } catch { noticed("\(error); give sqlite3 the file \(name)") }
+    }
+
+    private func namedGenerations() throws(StorageError) -> [UInt64] {
         try fileSystem.names(in: directory).compactMap { ReplicaDirectory.tableGeneration(ofName: $0[...]) }
     }
 
@@ -40,7 +56,7 @@ struct TableFiles: Sendable {
 
     /// Deletes tables that the ledger does not name, and that this process has closed. The companion files go first, so that none is left behind.
     func delete(where isObsolete: (_ generation: UInt64) -> Bool) throws(StorageError) {
-        for other in try generations().sorted() where isObsolete(other) {
+        for other in try namedGenerations().sorted() where isObsolete(other) {
             let path = ReplicaDirectory.tablePath(directory, generation: other)
             for companion in Self.companions { try fileSystem.delete(path + companion) }
             try fileSystem.delete(path)

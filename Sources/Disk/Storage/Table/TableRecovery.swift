@@ -101,7 +101,7 @@ struct TableRecovery: Sendable {
         {
             do { return try rebuild(&ledger, instead: problem) } catch {
                 // A checkpoint would hide the problem from the next start.
-                try? table.file.connection.keepLogAtClosing()
+                try? table.file.connection.skipCheckpointAtClosing()
                 throw error
             }
         }

@@ -91,7 +91,7 @@ struct TableState: Hashable {
         if incarnation != expected.incarnation { try owner.check(expected.owner, path: path) }
         guard owner == expected.owner, incarnation == expected.incarnation, generation == expected.generation else {
             throw StorageError(
-                .damaged, "\(path) belongs to another life of this replica than its ledger: it was copied, renamed or damaged")
+                .damaged, "\(path) belongs to another incarnation of this replica than its ledger: it was copied, renamed or damaged")
         }
     }
 

@@ -171,7 +171,7 @@ package final class TableStore: TablePort, Sendable {
         executor.enqueue { [self] in
             // If a snapshot is about to replace the table, nothing in the table is worth writing.
             let last = table.perform { (table) throws(StorageError) in table.isDirty && !table.isPaused ? table.takeBatch() : nil }
-            // The reader closes first. The writer closes last, and then removes the write-ahead log.
+            // The reader closes first. The writer closes last, and then empties the write-ahead log.
             table.close()
             if let last, let last { writer.write(last) {} }
             writer.close()

@@ -69,7 +69,7 @@ struct AccessFindings {
             "clients refuse the certificate of \(node.name): \($0)"
         }
         let end: String = min(encryption.expiry.own, encryption.expiry.authority ?? .distantFuture).formatted(.iso8601)
-        return [.sound("the certificate of \(node.name) is from the authority, and holds until \(end)")]
+        return [.sound("the certificate of \(node.name) is from the authority, and is valid until \(end)")]
             + (expiry + [clients].compactMap(\.self)).map(CheckFinding.note)
     }
 }

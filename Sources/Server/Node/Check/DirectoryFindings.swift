@@ -96,7 +96,7 @@ struct DirectoryFindings {
     }
 
     private static func finding(_ replica: StoredReplica) -> CheckFinding {
-        let text = "\(replica.directory) belongs to \(replica.owner.nodeName), started \(replica.identity.boot.count) times"
+        let text = "\(replica.directory) belongs to \(replica.owner.nodeName), started \(counted(replica.identity.boot.count, "time"))"
         return replica.stage == .notMember ? .note("\(text), and does not vote: run decree replace") : .sound(text)
     }
 

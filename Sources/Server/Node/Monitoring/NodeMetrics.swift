@@ -49,7 +49,7 @@ struct NodeMetrics {
         }
         guard let certificate = status.certificate else { return }
         metrics.gauge(
-            "decree_certificate_expiry_seconds", "How long the node's certificate holds, and those of its authority.",
+            "decree_certificate_expiry_seconds", "How long the certificates of the node and of its authority stay valid.",
             [("node", certificate.expiresInSeconds), ("authority", certificate.authorityExpiresInSeconds)].compactMap { name, seconds in
                 seconds.map { .init(Double($0), ("certificate", name)) }
             })
@@ -78,7 +78,7 @@ struct NodeMetrics {
                 .init(Double($1), ("result", $0))
             })
         metrics.counter(
-            "decree_cross_shard_conflicts_total", "Their attempts that another command has spoilt.", Double(transactions.conflicts))
+            "decree_cross_shard_conflicts_total", "Their attempts that another command has caused to fail.", Double(transactions.conflicts))
         metrics.counter("decree_cross_shard_waits_total", "Their attempts that have waited for locks first.", Double(transactions.waits))
         metrics.counter(
             "decree_requests_total", "Requests of clients that could be read, also those that were refused.",

@@ -11,7 +11,7 @@ import Synchronization
 package final class LineOutput: Sendable {
     /// The messages of a node: its log, and the reason why it ends.
     package static let standardError = LineOutput(descriptor: STDERR_FILENO) { count, reason in
-        LogLine.of(.warning, node: nil, shard: nil, "\(count == 1 ? "1 line" : "\(count) lines") of this log lost: \(reason)")
+        LogLine.of(.warning, node: nil, shard: nil, "\(counted(count, "line")) of this log lost: \(reason)")
     }
 
     package static let bytesMax = 1 << 20

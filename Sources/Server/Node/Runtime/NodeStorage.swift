@@ -320,8 +320,11 @@ final class NodeStorage: Sendable {
         try SecondCluster.checkIsUnmarked(directory)
         let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
         let known = Set((cluster.shards + cluster.removedShards).map(\.name))
-        let isReplica = { (name: String) in FileManager.default.fileExists(atPath: "\(directory)/\(name)/ledger.sqlite") }
+        let isReplica = { (name: String) in ReplicaPaths.hasLedger("\(directory)/\(name)") }
         guard let other = names.sorted().first(where: { !known.contains($0) && isReplica($0) }) else { return }
-        throw StorageError(.foreign, "\(directory) holds a replica of shard '\(other)', which the cluster file does not have")
+        throw StorageError(
+            .foreign,
+            "\(directory) holds a replica of shard '\(other)', which the cluster file does not have: start with the file that the cluster or its backup has"
+        )
     }
 }

@@ -230,7 +230,7 @@ extension ShardHost: NodeHost {
         switch result {
         case .success where keptFiles: end(ordinal, .done)
         case .success:
-            port.log("the replica has been removed, with its files: the group does without it", about: groups.all[ordinal])
+            port.log("the replica has been removed, with its files: it was no longer a member", about: groups.all[ordinal])
             end(ordinal, .done)
         case .failure(let error): end(ordinal, .refused("ERR \(error)"))
         }

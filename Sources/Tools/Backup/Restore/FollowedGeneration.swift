@@ -22,7 +22,7 @@ package struct FollowedGeneration {
         let unlisted: [String] = FollowManifest.generations(in: path).filter { !listed.map(\.directory).contains($0) }
         guard !listed.isEmpty else {
             guard let first = unlisted.first else { return nil }
-            throw ExitFailure.configuration("\(first) has no whole instant: wait for the follower, or copy its directory again")
+            throw ExitFailure.configuration("\(first) has no complete restore point: wait for the follower, or copy its directory again")
         }
         var all: [FollowedGeneration] = []
         var notes: [String] = []
@@ -31,7 +31,7 @@ package struct FollowedGeneration {
             let rounds = RoundFiles(in: directory, StorageMedium.operatingSystem().fileSystem)
             if point == .end, let damaged = try rounds.damagedPaths(after: manifest.round ?? 0).first {
                 throw ExitFailure.inputOutput(
-                    "\(damaged) has a line that is no round; --until \(TimeText.of(manifest.until)) does without it")
+                    "\(damaged) has a damaged line; --until \(TimeText.of(manifest.until)) does without it")
             }
             let copy: GenerationCopy = try GenerationCopy(manifest, in: directory, medium: .operatingSystem())
             if let held = copy.manifest { all.insert(FollowedGeneration(held, in: directory), at: 0) }
@@ -40,7 +40,8 @@ package struct FollowedGeneration {
             guard !copy.isDamaged || point != .end else {
                 throw ExitFailure.inputOutput("\(shortfall); --until \(time ?? "with an instant of an earlier generation") does without it")
             }
-            let reach: String = time.map { "is whole only up to \($0), not \(TimeText.of(manifest.until))" } ?? "has no whole instant"
+            let reach: String =
+                time.map { "is complete only up to \($0), not \(TimeText.of(manifest.until))" } ?? "has no complete restore point"
             notes.append("\(directory) \(reach): \(shortfall)")
         }
         guard let newest = all.max(by: { $0.manifest.until < $1.manifest.until }) else {

@@ -47,7 +47,7 @@ package struct NodeRestore {
         try fill(reportingSource: printNow, reportingNode: printNow)
         let next =
             source.salvages ? "docs/damage.md says how it goes on" : "restore the same backup for every other node, then start them all"
-        printNow("\(directory) is node \(node.name)'s: \(next)")
+        printNow("\(directory) is restored for node \(node.name): \(next)")
     }
 
     /// No node starts in the directory until this has succeeded. Otherwise it would start empty after a refused, failed or interrupted restore.

@@ -68,7 +68,8 @@ package struct RestorePlan: Hashable, Sendable {
         }
         if name == cluster.name {
             notes.append(
-                "the new cluster has the name of the old one, \(cluster.name): see that no node of the old one is running, or rename it")
+                "the new cluster has the name of the old one, \(cluster.name): make sure that no node of the old one is running, or rename it"
+            )
         }
         self.notes = notes
     }

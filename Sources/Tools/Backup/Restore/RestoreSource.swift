@@ -229,7 +229,9 @@ package struct RestoreSource {
 
     private func describe(_ shard: LoggedShard, at cut: Slot, _ report: (String) -> Void) throws(StorageError) {
         let time: UInt64 = max(shard.time, try shard.log.entry(at: cut).map { shard.times.of(SlottedEntry(slot: cut, entry: $0)) } ?? 0)
-        report("\(shard.name): " + (cut == .none ? "has not begun" : "with its log up to slot \(cut), of \(TimeText.of(time))"))
+        report(
+            "\(shard.name): " + (cut == .none ? "has not begun" : "with its log up to slot \(cut)")
+                + (time > 0 ? ", at \(TimeText.of(time))" : ""))
         if point != .end { try describeWrongClocks(shard, at: cut, report) }
         var flush: Slot?
         try shard.log.forEachPage(after: shard.start, through: cut) { entries in

@@ -77,7 +77,7 @@ package struct BackupExport {
                         if writer.byteCount >= 1 << 20 { try file.write(writer.takeBytes()) }
                     }
                     keyCount += isWritten ? 1 : 0
-                    progress.print("has written \(keyCount) keys")
+                    progress.print("has written \(counted(keyCount, "key"))")
                 }
             }
         } catch let error as StorageError {
@@ -85,7 +85,8 @@ package struct BackupExport {
         }
         try file.write(writer.finish())
         try file.finish()
-        printNow("\(name) has \(keyCount) keys and \(libraries.count) function libraries")
+        printNow(
+            "\(name) has \(counted(keyCount, "key")) and \(counted(libraries.count, "function library", plural: "function libraries"))")
         guard !libraries.isEmpty else { return }
         printNow("a server does not start with a library that it can't load: try that before you need it, or use --without-functions")
     }

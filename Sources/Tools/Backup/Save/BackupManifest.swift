@@ -61,7 +61,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
     static func lacksItsLog(_ path: String) -> Bool {
         let folder: String = URL(fileURLWithPath: path).deletingLastPathComponent().path
         return path.hasSuffix(".part")
-            || [FollowManifest.name, "ledger.sqlite"].contains { FileManager.default.fileExists(atPath: "\(folder)/\($0)") }
+            || FileManager.default.fileExists(atPath: "\(folder)/\(FollowManifest.name)") || ReplicaPaths.hasLedger(folder)
     }
 
     /// The size and the hash of a shard's file. It reads the whole file, a piece at a time.
@@ -109,17 +109,17 @@ package struct BackupManifest: Codable, Hashable, Sendable {
     package static func read(_ directory: String) throws(ExitFailure) -> BackupManifest {
         let path = "\(directory)/\(name)"
         guard let data = FileManager.default.contents(atPath: path) else {
-            throw .configuration("\(path) can't be read: is \(directory) a backup, and whole?")
+            throw .configuration("\(path) can't be read: is \(directory) a complete backup?")
         }
         guard CheckedJSON.isSound(data) else {
             throw .inputOutput("\(path) does not match its checksum: take another backup or, if you have edited it, take the checksum out")
         }
         let manifest: BackupManifest
         do { manifest = try JSONDecoder().decode(BackupManifest.self, from: data) } catch {
-            throw .configuration("\(path) is no backup's description that this decree knows: \(error)")
+            throw .configuration("\(path) is not a backup manifest that this decree knows: \(error)")
         }
         if let shard = manifest.shards.first(where: { ($0.file + $0.name).contains("/") }) {
-            throw .configuration("\(directory): '\(shard.file)' is no file's name in it")
+            throw .configuration("\(directory): '\(shard.file)' is not the name of a file in it")
         }
         return manifest
     }

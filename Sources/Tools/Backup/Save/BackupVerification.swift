@@ -1,3 +1,4 @@
+import DecreeSharding
 import DecreeClient
 import DecreeClusterFile
 import DecreeNodeDirectory
@@ -27,7 +28,7 @@ package struct BackupVerification {
             var verification: BackupVerification = BackupVerification(root, shownAs: path == StandardStream.path ? "stream" : path)
             let subject: String = try failing { try verification.checkAll() }
             let count: Int = verification.problemCount
-            printNow("\(subject): \(count == 0 ? "sound" : count == 1 ? "1 problem" : "\(count) problems")")
+            printNow("\(subject): \(count == 0 ? "sound" : counted(count, "problem"))")
             return count == 0
         }
     }
@@ -80,7 +81,7 @@ package struct BackupVerification {
         let listed: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(inCopy: root)
         for path in FollowManifest.generations(in: root) where !listed.contains(where: { $0.directory == path }) {
             if listed.isEmpty || FollowManifest.isCutShort(in: path) {
-                fail("INCOMPLETE", "\(path) has no whole \(FollowManifest.name)")
+                fail("INCOMPLETE", "\(path) has no complete \(FollowManifest.name)")
             } else {
                 say("note", "\(path) has not begun, and a restore leaves it out")
             }
@@ -92,7 +93,7 @@ package struct BackupVerification {
     /// Returns the last instant that it reaches.
     private mutating func checkGeneration(_ listed: FollowManifest, in directory: String) throws -> UInt64? {
         for path in try RoundFiles(in: directory, medium.fileSystem).damagedPaths() {
-            fail("DAMAGED", "\(path) has a line that is no round")
+            fail("DAMAGED", "\(path) has a damaged line")
         }
         if FollowManifest.first(in: directory, medium.fileSystem) == nil {
             let path: String = "\(directory)/\(FollowManifest.name)"

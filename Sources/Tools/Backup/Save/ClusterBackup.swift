@@ -49,10 +49,13 @@ package struct ClusterBackup {
         let out: String = BackupOutput.name(of: out)
         let incomplete: [String] = incomplete(status)
         guard incomplete.isEmpty else {
-            return printNow("\(out) is written, and may lack the last acknowledged writes: \(NameList.text(incomplete)) had no leader")
+            return printNow(
+                "\(out) is written from \(status.title(access)), and may lack the last acknowledged writes: \(NameList.text(incomplete)) had no leader"
+            )
         }
         source.noteBackup(until: began, in: status)
-        printNow("\(out) is \(needsLeaders ? "whole" : "written"): \(status.shardNames.count) shards")
+        printNow(
+            "\(out) is \(needsLeaders ? "complete" : "written"): \(counted(status.shardNames.count, "shard")) of \(status.title(access))")
     }
 
     private func fill(_ directory: String, _ status: ClusterStatus) throws {

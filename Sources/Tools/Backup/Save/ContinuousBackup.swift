@@ -50,6 +50,7 @@ package final class ContinuousBackup {
         do {
             let lock: NodeLock = try NodeLock(directory: out)
             defer { lock.release() }
+            printNow("using \(status.title(access))")
             try resume(status)
             // They may be what has filled the disk.
             try deleteOldGenerations()
@@ -135,7 +136,7 @@ package final class ContinuousBackup {
 
     private func report(_ new: String?) {
         guard new != obstacle else { return }
-        printNow(new.map { "waits: \($0)" } ?? "is current again")
+        printNow(new.map { "the backup is waiting: \($0)" } ?? "the backup has caught up")
         obstacle = new
     }
 

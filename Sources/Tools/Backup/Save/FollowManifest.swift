@@ -143,7 +143,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         // An interrupted copy may have cut `follow.json` short.
         let last: FollowManifest? = try failing { try RoundFiles(in: directory, fileSystem).last() }
         guard let manifest = last ?? first(in: directory, fileSystem) else {
-            throw .configuration("\(directory)/\(name) is no description that this decree can read: move that directory away")
+            throw .configuration("\(directory)/\(name) is not a manifest that this decree can read: move that directory away")
         }
         return manifest
     }

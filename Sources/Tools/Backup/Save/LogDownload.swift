@@ -95,7 +95,7 @@ final class LogDownload {
         repeat {
             guard let reply = try ask(node, ["READ", shard, String(log.last.next.rawValue)]) else { return false }
             guard case .bulk(let bytes) = reply, let available = try log.append(page: bytes) else {
-                reasons[node] = "the answer is no page of a log that this decree knows"
+                reasons[node] = "the answer is not a page of a log that this decree knows"
                 return false
             }
             goal = min(goal, available)

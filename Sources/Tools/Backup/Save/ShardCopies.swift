@@ -140,7 +140,7 @@ package final class ShardCopies {
         let rollForward: RollForward = try RollForward(shards)
         guard rollForward.cut.isWhole || !needsWhole else {
             throw ExitFailure.inputOutput(
-                "a snapshot has a transaction that another shard's log lacks: look with decree status, and run this again")
+                "a snapshot has a transaction that another shard's log lacks: check decree status, and run this again")
         }
         let added: [String: [SlottedEntry]] = try rollForward.run()
         for (index, name) in copies.map(\.shard.name).enumerated() {
@@ -164,7 +164,8 @@ extension ClusterStatus {
     }
 
     fileprivate static let keysAreMoving = ExitFailure.unavailable(
-        "keys are moving from one shard to another, and copies of both would not fit together: run this again once decree apply is through")
+        "keys are moving from one shard to another, and copies of both would not fit together: run this again once decree apply has finished"
+    )
 
     /// Names the splits and merges that have ended. Throws while keys are moving.
     fileprivate func endedKeyMoves() throws(ExitFailure) -> Set<String> {

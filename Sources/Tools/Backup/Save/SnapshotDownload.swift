@@ -27,7 +27,7 @@ struct SnapshotDownload {
         guard case .array(let items) = reply, items.count == 3, case .integer(let slot) = items[0], case .integer(let byteCount) = items[1],
             case .bulk(let digits) = items[2], let hash = UInt64(String(decoding: digits, as: UTF8.self), radix: 16), slot >= 0,
             byteCount > 0
-        else { throw ExitFailure.unavailable("the answer is no snapshot's: is it a Decree node of this version?") }
+        else { throw ExitFailure.unavailable("the answer is not a snapshot: is it a Decree node of this version?") }
         guard slot >= chosen else {
             throw ExitFailure.unavailable("its table is behind: it ends at slot \(slot), and \(chosen) are chosen")
         }
@@ -83,7 +83,7 @@ struct SnapshotDownload {
             try meanwhile()
         }
         guard offset == byteCount, checksum.checksum == hash else {
-            throw ExitFailure.unavailable("\(path): what came is not what the node has: its hash differs")
+            throw ExitFailure.unavailable("\(path): the download is damaged: its hash differs")
         }
     }
 

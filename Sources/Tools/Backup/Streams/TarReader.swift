@@ -62,7 +62,7 @@ package struct TarReader {
             throw .inputOutput("the stream is a SQLite file: name that file instead of -")
         }
         guard block.count == TarHeader.blockBytes else { throw truncation(in: "a header") }
-        throw .inputOutput("the stream is no tar archive: pipe in what decree backup --out - has written")
+        throw .inputOutput("the stream is not a tar archive: pipe in what decree backup --out - has written")
     }
 
     private mutating func take(_ listed: TarHeader) throws(ExitFailure) {

@@ -4,7 +4,9 @@ import ArgumentParser
 package struct Comparison: ParsableArguments {
     @OptionGroup var systems: Systems
 
-    @Option(parsing: .upToNextOption, help: "As of decree bench run: set, get, ycsb-a, … (default: set get, unless workloads are named)")
+    @Option(
+        parsing: .upToNextOption,
+        help: "The mixes, as for decree bench run: set, get, ycsb-a, … (default: set get, unless workloads are named)")
     var mixes: [String] = []
 
     @Option(parsing: .upToNextOption, help: "all, or some of: \(Workload.allNames).")
@@ -13,13 +15,13 @@ package struct Comparison: ParsableArguments {
     @Option(parsing: .upToNextOption, help: "Numbers of connections. (default: 1 16 64 256 for mixes, 64 for workloads)")
     var clients: [Int] = []
 
-    @Option(help: "Operations that a client has under way at once; one at a time with etcd, 16 in pipelined workloads.")
+    @Option(help: "Operations that a client has in flight at once; one at a time with etcd, 16 in pipelined workloads.")
     var pipeline: Int = 1
 
-    @Option(help: "How often each is done; tables show medians.")
+    @Option(help: "How often each measurement is repeated; tables show medians.")
     var rounds: Int = 1
 
-    @Option(help: "How long each is measured.")
+    @Option(help: "How long each load is measured.")
     var seconds: Double = 4
 
     @Option(help: "How many keys there are. (default: 10000 for mixes; each workload has its own)")
@@ -80,7 +82,7 @@ package struct Comparison: ParsableArguments {
         for round in 1...rounds {
             for workload in workloads {
                 for count in workload.clients {
-                    testbed.say("round \(round), \(workload.name): \(count) clients")
+                    testbed.say("round \(round), \(workload.name): \(count) \(count == 1 ? "client" : "clients")")
                     for cluster in clusters where workload.runs(on: cluster.driver.peer) {
                         let load: LoadSettings = try load(workload, cluster.driver, at: cluster.leader(), clients: count)
                         report.add(try cluster.measure(load.run), workload.name, cluster.driver.name, size: count, round: round)

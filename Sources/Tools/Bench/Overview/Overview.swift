@@ -21,7 +21,7 @@ package struct Overview: ParsableArguments {
     @Option(parsing: .upToNextOption, help: "What is measured. The docs need all parts.")
     var parts: [Part] = Part.allCases
 
-    @Option(parsing: .upToNextOption, help: "As of decree bench compare.")
+    @Option(parsing: .upToNextOption, help: "The systems, as for decree bench compare.")
     var systems: [String] = ["decree", "valkey", "kvrocks", "etcd"]
 
     @Option(help: "How often the comparisons are done; plots show medians and ranges.")

@@ -39,7 +39,7 @@ package struct OverviewFigures {
                 [
                     panel("The leader is killed under load", "outage", "recovery/leader"),
                     panel("All nodes restart, with \(keys) keys", "first write", "recovery/all"),
-                ])
+                ], legend: "Bars and numbers are medians. Lines show the range of the rounds. Each panel has its own scale.")
         case .wan: return wan.chart
         }
     }
@@ -58,10 +58,12 @@ package struct OverviewFigures {
 
     // Blocks
 
-    /// Ratios, since the plots have the rates.
+    /// Ratios, since the plots have the rates. It has every load, and so also the worst.
     private var headline: String {
         let loads: [(title: String, scenario: String)] = [
             ("`SET`", "writes/set"), ("`SET`, \(delay) more for each sync", "slow-writes/set"), ("`GET`", "loads/get"),
+            ("a rate limiter in Lua", "loads/script-limiter"), ("`GET`, pipelines of 16", "loads/get-pipelined"),
+            ("`SET`, pipelines of 16", "loads/set-pipelined"),
         ]
         let peers: [String] = systems("writes/set").filter { $0 != Self.decree }
         let rows: [[String]] = loads.map { title, scenario in

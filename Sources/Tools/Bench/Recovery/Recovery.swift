@@ -1,4 +1,5 @@
 import ArgumentParser
+import Foundation
 
 /// Kills servers under load, and measures what their clients see. Each round covers all systems.
 package struct Recovery: ParsableArguments {
@@ -8,10 +9,10 @@ package struct Recovery: ParsableArguments {
 
     @OptionGroup var systems: Systems
 
-    @Option(parsing: .upToNextOption, help: "What happens.")
+    @Option(parsing: .upToNextOption, help: "The scenarios to run.")
     var scenarios: [Scenario] = Scenario.allCases
 
-    @Option(help: "How often each is done; tables show medians and the worst.")
+    @Option(help: "How often each measurement is repeated; tables show medians and the worst.")
     var rounds: Int = 1
 
     @Option(parsing: .upToNextOption, help: "Numbers of keys that are there when everything is killed.")
@@ -23,13 +24,13 @@ package struct Recovery: ParsableArguments {
     @Option(help: "Bytes of a value, at least 20.")
     var valueSize: Int = 256
 
-    @Option(help: ArgumentHelp("Of the open loops.", valueName: "per-second"))
+    @Option(help: ArgumentHelp("The rate of writes in the scenarios leader and rolling.", valueName: "per-second"))
     var rate: Double = 500
 
-    @Option(help: "Connections of the loads.")
+    @Option(help: "The number of connections.")
     var clients: Int = 32
 
-    @Option(help: ArgumentHelp("After so long a client gives up a checked write, and goes on at the next node.", valueName: "seconds"))
+    @Option(help: ArgumentHelp("How long a client waits for a write before it tries the next node.", valueName: "seconds"))
     var timeout: Double = 10
 
     @Option(help: ArgumentHelp("How long the follower is away.", valueName: "seconds"))
@@ -38,7 +39,7 @@ package struct Recovery: ParsableArguments {
     @Option(help: ArgumentHelp("How long random kills go on.", valueName: "seconds"))
     var killSeconds: Double = 20
 
-    @Option(help: "Of the random kills.")
+    @Option(help: "The seed of the random kills.")
     var seed: UInt64 = 1
 
     package init() {}
@@ -51,7 +52,7 @@ package struct Recovery: ParsableArguments {
         let drivers = try systems.drivers(on: testbed)
         var report = FindingReport(
             title: "Crash recovery", subtitle: Testbed.subtitle(rounds: rounds), sections: scenarios.map(section),
-            notes: testbed.notes + drivers.map { "\($0.name): \($0.guarantee) \($0.recovery)" })
+            notes: testbed.notes + drivers.map { "\($0.name): \($0.guarantee) \($0.recovery)" } + legend)
         for round in 1...rounds {
             for scenario in scenarios {
                 // A single server has no followers.
@@ -66,7 +67,39 @@ package struct Recovery: ParsableArguments {
                 }
             }
         }
+        let command = (["decree"] + CommandLine.arguments.dropFirst()).joined(separator: " ")
+        report.heading =
+            drivers.map { Self.verdict(on: $0.name, report) } + [
+                try Machine(testbed: testbed).description(drivers), "\(Date().ISO8601Format()): \(command)",
+            ]
         return report
+    }
+
+    private static func verdict(on system: String, _ report: FindingReport) -> String {
+        let checked = report.findings.filter { $0.system == system && $0.figures.contains { $0.name == "lost writes" } }
+        guard !checked.isEmpty else { return "\(system): no writes were checked; the scenarios leader, kills and rolling do that" }
+        func sum(_ names: String...) -> String {
+            checked.flatMap(\.figures).filter { names.contains($0.name) && $0.unit == .count }.summary ?? "0"
+        }
+        return
+            "\(system): \(sum("lost writes")) of \(sum("writes", "acknowledged")) acknowledged writes lost, \(sum("wrong values")) wrong "
+            + "(checked in: \(checked.map(\.scenario).distinct.joined(separator: ", ")))"
+    }
+
+    /// Explains the columns of the scenarios that run.
+    private var legend: [String] {
+        scenarios.flatMap { scenario -> [String] in
+            switch scenario {
+            case .all: ["one node: the time that a single killed node needs to restart and catch up."]
+            case .follower, .wiped:
+                ["undisturbed: the rate of writes before the kill. share meanwhile: the part of that rate while the node catches up."]
+            case .leader, .kills, .rolling:
+                [
+                    "outage: the longest time between two acknowledged writes. failed: writes that got an error or no reply.",
+                    "Clients wait \(Text.short(timeout)) s for a reply (--timeout), so an outage may include a server's own request timeout: 7 s in etcd.",
+                ]
+            }
+        }.distinct
     }
 
     private func section(_ scenario: Scenario) -> FindingReport.Section {

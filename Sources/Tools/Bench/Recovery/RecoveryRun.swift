@@ -136,7 +136,7 @@ struct RecoveryRun {
         }
         let figures = [
             Figure("kills", events.count), Figure("writes", outcome.result.perSecond, .perSecond),
-            Figure("longest outage", outcome.longestGap(), .seconds),
+            Figure("acknowledged", outcome.result.count), Figure("longest outage", outcome.longestGap(), .seconds),
         ]
         return try verified(figures, outcome, events)
     }

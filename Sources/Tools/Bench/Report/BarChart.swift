@@ -90,7 +90,8 @@ struct BarChart {
                 parts.append(box(from: x(bar.range.min()), to: x(bar.range.max()), middle: middle, height: 1.5, "#1d2430"))
             }
             if let bound = bar.bound { parts.append(box(from: x(bound) - 1, to: x(bound) + 1, middle: middle, height: 22, "#c2410c")) }
-            parts.append(text(bar.label, x: x(bar.extent.max()) + 6, y: middle + 4.5, #"text-anchor="start""#))
+            // Behind the line of the range, the median would look like the value at its end.
+            parts.append(text(bar.label, x: origin + barWidth + 8, y: middle + 4.5, #"text-anchor="start""#))
         }
         return parts
     }

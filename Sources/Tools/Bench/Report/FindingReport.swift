@@ -19,7 +19,7 @@ package struct FindingReport: Encodable {
     /// The findings of all rounds for one system and variant. There is at least one.
     private typealias Row = [Finding]
 
-    private enum CodingKeys: CodingKey { case title, subtitle, findings, notes }
+    private enum CodingKeys: CodingKey { case title, subtitle, heading, findings, notes }
 
     private let title: String
     let subtitle: String
@@ -27,6 +27,8 @@ package struct FindingReport: Encodable {
     /// What a reader must know to compare the figures, such as each system's guarantees.
     package private(set) var notes: [String]
     package private(set) var findings: [Finding] = []
+    /// The first lines of the text and of the page.
+    package internal(set) var heading: [String] = []
     /// The page shows it above the tables.
     var chart: BarChart?
 
@@ -67,14 +69,16 @@ package struct FindingReport: Encodable {
 
     package var text: String {
         let tables: [String] = filled.map { "\($0.title)\n" + Text.table(table($0, $1)) }
-        return (tables + (notes.isEmpty ? [] : ["Notes\n" + notes.map { "- \($0)\n" }.joined()])).joined(separator: "\n")
+        let head = heading.isEmpty ? [] : [heading.map { $0 + "\n" }.joined()]
+        return (head + tables + (notes.isEmpty ? [] : ["Notes\n" + notes.map { "- \($0)\n" }.joined()])).joined(separator: "\n")
     }
 
     package var json: String { JSON.text(self) }
 
     package var html: String {
-        let tables: [String] = filled.map { HTML.section($0.title, note: $0.note, [HTML.table(table($0, $1))] + plots($1)) }
-        let summary: [String] = chart.map { [HTML.section("Summary", [$0.svg])] } ?? []
+        let tables: [String] = filled.map { HTML.section($0.title, note: $0.note, [HTML.table(table($0, $1))] + plots($1, of: $0)) }
+        let parts = [heading.isEmpty ? nil : HTML.list(heading), chart?.svg].compactMap(\.self)
+        let summary = parts.isEmpty ? [] : [HTML.section("Summary", parts)]
         return HTML.page(
             title: title, subtitle: subtitle, summary + tables + (notes.isEmpty ? [] : [HTML.section("Notes", [HTML.list(notes)])]))
     }
@@ -116,16 +120,18 @@ package struct FindingReport: Encodable {
 
     // Plots
 
-    private func plots(_ rows: [Row]) -> [String] {
+    private func plots(_ rows: [Row], of section: Section) -> [String] {
         let timelines = rows.compactMap(\.last).filter { !$0.timeline.isEmpty }.map { finding in
             let name = finding.variant.isEmpty ? finding.system : "\(finding.system), \(finding.variant)"
             return "<h3>\(HTML.escaped(name))</h3>" + HTML.grid(LoadReport.plotsOverTime(finding.timeline, marks: finding.marks))
         }
-        return (rows.compactMap { $0[0].variantNumber }.distinct.count > 1 ? [HTML.grid(plotsOverVariants(rows))] : []) + timelines
+        return
+            (rows.compactMap { $0[0].variantNumber }.distinct.count > 1 ? [HTML.grid(plotsOverVariants(rows, section.variantTitle))] : [])
+            + timelines
     }
 
     /// One plot for each figure, with a line for each system.
-    private func plotsOverVariants(_ rows: [Row]) -> [Plot] {
+    private func plotsOverVariants(_ rows: [Row], _ xTitle: String) -> [Plot] {
         let all = Row(rows.joined())
         return all.flatMap(\.figures).filter { $0.unit != .count }.map(\.name).distinct.map { name in
             let series = all.map(\.system).distinct.enumerated().map { color, system in
@@ -134,7 +140,7 @@ package struct FindingReport: Encodable {
                 }
                 return Plot.Series(name: system, points: points.sorted { $0.x < $1.x }, color: color)
             }
-            return Plot(name, x: .count, y: figures(name, all)[0].unit, series: series)
+            return Plot(name, x: .count, xTitle: xTitle, y: figures(name, all)[0].unit, series: series)
         }
     }
 }

@@ -106,7 +106,8 @@ package struct LoadReport {
 
     private var subtitle: String {
         let loop = settings.rate.map { "open loop at \(Text.number($0))/s" } ?? "closed loop"
-        return "\(settings.endpoints.map(\.description).joined(separator: ", ")): \(loop), \(settings.clients) clients, "
+        return
+            "\(settings.endpoints.map(\.description).joined(separator: ", ")): \(loop), \(settings.clients) \(settings.clients == 1 ? "client" : "clients"), "
             + "pipeline of \(settings.pipeline), \(settings.mix.description), \(Text.number(settings.keys.count)) keys, "
             + "values of \(settings.valueSize) bytes, \(Text.seconds(result.seconds))"
     }

@@ -14,14 +14,16 @@ package struct Plot {
     }
 
     let title: String
+    let xTitle: String
     let series: [Series]
     let marks: [Mark]
     let xAxis: Axis
     let yAxis: Axis
 
     /// Latencies have a logarithmic axis, and so have counts along x.
-    init(_ title: String, x: Figure.Unit, y: Figure.Unit, series: [Series], marks: [Mark] = []) {
+    init(_ title: String, x: Figure.Unit, xTitle: String = "", y: Figure.Unit, series: [Series], marks: [Mark] = []) {
         self.title = title
+        self.xTitle = x == .seconds ? "time" : xTitle
         self.series = series
         self.marks = marks
         let xs = series.flatMap { $0.points.map(\.x) }
@@ -34,8 +36,8 @@ package struct Plot {
         yAxis = Axis(ys, y == .microseconds ? .logarithmic : .linear, label: y.label)
     }
 
-    private static let (width, height) = (720.0, 300.0)
-    private static let (left, right, top, bottom) = (72.0, 16.0, 14.0, 30.0)
+    private static let (width, height) = (720.0, 320.0)
+    private static let (left, right, top, bottom) = (88.0, 32.0, 14.0, 50.0)
 
     private func x(_ value: Double) -> Double { Self.left + xAxis.share(value) * (Self.width - Self.left - Self.right) }
     private func y(_ value: Double) -> Double { Self.height - Self.bottom - yAxis.share(value) * (Self.height - Self.top - Self.bottom) }
@@ -63,16 +65,18 @@ package struct Plot {
         }
         for tick in xAxis.ticks {
             svg +=
-                "<text class=tick text-anchor=middle x=\(Self.text(x(tick))) y=\(Self.text(Self.height - 10))>\(xAxis.label(tick))</text>\n"
+                "<text class=tick text-anchor=middle x=\(Self.text(x(tick))) y=\(Self.text(Self.height - 28))>\(xAxis.label(tick))</text>\n"
         }
-        return svg
+        let place = "x=\(Self.text((Self.left + Self.width - Self.right) / 2)) y=\(Self.text(Self.height - 6))"
+        return svg + "<text class=tick text-anchor=middle \(place)>\(HTML.escaped(xTitle))</text>\n"
     }
 
     private var marksSVG: String {
-        marks.map { mark in
+        // Neighbouring labels get different lines, since their events may be a moment apart.
+        marks.enumerated().map { index, mark in
             let position = Self.text(x(mark.at))
             return "<line class=mark x1=\(position) x2=\(position) y1=\(Self.text(Self.top)) y2=\(Self.text(Self.height - Self.bottom)) />"
-                + "<text class=marked x=\(position) y=\(Self.text(Self.top)) dx=4 dy=.6em>\(HTML.escaped(mark.text))</text>\n"
+                + "<text class=marked x=\(position) y=\(Self.text(Self.top + Double(index % 3) * 18)) dx=4 dy=.6em>\(HTML.escaped(mark.text))</text>\n"
         }.joined()
     }
 

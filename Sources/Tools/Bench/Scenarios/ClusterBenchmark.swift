@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// Measures Decree alone: how it scales, what it stores, and what changes of the cluster cost. Each size of a scenario gets a new cluster.
+/// Measures Measure how Decree scales, what it stores, and what changes of the cluster cost. Each size of a scenario gets a new cluster.
 package struct ClusterBenchmark: ParsableArguments {
     enum Scenario: String, CaseIterable, ExpressibleByArgument {
         case clients, values, shards, keys, loops, idle, overwrites, reader, backup, split, grow, datacenter, large
@@ -28,10 +28,10 @@ package struct ClusterBenchmark: ParsableArguments {
     @Option(parsing: .upToNextOption, help: "What is measured.")
     var scenarios: [Scenario] = [.clients, .values, .shards, .keys]
 
-    @Option(parsing: .upToNextOption, help: "Instead of each scenario's own numbers of clients, bytes, shards, megabytes and so on.")
+    @Option(parsing: .upToNextOption, help: "Replaces each scenario's own numbers of clients, bytes, shards, megabytes and so on.")
     var sizes: [Int] = []
 
-    @Option(help: "How often each is done; tables show medians.")
+    @Option(help: "How often each measurement is repeated; tables show medians.")
     var rounds: Int = 1
 
     @Option(help: "How long each load is measured, also before and after a change.")
@@ -43,7 +43,7 @@ package struct ClusterBenchmark: ParsableArguments {
     @Option(help: "How many keys there are.")
     var keys: Int = 100_000
 
-    @Option(help: ArgumentHelp("Of the writes beside a backup or a change.", valueName: "per-second"))
+    @Option(help: ArgumentHelp("The rate of writes during a backup or a change.", valueName: "per-second"))
     var rate: Double = 750
 
     @Option(help: "How often a node and decree apply are killed while the cluster grows.")

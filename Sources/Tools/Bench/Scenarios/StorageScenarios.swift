@@ -14,7 +14,9 @@ struct StorageScenarios {
         for node in cluster.processes.keys {
             for case let path as String in FileManager.default.enumerator(atPath: cluster.data(node))?.allObjects ?? [] {
                 var file = stat()
-                guard path.contains(".sqlite"), !path.hasSuffix("-shm"), stat("\(cluster.data(node))/\(path)", &file) == 0 else { continue }
+                guard path.contains(".sqlite"), !path.hasSuffix("-shm"), lstat("\(cluster.data(node))/\(path)", &file) == 0 else {
+                    continue
+                }
                 let kind = path.contains("/snapshots/") ? 4 : (path.contains("/ledger") ? 0 : 2) + (path.hasSuffix("-wal") ? 1 : 0)
                 sizes[kind][node] += Double(file.st_size)
             }

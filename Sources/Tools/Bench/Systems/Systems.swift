@@ -6,7 +6,8 @@ struct Systems: ParsableArguments {
     private static let names: [String] = ["decree", "etcd", "redis", "redis-wait", "valkey", "kvrocks"]
 
     @Option(
-        parsing: .upToNextOption, help: "Some of these. redis is one server; redis-wait, valkey and kvrocks wait for one of two replicas.")
+        parsing: .upToNextOption,
+        help: "The systems to measure. redis is one server; redis-wait, valkey and kvrocks wait for one of two replicas.")
     var systems: [String] = names
 
     @Option(help: "The first of 400 ports on 127.0.0.1.")

@@ -17,22 +17,22 @@ package struct Wan: ParsableArguments {
         help: ArgumentHelp("Round trips between datacenters 1 and 2, 1 and 3, 2 and 3.", valueName: "milliseconds"))
     var rtt: [Double] = [30, 60, 90]
 
-    @Option(help: ArgumentHelp("Up to so much more, each way.", valueName: "milliseconds"))
+    @Option(help: ArgumentHelp("The largest random extra delay, in each direction.", valueName: "milliseconds"))
     var jitter: Double = 0
 
-    @Option(help: ArgumentHelp("Of datagrams.", valueName: "percent"))
+    @Option(help: ArgumentHelp("The share of datagrams that are dropped.", valueName: "percent"))
     var loss: Double = 0
 
     @Option(help: "How long each of the three loads is measured.")
     var seconds: Double = 20
 
-    @Option(help: ArgumentHelp("Of each kind of operation, for each datacenter and shard.", valueName: "per-second"))
+    @Option(help: ArgumentHelp("The rate of each kind of operation, for each datacenter and shard.", valueName: "per-second"))
     var rate: Double = 20
 
-    @Option(help: "Of the mixed load: the percentage of reads.")
+    @Option(help: "The percentage of reads in the mixed load.")
     var mix: Double = 95
 
-    @Option(help: ArgumentHelp("Of the mixed load, for each datacenter.", valueName: "per-second"))
+    @Option(help: ArgumentHelp("The rate of the mixed load, for each datacenter.", valueName: "per-second"))
     var mixRate: Double = 500
 
     @Option(help: "How many keys each shard has.")
@@ -44,7 +44,7 @@ package struct Wan: ParsableArguments {
     @Option(help: "The first of 40 ports on 127.0.0.1.")
     var port: Int = 17_500
 
-    @Option(help: "Of jitter, loss and keys.")
+    @Option(help: "The seed for jitter, loss and keys.")
     var seed: UInt64 = 1
 
     package init() {}

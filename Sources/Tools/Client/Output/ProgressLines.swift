@@ -3,10 +3,22 @@ package struct ProgressLines {
     package let output: (String) -> Void
     /// The last line of each shard.
     package var lines: [String: String] = [:]
+    /// How many attempts in a row each shard's step has failed.
+    private var failureCounts: [String: Int] = [:]
+
+    private static let quietFailuresMax = 4
 
     package init(output: @escaping (String) -> Void) { self.output = output }
 
     package mutating func report(_ line: String, of shard: String) {
+        failureCounts[shard] = nil
         if lines.updateValue(line, forKey: shard) != line { output("\(shard): \(line)") }
+    }
+
+    /// Reports a step that will be tried again. Nodes refuse most steps for a moment, so only a failure that lasts is printed.
+    package mutating func report(_ error: QueryError, from node: String, of shard: String) {
+        let count = failureCounts[shard, default: 0] + 1
+        if count > Self.quietFailuresMax || error.code == .noperm { report(error.waitingLine(for: node), of: shard) }
+        failureCounts[shard] = count
     }
 }

@@ -64,13 +64,14 @@ package enum DemoCluster {
             \(heading), in \(layout.directory)/ (cluster.yaml, each node's data and log):
 
             \(lines.joined())\(page)
-            Every node takes every key. In another shell:
+            Every node serves every key. In another shell:
               redis-cli -p \(ports[0]) SET a:1 hello
               redis-cli -p \(ports[ports.count - 1]) GET a:1
               redis-cli -p \(ports[ports.count - 1]) SET b:1 world
-              sqlite3 \(layout.data(of: first.description))/\(shard)/ledger.sqlite 'SELECT * FROM log_entries'
+              sqlite3 -readonly \(layout.data(of: first.description))/\(shard)/table.sqlite 'SELECT * FROM strings'
+              sqlite3 -readonly \(layout.data(of: first.description))/\(shard)/ledger.sqlite 'SELECT * FROM log_entries'
               \(ProcessSetup.arguments[0]) status --endpoint \(first.description.client)
-              kill -9 \(first.processID ?? 0)      kills \(first.description.datacenter); type 1 and Enter here to start it again
+              kill -9 \(first.processID ?? 0)      kills \(first.description.datacenter); press Enter here to start it again
             \(distance > 0 ? tour(layout, distance: distance) : "")
             Ctrl-C stops all three; what was acknowledged stays in \(layout.directory)/.
             """

@@ -72,9 +72,9 @@ struct DemoLayout {
             cluster: demo
             nodes:
             \(nodes.joined())shards:
-              # Keys with a, and all before them.
+              # The keys that sort before "b".
               shard1: { keys: "..b", leader: dc1 }
-              # Keys with b, and all behind them.
+              # The keys from "b" on.
               shard2: { keys: "b..", leader: dc2 }
 
             """

@@ -52,7 +52,7 @@ struct DemoNode {
             }
         let text: String = """
             \(description.datacenter) (\(description.name), pid \(process.identifier)) is down: \(cause). Its log: \(layout.log(of: description))
-              Start it again: type \(index + 1) and Enter. Or in another shell: \(commandLine)
+              Enter starts all nodes that are down; \(index + 1) and Enter starts only this one. Or in another shell: \(commandLine)
             """
         events.yield(.ended(text))
     }
@@ -68,10 +68,13 @@ extension [DemoNode] {
         }
     }
 
-    /// Starts the node whose number was typed. Returns what to tell the user.
+    /// Starts the node whose number was typed, or after an empty line all that are down. Returns what to tell the user.
     func restart(typed line: String) throws(ExitFailure) -> String? {
         let word = line.trimmingCharacters(in: .whitespaces)
-        guard !word.isEmpty else { return nil }
+        guard !word.isEmpty else {
+            let lines = try filter { !$0.isRunning }.map { (node) throws(ExitFailure) in try restart(typed: "\(node.index + 1)") ?? "" }
+            return lines.isEmpty ? nil : lines.joined(separator: "\n")
+        }
         guard let number = Int(word), indices.contains(number - 1) else {
             let numbers = indices.map { String($0 + 1) }.joined(separator: ", ")
             return "Type \(numbers) and Enter to start that node again; Ctrl-C stops all."

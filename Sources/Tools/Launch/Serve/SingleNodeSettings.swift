@@ -30,7 +30,7 @@ package struct SingleNodeSettings {
         }
         guard 0...65_535 ~= httpPort ?? 0 else { throw .usage("--http-port or DECREE_HTTP_PORT goes from 1 to 65535, or is 0 for none") }
         let plainHost: String? = host.flatMap { ClusterFile.host($0) }
-        if let host, plainHost == nil { throw .usage("--bind or DECREE_BIND: '\(host)' is no address without a port, as in 0.0.0.0") }
+        if let host, plainHost == nil { throw .usage("--bind or DECREE_BIND: '\(host)' is not an address without a port, as in 0.0.0.0") }
         guard 0...65_535 ~= sentinelPort ?? 0 else {
             throw .usage("--sentinel-port or DECREE_SENTINEL_PORT goes from 1 to 65535, or is 0 for none")
         }

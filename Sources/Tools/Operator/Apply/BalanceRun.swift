@@ -27,6 +27,7 @@ package struct BalanceRun {
 
     package mutating func advise() throws(ExitFailure) {
         let (file, status): (ParsedFile, ClusterStatus) = try present()
+        printNow("using \(status.title(access))")
         if try edited(file, status) != file.rows { printNow("write this into \(path), and run decree apply") }
     }
 
@@ -118,10 +119,10 @@ package struct BalanceRun {
         if case let silent = status.nodes.filter({ $0.status == nil && placed.node(named: $0.name)?.isDrained != true }).map(\.name),
             !silent.isEmpty
         {
-            throw .unavailable("\(silent.joined(separator: ", ")) of \(path) do not answer, so nobody knows what every node has to do")
+            throw .unavailable("\(silent.joined(separator: ", ")) of \(path) do not answer, so the load of the nodes is unknown")
         }
         let advice: [ClusterBalance.Advice] = ClusterBalance(placed, status).advice
-        if advice.isEmpty { printNow("every node has about the same to do: there is nothing to change") }
+        if advice.isEmpty { printNow("cluster \(file.cluster.name) is balanced: there is nothing to change") }
         for item in advice {
             printNow(item.description)
             switch item {
@@ -145,7 +146,7 @@ package struct BalanceRun {
                 "there is no shard '\(name)': the shards are \(cluster.owners.prefix(16).map(\.name).joined(separator: ", "))")
         }
         guard let leader = status.leader(of: name) else {
-            throw .unavailable("\(name) has no leader at the moment: look with decree status")
+            throw .unavailable("\(name) has no leader at the moment: check decree status")
         }
         let reply: Reply
         do throws(QueryError) { reply = try status.ask(leader, ["MIDDLE", name], access, seconds: 60) } catch {

@@ -103,7 +103,7 @@ extension ClusterBalance.Advice: CustomStringConvertible {
         case .nodes(let shard, let nodes): "\(shard): nodes: [\(nodes.joined(separator: ", "))]"
         case .leader(let shard, let node): "\(shard): leader: \(node)"
         case .split(let shard, let byteCount):
-            "\(shard): split it, it has \(byteCount >> 20) MiB: see \"Splitting a shard\" in docs/running.md"
+            "\(shard): split it, it has \(byteCount >> 20) MiB: see \"Splitting a shard\" in docs/shards.md"
         }
     }
 }

@@ -47,6 +47,7 @@ package struct ClusterChange {
         let leaders = changes.leaderMoves(status).map { "\($0.shard): \($0.line)" }
         let lines =
             map.plan + removals.plan + changes.keyMoves(status).map(\.description) + moves.map(\.description) + leaders + warnings(status)
+        printNow("using \(status.title(access))")
         for line in lines + ClusterFindings.risks(of: cluster).map({ "warning: \($0)" }) { printNow(line) }
         if lines.isEmpty { printNow("every shard is where \(path) wants it: there is nothing to do") }
         return !lines.isEmpty
@@ -71,7 +72,7 @@ package struct ClusterChange {
                 try map.finish()
                 printNow("every shard is where \(path) wants it")
                 for shard in cluster.shards where shard.target != nil {
-                    printNow("\(shard.name) is empty: with removed: true, its replicas go")
+                    printNow("\(shard.name) is empty: add removed: true to delete its replicas")
                 }
                 if let added = map.file.rows.values["settings/added"], added != map.former.rows.values["settings/added"] {
                     printNow("a node that joins later needs this line in its file: added: \(added)")
@@ -81,7 +82,7 @@ package struct ClusterChange {
             if round.hasProgress { deadline = Deadline(Double(waitSeconds)) }
             guard deadline.pause(milliseconds: Self.pollMilliseconds) else {
                 let names = round.shards.joined(separator: ", ")
-                throw .unavailable("nothing has moved for \(waitSeconds) s: \(names); look with decree status, and run this again")
+                throw .unavailable("nothing has moved for \(waitSeconds) s: \(names); check decree status, and run this again")
             }
         }
     }
@@ -118,7 +119,7 @@ package struct ClusterChange {
             let unknown: [KeyMove] = awaited.filter { move in !move.isReported && map.running.shards.contains { $0.name == move.shard } }
             if unknown.isEmpty || !deadline.pause(milliseconds: Self.pollMilliseconds) {
                 guard let move = unknown.first(where: { $0.leader == nil }) else { return status }
-                throw .unavailable("\(move.source) has no leader to say that its keys have moved: look with decree status")
+                throw .unavailable("\(move.source) has no leader to say that its keys have moved: check decree status")
             }
         }
     }
@@ -197,7 +198,7 @@ package struct ClusterChange {
         try map.wait {
             let status = ClusterStatus.gather(map.running, access).withMap
             guard changes.moveMap(of: map.running, awayFrom: removed, status, ask: commands(status)) else { return nil }
-            return "the map has not left \(removed.joined(separator: ", ")): look with decree status, and run this again"
+            return "the map has not left \(removed.joined(separator: ", ")): check decree status, and run this again"
         }
     }
 

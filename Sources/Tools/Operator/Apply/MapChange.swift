@@ -98,7 +98,7 @@ struct MapChange {
         lines += reads.plan
         let live = names(.live).joined(separator: ", ")
         let restarted = names(.restart).joined(separator: ", ")
-        if !live.isEmpty { lines.append("\(live): will take up \(path) while their clients stay connected") }
+        if !live.isEmpty { lines.append("\(live): will load \(path) while their clients stay connected") }
         if !restarted.isEmpty {
             lines.append("\(restarted): will start again for new settings, one after the other; their clients have to reconnect")
         }
@@ -166,7 +166,7 @@ struct MapChange {
         guard status.answers(node) else { return nil }
         do throws(QueryError) { return try status.ask(node, ["MAP", "TAKE"] + arguments, access, seconds: Self.timeoutSeconds) } catch {
             guard error.isAnswer, error.code != .busy else { return nil }
-            throw .unavailable("\(node) has not taken up \(path): \(error.reason)")
+            throw .unavailable("\(node) has not loaded \(path): \(error.reason)")
         }
     }
 

@@ -144,7 +144,7 @@ package struct ShardChanges {
             switch ask(leader, [move.isMerge ? "MERGE" : "SPLIT", move.shard], Self.timeoutSeconds) {
             case .success(let reply):
                 line = reply == .ok ? (move.isMerge ? "is merged into \(move.receiver)" : "has its keys") : reply.text ?? "\(reply)"
-            case .failure(let error): line = "\(leader): \(error)"
+            case .failure(let error): line = error.waitingLine(for: leader)
             }
         }
         guard progress.lines.updateValue(line, forKey: move.description) != line else { return }
@@ -156,25 +156,25 @@ package struct ShardChanges {
     }
 
     private mutating func perform(_ move: ReplicaMove, _ status: ClusterStatus, _ ask: Ask) {
-        func refusal(_ node: String, _ arguments: [String], seconds: Int = Self.timeoutSeconds) -> String? {
-            if case .failure(let error) = ask(node, arguments, seconds) { "\(node): \(error)" } else { nil }
-        }
         var line = ""
         var obstacle = String?.none
+        var failure: (node: String, error: QueryError)?
+        func send(_ arguments: [String], to node: String, seconds: Int = Self.timeoutSeconds, _ text: String) {
+            line = text
+            failure = if case .failure(let error) = ask(node, arguments, seconds) { (node, error) } else { nil }
+        }
         for step in move.steps {
             switch step {
-            case .addReplica(let node):
-                line = refusal(node, ["REPLICA", "ADD", move.shard]) ?? "\(node) makes an empty replica"
-            case .addWitness(let node):
-                line = refusal(node, ["REPLICA", "WITNESS", move.shard]) ?? "\(node) makes a witness"
+            case .addReplica(let node): send(["REPLICA", "ADD", move.shard], to: node, "\(node) makes an empty replica")
+            case .addWitness(let node): send(["REPLICA", "WITNESS", move.shard], to: node, "\(node) makes a witness")
             case .removeReplica(let node):
-                line = refusal(node, ["REPLICA", "REMOVE", move.shard], seconds: Self.removingSeconds) ?? "\(node) removes its replica"
-            case .setMembers(let leader):
-                line = refusal(leader, ["MEMBERS", move.shard] + move.next) ?? progressText(of: move, status)
+                send(["REPLICA", "REMOVE", move.shard], to: node, seconds: Self.removingSeconds, "\(node) removes its replica")
+            case .setMembers(let leader): send(["MEMBERS", move.shard] + move.next, to: leader, progressText(of: move, status))
             case .wait(let text): obstacle = text
             }
         }
         defer { obstacles[move.shard] = obstacle }
+        if let failure { return progress.report(failure.error, from: failure.node, of: move.shard) }
         if let obstacle, line.isEmpty {
             guard obstacles[move.shard] == obstacle else { return }
             line = obstacle

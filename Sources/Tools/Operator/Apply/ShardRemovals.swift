@@ -58,7 +58,7 @@ package struct ShardRemovals {
         for name in shards.filter({ !$0.isCalledOff }).map(\.name) {
             let moves: [StatusDocument.KeyMove] = status.leader(of: name).flatMap { status.replica(of: name, on: $0)?.keyMoves } ?? []
             guard !moves.contains(where: { $0.isMerge == true && $0.isOver && $0.hasParts != true }) else { continue }
-            return "\(name) has no leader, or remembers a transaction that another shard has yet to apply: look with decree status"
+            return "\(name) has no leader, or remembers a transaction that another shard has yet to apply: check decree status"
         }
         return nil
     }

@@ -20,8 +20,11 @@ package struct MajorityRecovery {
 
     /// Throws unless the node at the endpoint is the only one with data, and has every shard.
     package init(access: NodeAccess) throws(ExitFailure) {
-        guard let address = try? Address(text: access.endpoint) else { throw .usage("'\(access.endpoint)' is no address: write host:port") }
+        guard let address = try? Address(text: access.endpoint) else {
+            throw .usage("'\(access.endpoint)' is not an address: write host:port")
+        }
         let status: ClusterStatus = try ClusterStatus.gather(from: access)
+        printNow("using \(status.title(access))")
         let survivor: StatusDocument
         do { survivor = try ClusterStatus.status(of: address, access) } catch { throw .unavailable("\(error)") }
         (self.access, self.survivor, others) = (access, survivor, status.nodes.map(\.name).filter { $0 != survivor.node })

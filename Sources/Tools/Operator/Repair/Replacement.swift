@@ -22,6 +22,7 @@ package struct Replacement {
     package mutating func run() throws(ExitFailure) {
         let status = try ClusterStatus.gather(from: access).withMap
         try check(status)
+        printNow("using \(status.title(access))")
         if shards(of: status).allSatisfy({ step($0, in: status) == .votes }) {
             printNow("\(node) votes in every shard already: there is nothing to replace")
             return
@@ -41,7 +42,7 @@ package struct Replacement {
             let shortages: String = status.shortages(of: open).map { "\($0); " }.joined()
             return "\(node) does not vote in \(open.joined(separator: ", ")) after \(waitSeconds) s; \(shortages)"
                 + "what has begun goes on by itself\(shortages.isEmpty ? "" : " once there is room"): "
-                + "look with decree status, or run this again"
+                + "check decree status, or run this again"
         }
         printNow("\(node) votes in every shard")
     }
@@ -112,7 +113,7 @@ package struct Replacement {
         switch step {
         case .votes: progress.report("\(node) votes", of: shard)
         case .hasForgotten: break
-        case .comesIntoForce: progress.report("\(node) gets its vote", of: shard)
+        case .comesIntoForce: progress.report("\(node) is being promoted to a voter", of: shard)
         case .noLeader: progress.report("has no leader at the moment", of: shard)
         case .noReport: progress.report("\(node) does not answer, or has yet to learn of this shard", of: shard)
         case .catchesUp(let applied, let chosen):
@@ -125,14 +126,14 @@ package struct Replacement {
                 _ = try status.ask(node, ["REPLICA", isWitness ? "WITNESS" : "ADD", shard], access)
                 progress.report("\(node) makes an empty replica", of: shard)
             } catch {
-                progress.report("\(node): \(error)", of: shard)
+                progress.report(error, from: node, of: shard)
             }
         case .ask(let leader):
             do throws(QueryError) {
                 _ = try status.ask(leader, ["REPLACE", shard, node], access, seconds: 2)
-                progress.report("\(leader) gives \(node) its place back", of: shard)
+                progress.report("\(leader) adds \(node) as a learner", of: shard)
             } catch {
-                progress.report("\(leader): \(error)", of: shard)
+                progress.report(error, from: leader, of: shard)
             }
         }
     }

@@ -23,9 +23,9 @@ package enum TableTrust {
         for name in disputed {
             let reporter = status.nodes.first { status.replica(of: name, on: $0.name)?.dispute != nil }?.name ?? node
             do throws(QueryError) { _ = try status.ask(reporter, ["TRUST", name, node], access, seconds: 6) } catch {
-                throw .unavailable("\(name): \(error); look with decree status, and run this again")
+                throw .unavailable("\(name): \(error); check decree status, and run this again")
             }
-            printNow("\(name): the table of \(node) is taken for right; those that differ are made again")
+            printNow("\(name) of \(status.title(access)): the table of \(node) counts as correct, and those that differ are rebuilt")
         }
     }
 }

@@ -1,0 +1,48 @@
+import DecreeCommands
+
+/// The commands of a log entry that did not happen: they have failed, their condition did not hold, or the entry is a repetition.
+package enum RefusedCommands: Hashable, Sendable {
+    case all
+    /// Positions in a transaction, ascending.
+    case commands([Int])
+
+    /// Bounds what a table records for one entry.
+    private static let positionsMax = 100
+
+    /// Nil if nothing was refused, or if the command is deferred.
+    init?(of mutation: Mutation, _ outcome: Outcome) {
+        let outcomes: [Outcome]
+        switch outcome {
+        case .transaction(let all?):
+            if case .twoPhase(.prepare) = mutation, case .prepared(_, let voted?) = Vote(outcome) {
+                outcomes = voted
+            } else {
+                outcomes = all
+            }
+        default:
+            guard outcome.isRefusal else { return nil }
+            self = .all
+            return
+        }
+        let positions = outcomes.indices.filter { outcomes[$0].isRefusal }
+        guard !positions.isEmpty else { return nil }
+        self = .commands(Array(positions.prefix(Self.positionsMax)))
+    }
+
+    package func covers(_ position: Int) -> Bool {
+        switch self {
+        case .all: true
+        case .commands(let positions): positions.contains(position)
+        }
+    }
+}
+
+extension Outcome {
+    fileprivate var isRefusal: Bool {
+        switch self {
+        case .failed(.deferred): false
+        case .failed, .transaction(nil), .set(isApplied: false, previous: _): true
+        default: false
+        }
+    }
+}
