@@ -236,7 +236,7 @@ extension ClusterTests {
             cluster.expect(try move.ask("DBSIZE") == .integer(0), "a refused import has written")
             try (Data(contentsOf: URL(fileURLWithPath: dump)) + Data(count: 40)).write(to: URL(fileURLWithPath: dump))
             try move.expect(dump, "--skip-unsupported", saying: ["without 1 key", "40 bytes behind the end"])
-            try move.expect(dump, "--skip-unsupported", ends: 78, saying: ["keys already"])
+            try move.expect(dump, "--skip-unsupported", ends: 78, saying: ["already: add to"])
 
             // The key's first TTL is over when the AOF is read, and its second one is not.
             let folder = cluster.directory + "/aof"

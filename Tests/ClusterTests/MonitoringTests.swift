@@ -142,7 +142,7 @@ extension ClusterTests {
                 let node = cluster.nodes[0]
                 let options = ["--log-format", "json", "--log-level", "notice"]
                 let process = try cluster.start(node, with: cluster.command(node) + options)
-                let waits = Deadline(30).wait { cluster.logText(of: node).contains("the group waits to be born") }
+                let waits = Deadline(30).wait { cluster.logText(of: node).contains("the bootstrap waits") }
                 cluster.expect(waits, "it does not say what it waits for:\n\(cluster.lastLines(node))")
                 process.signal(SIGTERM)
                 cluster.expect(process.wait(seconds: 30) == .exited(0), "it does not stop")

@@ -106,7 +106,7 @@ import Testing
             """)
         try replicas.open(recorder).close()
         #expect(try shell(replicas.tablePath(), sums) == before)
-        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "19\n19")
+        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "20\n20")
     }
 
     private static func history(through last: UInt64) -> [SlottedEntry] {

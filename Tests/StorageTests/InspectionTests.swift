@@ -55,10 +55,12 @@ import Testing
         replica.close()
     }
 
-    @Test func aStoppedNodesFilesAreReadAndLeft() throws {
+    /// Older releases, and a shell that may write, leave no `-wal`.
+    @Test(arguments: [true, false]) func aStoppedNodesFilesAreReadAndLeft(hasWAL: Bool) throws {
         try fill().close()
+        for path in [replicas.ledgerPath, replicas.tablePath()] where !hasWAL { _ = try shell(path, ".tables") }
         let before = try contents(replicas)
-        #expect(before.hasPrefix("ledger.sqlite\nsnapshots\ntable-000001.sqlite\n"))
+        #expect(before.contains("-wal") == hasWAL)
         try check(replicas)
         #expect(try contents(replicas) == before)
     }

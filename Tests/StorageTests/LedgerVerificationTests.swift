@@ -16,7 +16,8 @@ import Testing
     }
 
     @Test func aSoundLedgerIsSound() throws {
-        #expect(try findings(after: "").map(\.severity) == [.sound])
+        // The shell removes the empty `-wal`.
+        #expect(try findings(after: ".tables").map(\.severity) == [.sound])
         #expect(!FileManager.default.fileExists(atPath: replicas.ledgerPath + "-wal"), "nothing is left behind")
     }
 

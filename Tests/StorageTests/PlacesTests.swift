@@ -158,7 +158,7 @@ import Testing
         _ = try sql(damage)
         let findings = LedgerVerification.findings(inReplica: replicas.path)
         #expect(findings.map(\.severity) == [.damaged])
-        #expect(findings.first?.line.contains("where the log's rows lie") == true)
+        #expect(findings.first?.line.contains("the index of the log's segments") == true)
         try expectRefusal("the index of the log's segments is not what this program wrote")
     }
 
@@ -243,7 +243,7 @@ import Testing
         #expect(read(second, 101, 2100)?.count == 2000)
         second.close()
         #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.sound])
-        #expect(try sql("PRAGMA integrity_check; PRAGMA user_version") == "ok\n11")
+        #expect(try sql("PRAGMA integrity_check; PRAGMA user_version") == "ok\n12")
     }
 
     /// The upgrade must not give a valid checksum to a promise that was changed before.

@@ -231,16 +231,16 @@ import Testing
         try FileManager.default.copyItem(atPath: other.tablePath(), toPath: replicas.tablePath())
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
-        #expect(recorder.seen.notices.contains { $0.contains("belongs to another life") }, "\(recorder.seen.notices)")
+        #expect(recorder.seen.notices.contains { $0.contains("belongs to another incarnation") }, "\(recorder.seen.notices)")
         #expect(count(replica, recorder) == .integer(2))
     }
 
     @Test func aNewerFileIsRefused() throws {
         try fill(through: 3, applied: 3)
-        _ = try shell(replicas.ledgerPath, "PRAGMA user_version = 12; INSERT INTO migrations VALUES (12, 'V0012_x', '', '', '0.9.0')")
+        _ = try shell(replicas.ledgerPath, "PRAGMA user_version = 13; INSERT INTO migrations VALUES (13, 'V0013_x', '', '', '0.9.0')")
         let error = #expect(throws: StorageError.self) { _ = try replicas.open() }
         #expect(error?.kind == .newerVersion)
-        #expect(error?.description.contains("schema version 12, this decree knows versions up to 11") == true)
+        #expect(error?.description.contains("schema version 13, this decree knows versions up to 12") == true)
         #expect(error?.description.hasSuffix("start decree 0.9.0 or newer on it") == true)
     }
 

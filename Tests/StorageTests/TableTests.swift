@@ -49,9 +49,9 @@ import Testing
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "200")
     }
 
-    @Test func muchIsWrittenOnlyAfterAWhile() throws {
+    @Test func manyOverwritesAreWrittenOnlyAfterAWhile() throws {
         let replica = try replicas.open()
-        replica.table.apply(log(through: 1000))
+        replica.table.apply([opening] + (2...1000).map { set($0, "key\($0 % 500)", "value") })
         for slot in UInt64(1001)..<1050 {
             replica.table.apply([set(slot, "key\(slot)", "value")])
             replicas.executor.runDelayed()
@@ -63,7 +63,7 @@ import Testing
 
     @Test func allIsWrittenOnceNothingMoreComes() throws {
         let replica = try replicas.open()
-        replica.table.apply(log(through: 1000))
+        replica.table.apply([opening] + (2...1000).map { set($0, "key\($0 % 500)", "value") })
         replicas.executor.runDelayed()
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "1000")
     }

@@ -8,13 +8,14 @@ import Testing
 @Suite struct TemplateTests {
     let replicas: Replicas = Replicas()
 
-    /// A file that is there, but empty, gets each migration.
+    /// A file that is there, but has no schema, gets each migration.
     @Test func aCopyIsWhatTheMigrationsMakeOfAnEmptyFile() throws {
         let migrated: Replicas = Replicas()
         try FileManager.default.createDirectory(atPath: migrated.path, withIntermediateDirectories: true)
         try Data().write(to: URL(fileURLWithPath: migrated.ledgerPath))
         try migrated.open().close()
         try Data().write(to: URL(fileURLWithPath: migrated.tablePath()))
+        _ = try shell(migrated.tablePath(), "PRAGMA auto_vacuum = INCREMENTAL")
         try migrated.open().close()
         for _ in 0..<2 { try replicas.open().close() }
         for (copy, model) in [(replicas.ledgerPath, migrated.ledgerPath), (replicas.tablePath(), migrated.tablePath())] {

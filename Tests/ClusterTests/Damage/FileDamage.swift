@@ -27,7 +27,9 @@ struct FileDamage: Sendable, CustomStringConvertible {
     static func all(in directory: String, older: String, seed: UInt64) throws -> [FileDamage] {
         let files = FileManager.default
         var random = SplitMix64(seed: seed)
-        return try files.subpathsOfDirectory(atPath: directory).sorted().flatMap { path in
+        return try files.subpathsOfDirectory(atPath: directory).sorted().flatMap { path -> [FileDamage] in
+            // Any other damage through the link is one of the table's own file.
+            if path.hasSuffix("/table.sqlite") { return [FileDamage(path: path, kind: .missing)] }
             let (own, former) = ("\(directory)/\(path)", "\(older)/\(path)")
             var kinds: [Kind] = [.missing]
             if files.contents(atPath: own)?.isEmpty != true { kinds.append(.empty) }

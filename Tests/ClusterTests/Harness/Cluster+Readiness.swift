@@ -69,7 +69,7 @@ extension Cluster {
     /// Every database file of a node.
     func databases(of node: Node) -> [String] {
         let all = FileManager.default.enumerator(atPath: data(of: node))?.compactMap { $0 as? String } ?? []
-        return all.filter { $0.hasSuffix(".sqlite") }.sorted().map { data(of: node) + "/" + $0 }
+        return all.filter { $0.hasSuffix(".sqlite") && !$0.hasSuffix("/table.sqlite") }.sorted().map { data(of: node) + "/" + $0 }
     }
 
     /// Checks every database of every node with the `sqlite3` shell.
