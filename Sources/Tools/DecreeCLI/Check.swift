@@ -11,7 +11,7 @@ struct Check: AsyncParsableCommand {
             have. A certificate that other nodes would refuse is an error too. Run it as the user that the node runs as.
             """)
 
-    @Option(help: "The cluster file. Without this option, DECREE_CONFIG, DECREE_NODE and DECREE_DATA count.", completion: .file())
+    @Option(help: "The cluster file. Without it, the command reads DECREE_CONFIG, DECREE_NODE and DECREE_DATA.", completion: .file())
     var config: String?
 
     @Option(help: "The name of a node in it: check this machine's ports and limits for the node, too.")

@@ -39,7 +39,7 @@ struct Import: ParsableCommand {
     @Flag(help: "Keep the keys that the cluster has. One of the same name is replaced if the source's snapshot has it.")
     var merge: Bool = false
 
-    @Flag(help: "With --merge or --abandon: the source stands for its whole Redis Cluster, as it does without them.")
+    @Flag(help: "With --merge or --abandon: cover all primaries of the Redis Cluster, and not only the named node.")
     var allPrimaries: Bool = false
 
     @Flag(help: "Name the keys and commands that the cluster can't take, and go on without them.")
@@ -49,7 +49,7 @@ struct Import: ParsableCommand {
     var data: String = "decree-import"
 
     @Option(
-        help: ArgumentHelp("How long the cluster may fail before the command ends.", valueName: "seconds"), transform: OptionValue.seconds)
+        help: ArgumentHelp("How long the cluster may fail before the command ends. By default 120.", valueName: "seconds"), transform: OptionValue.seconds)
     var wait: Int = 120
 
     @Option(help: ArgumentHelp("The CA certificate of a source that uses TLS.", valueName: "authority.pem"))

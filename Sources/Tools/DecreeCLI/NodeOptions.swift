@@ -9,7 +9,7 @@ struct NodeOptions: ParsableArguments {
     @Option(help: "The name of this node in the cluster file.")
     private var node: String?
 
-    @Option(help: "The directory that holds this node's replicas. It is created if it does not exist.", completion: .directory)
+    @Option(help: "The directory that holds this node's replicas. decree serve creates it if needed.", completion: .directory)
     private var data: String?
 
     var configurationPath: String? { config ?? Variable.config.text }

@@ -14,7 +14,7 @@ struct Replace: ParsableCommand {
     @Option(help: "The name of the node in the cluster file.")
     var node: String
 
-    @Option(help: ArgumentHelp("How long to wait until it votes.", valueName: "seconds"), transform: OptionValue.seconds)
+    @Option(help: ArgumentHelp("How long to wait until it votes. By default 60.", valueName: "seconds"), transform: OptionValue.seconds)
     var wait: Int = 60
 
     @OptionGroup var log: LogOptions

@@ -25,7 +25,7 @@ struct Restore: ParsableCommand {
         ))
     var until: String?
 
-    @Option(help: ArgumentHelp("Go back to just before this entry. A node's log names the one of a flush.", valueName: "shard:slot"))
+    @Option(help: ArgumentHelp("Go back to just before this entry. After a flush, the nodes log the value to use.", valueName: "shard:slot"))
     var before: String?
 
     @Option(help: "The new cluster's file. By default that of the backup, which the directory then gets.", completion: .file())

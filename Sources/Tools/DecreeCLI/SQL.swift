@@ -17,7 +17,7 @@ struct SQL: ParsableCommand {
     @Flag(help: "Answer from the shards that the node has, although it lacks others. Write it before the directory.")
     var partial: Bool = false
 
-    @Flag(help: "Read the logs into writes, however long they are. Write it before the directory.")
+    @Flag(help: "Fill the view 'writes' even from logs above 32 MiB. Write it before the directory.")
     var writes: Bool = false
 
     @Argument(help: "The directory of a node, whether it runs or not, or a backup. By default DECREE_DATA.", completion: .file())

@@ -32,6 +32,7 @@ struct BatchSchedule {
     private static let pagedIntervalsMax: Int = 20
     /// A batch with at most this many entries is written at the next interval, even if more arrive.
     private static let smallBatchEntriesMax = 16
+    private static let fillingKeysMax: UInt64 = 32_768
     /// A table counts as large if its keys exceed this number of full batches.
     private static let largeTableBatches = 6
 
@@ -80,9 +81,10 @@ struct BatchSchedule {
     }
 
     /// Whether the batch mostly adds keys, and grows the table by a quarter. New rows go to new pages, so waiting would save only the
-    /// pages of the index. Since such batches grow with the table, they write the index no more than five times over.
+    /// pages of the index. Since such batches grow with the table, they write the index no more than five times over. That is
+    /// negligible only in a small table.
     private func isFilling(from before: UInt64, to now: UInt64) -> Bool {
-        guard startIntervals == 0, now > before else { return false }
+        guard startIntervals == 0, now > before, now <= Self.fillingKeysMax else { return false }
         return now - before >= max(before / 4, UInt64(entryCount - entryCount / 8))
     }
 

@@ -68,7 +68,7 @@ package struct RestorePlan: Hashable, Sendable {
         }
         if name == cluster.name {
             notes.append(
-                "the new cluster has the name of the old one, \(cluster.name): make sure that no node of the old one is running, or rename it"
+                "the new cluster has the name of the old one, \(cluster.name): stop all old nodes, or give the new cluster another name with --config"
             )
         }
         self.notes = notes

@@ -32,7 +32,7 @@ package struct SingleNode {
         let address: Address = try node.preview().node.client
         printNow("\(node.name) starts on \(address). Its data and its cluster.yaml are in \(URL(fileURLWithPath: node.directory).path)")
         if isNew {
-            printNow("This is a new, empty cluster. A node that has lost its directory needs --join HOST:PORT and a new --data instead.")
+            printNow("This is a new, empty cluster. To rejoin an existing one instead, start with --join HOST:PORT and an empty --data.")
         }
     }
 

@@ -55,7 +55,7 @@ package struct Replacement {
         }
         guard answer.status != nil else {
             throw .unavailable(
-                "\(node) does not answer (\(answer.error ?? "no answer")): start it first, with an empty directory only if its own is lost"
+                "\(node) does not answer (\(answer.error ?? "no answer")): start it first, or wait until it is up. Keep its directory if that is intact"
             )
         }
     }
