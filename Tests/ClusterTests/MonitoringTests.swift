@@ -152,7 +152,7 @@ extension ClusterTests {
                     try JSONDecoder().decode(Line.self, from: Data($0.utf8))
                 }
                 cluster.expect(lines.allSatisfy { $0.node == node.name && $0.time.hasSuffix("Z") }, "\(lines)")
-                cluster.expect(lines.contains { $0.shard == "shard2" && $0.message.hasPrefix("the group waits") }, "\(lines)")
+                cluster.expect(lines.contains { $0.shard == "shard2" && $0.message.hasPrefix("the bootstrap waits") }, "\(lines)")
                 cluster.expect(lines.last?.level == "critical" && lines.last?.message.contains("/dev/null") == true, "\(lines)")
             }
         }

@@ -16,6 +16,7 @@ extension ClusterTests {
         try await withCluster(try Cluster(nodeCount: 1)) { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "x", "b", "x")
+            cluster.insist("EVAL", "redis.call('SET', KEYS[1], 'loser', 'NX') return 1", "1", "a")
             let client = try RESPClient(cluster.nodes[0].client, seconds: 30)
             for line in ["INCR a", "MULTI", "GET a", "INCR a", "SET a 2", "SET b 2 NX", "SET b 3", "EXEC"] {
                 _ = try client.ask(line.split(separator: " ").map(String.init))
@@ -32,7 +33,8 @@ extension ClusterTests {
             cluster.insist("SET", "a", "kept")
             cluster.kill(cluster.nodes)
             let strays = "for folder in dc1 dc1/*/; do touch $folder/ledger.sqlite $folder/table.sqlite $folder/table-000009.sqlite; done"
-            try cluster.script("mkdir scratch; \(strays); decree verify dc1; decree sql dc1 'SELECT value FROM strings'", says: "kept")
+            try cluster.script(
+                "mkdir scratch; \(strays); decree verify dc1; export DECREE_DATA=dc1; decree sql 'SELECT value FROM strings'", says: "kept")
             try cluster.startAll()
             cluster.expect(cluster.insist("GET", "a").text == "kept", "the key is gone")
         }

@@ -37,6 +37,19 @@ import Testing
         #expect(try keyCount() == "3")
     }
 
+    @Test func aReplicaWhoseFilesWereEmptiedIsNotTakenForANewOne() throws {
+        try open(applying: log(through: 4)).close()
+        for path in [replicas.ledgerPath, replicas.tablePath()] { truncate(path, 0) }
+        #expect(throws: StorageError.self) { _ = try replicas.open() }
+    }
+
+    @Test func aStoppedCopyIsReadWithoutMakingItsIndex() throws {
+        try open(applying: log(through: 4)).close()
+        unlink(replicas.tablePath() + "-shm")
+        #expect(try StoredTable(path: replicas.tablePath()).keyCount == 3)
+        #expect(!FileManager.default.fileExists(atPath: replicas.tablePath() + "-shm"))
+    }
+
     @Test func aCopyInThePlaceOfTheLinkIsKeptUnderAnotherName() throws {
         mkdir(replicas.path, 0o755)
         _ = try shell(replicas.linkPath, "CREATE TABLE mine AS SELECT 7")
@@ -69,6 +82,14 @@ import Testing
         #expect(try shell(killed.linkPath, "SELECT slot, time FROM freshness") == "3|2023-11-14 22:13:20.003")
         let query = try shell(killed.linkPath, "SELECT substr(later_writes, instr(later_writes, 'SELECT')) FROM freshness")
         #expect(try shell(killed.ledgerPath, "SELECT key FROM (\(query))") == "late")
+    }
+
+    @Test func thatQueryIncludesAnUndecidedTransaction() throws {
+        let part = Transaction(conditions: [], commands: [.mutation(.request("SET k 1"))])
+        let request = PrepareRequest(
+            id: TransactionID(number: 1, coordinator: 7), participants: ["a", "b"], mayWait: false, transaction: part)
+        try open(applying: [opening, entry(2, .twoPhase(.prepare(request))), set(3, "other", "1")]).close()
+        #expect(try shell(replicas.linkPath, "SELECT later_writes FROM freshness").hasSuffix("slot > 1"))
     }
 
     @Test(arguments: [true, false]) func underLoadOnlyNewKeysAreWrittenEarly(areNew: Bool) throws {

@@ -20,7 +20,12 @@ SELECT
     cluster, node, shard,
     applied_up_to AS slot,
     iif(stamp > 0, strftime('%Y-%m-%d %H:%M:%f', stamp / 1000.0, 'unixepoch'), NULL) AS time,
-    'a node has them in ledger.sqlite: SELECT * FROM log_writes WHERE slot > ' || applied_up_to AS later_writes
+    -- The writes of an undecided transaction or an unfinished command stand at an earlier slot.
+    'if any, are in the node''s ledger.sqlite: SELECT * FROM log_writes WHERE slot > ' || min(
+        applied_up_to,
+        ifnull((SELECT min(slot) - 1 FROM transaction_parts WHERE state <> 'committed' OR EXISTS (SELECT 1 FROM deferred_commands)), applied_up_to),
+        ifnull((SELECT min(slot) - 1 FROM deferred_commands), applied_up_to)
+    ) AS later_writes
 FROM state;
 
 -- Only `decree sql` reads this, so it has no checksums. `commands` is 'all', or positions in a transaction. 'unknown' says that nothing was

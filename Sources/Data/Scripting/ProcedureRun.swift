@@ -245,6 +245,11 @@ final class ProcedureRun {
             emptied = [:]
         }
         if case .failed = outcome { return outcome }
+        // A write whose condition does not hold has only read its key. In the log it would look like the key's writer.
+        if case .set(isApplied: false, previous: _) = outcome {
+            try checkMemory(outcome.byteCount)
+            return outcome
+        }
         mutations.append(mutation)
         effectByteCount += byteCount
         try checkMemory(outcome.byteCount)

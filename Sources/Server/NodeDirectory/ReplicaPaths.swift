@@ -45,10 +45,11 @@ package enum ReplicaPaths {
     package static func isReplica(_ directory: String) -> Bool {
         let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
         let files = names.filter { $0 == "ledger.sqlite" || $0.hasPrefix("table-") && $0.hasSuffix(".sqlite") }
-        // The sqlite3 shell leaves an empty file wherever it is sent. A replica whose files were emptied still has its folder of snapshots.
+        // The sqlite3 shell leaves an empty file wherever it is sent. A replica whose files were emptied still has its snapshots or a `-wal`.
         return files.contains { name in
             var status = stat()
-            return stat("\(directory)/\(name)", &status) != 0 || status.st_size > 0 || names.contains("snapshots")
+            return stat("\(directory)/\(name)", &status) != 0 || status.st_size > 0
+                || names.contains { $0 == "snapshots" || $0.hasSuffix("-wal") }
         }
     }
 }

@@ -19,7 +19,9 @@ struct Apply: ParsableCommand {
     @Flag(help: "Only print what would happen.")
     var plan = false
 
-    @Option(help: ArgumentHelp("Give up if a move makes no progress for this long. By default 60.", valueName: "seconds"), transform: OptionValue.seconds)
+    @Option(
+        help: ArgumentHelp("Give up if a move makes no progress for this long. By default 60.", valueName: "seconds"),
+        transform: OptionValue.seconds)
     var wait: Int = 60
 
     @Option(help: "Refuse if the map has changed since this epoch, which --plan shows.")

@@ -34,7 +34,9 @@ struct Balance: ParsableCommand {
         transform: OptionValue.period)
     var every: Int?
 
-    @Option(help: ArgumentHelp("Give up if a move makes no progress for this long. By default 60.", valueName: "seconds"), transform: OptionValue.seconds)
+    @Option(
+        help: ArgumentHelp("Give up if a move makes no progress for this long. By default 60.", valueName: "seconds"),
+        transform: OptionValue.seconds)
     var wait: Int = 60
 
     func validate() throws {

@@ -49,7 +49,8 @@ struct Import: ParsableCommand {
     var data: String = "decree-import"
 
     @Option(
-        help: ArgumentHelp("How long the cluster may fail before the command ends. By default 120.", valueName: "seconds"), transform: OptionValue.seconds)
+        help: ArgumentHelp("How long the cluster may fail before the command ends. By default 120.", valueName: "seconds"),
+        transform: OptionValue.seconds)
     var wait: Int = 120
 
     @Option(help: ArgumentHelp("The CA certificate of a source that uses TLS.", valueName: "authority.pem"))

@@ -25,7 +25,8 @@ struct Restore: ParsableCommand {
         ))
     var until: String?
 
-    @Option(help: ArgumentHelp("Go back to just before this entry. After a flush, the nodes log the value to use.", valueName: "shard:slot"))
+    @Option(
+        help: ArgumentHelp("Go back to just before this entry. After a flush, the nodes log the value to use.", valueName: "shard:slot"))
     var before: String?
 
     @Option(help: "The new cluster's file. By default that of the backup, which the directory then gets.", completion: .file())

@@ -1,6 +1,7 @@
 import ArgumentParser
 import DecreeClusterFile
 import DecreeInspection
+import Glibc
 
 struct SQL: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
@@ -25,6 +26,12 @@ struct SQL: ParsableCommand {
 
     @Argument(parsing: .captureForPassthrough, help: "Options and queries for sqlite3.")
     var arguments: [String] = []
+
+    mutating func validate() {
+        // With the variable, the first word may be the query.
+        guard Variable.data.text != nil, let first = directory, first.contains(" "), access(first, F_OK) != 0 else { return }
+        (directory, arguments) = (nil, [first] + arguments)
+    }
 
     func run() throws {
         guard let directory = directory ?? Variable.data.text else { throw ExitFailure.usage("name the directory of a node, or a backup") }

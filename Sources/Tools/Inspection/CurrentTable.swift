@@ -195,7 +195,9 @@ final class CurrentTable {
         }
         let uncertain: Int = tail.writes.count { $0.slot > chosenUpTo && $0.slot <= loggedUpTo }
         if uncertain > 0, try replica?.meetsEveryQuorum(with: []) == false {
-            lines.append("\(name) shows \(counted(uncertain, "write")) after slot \(chosenUpTo) that the cluster may not have chosen: this node stopped before it recorded that")
+            lines.append(
+                "\(name) shows \(counted(uncertain, "write")) after slot \(chosenUpTo) that the cluster may not have chosen: this node stopped before it recorded that"
+            )
         }
         if let slot = undecided.map(\.slot).min() {
             lines.append("\(name) has not decided the transaction across shards of slot \(slot), and shows none of it")

@@ -1,4 +1,5 @@
 import DecreeShardState
+import DecreeStorage
 import Foundation
 
 /// The statements that join the shards' tables for `decree sql`.
@@ -78,7 +79,7 @@ struct SQLViews {
         let path: String =
             URL(fileURLWithPath: table.path).path.addingPercentEncoding(withAllowedCharacters: .alphanumerics.union(["/"])) ?? ""
         return
-            "ATTACH 'file:\(path)?\(FileManager.default.fileExists(atPath: table.path + "-wal") ? "mode=ro" : "immutable=1")' AS \(Self.quoted(schema))"
+            "ATTACH 'file:\(path)?\(table.progress.hasWAL ? "mode=ro" : "immutable=1")' AS \(Self.quoted(schema))"
     }
 
     private func select(_ view: String, of part: SQLTables.Part, in schema: String) -> String {

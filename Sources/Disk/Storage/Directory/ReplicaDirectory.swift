@@ -27,7 +27,7 @@ package struct ReplicaDirectory: Hashable, Sendable {
     /// Whether the directory has a table, and its ledger is missing or empty. A ledger is durable before its first table is made.
     package static func hasLostLedger(_ directory: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: ledgerPath(directory)) ?? 0 == 0 else { return false }
-        return try !TableFiles(directory, fileSystem).generations().isEmpty
+        return try TableFiles(directory, fileSystem).hasOrHadTable()
     }
 
     static func ledgerPath(_ directory: String) -> String { directory + "/ledger.sqlite" }

@@ -30,7 +30,10 @@ enum Reading {
         return log
     }
 
-    private static func hasLog(_ path: String) -> Bool { FileSystem.exists(path + "-wal") }
+    /// An empty `-wal` without its `-shm` is that of a stopped node's copy. On a read-only disk, SQLite could not open it as a log.
+    static func hasLog(_ path: String) -> Bool {
+        FileSystem.exists(path + "-wal") && (FileSystem.exists(path + "-shm") || (try? FileSystem().byteCount(of: path + "-wal")) != 0)
+    }
 
     private static func read<Result>(
         _ path: String, _ access: Connection.Access, _ kind: DatabaseKind, _ body: (borrowing Connection) throws(StorageError) -> Result

@@ -41,6 +41,8 @@ package struct StoredTable: Sendable {
         transfers = try TransferRows.read(connection, path)
     }
 
+    /// If false, no node uses the file, and it can be read as immutable.
+    package var hasWAL: Bool { Reading.hasLog(path) }
     package var owner: ReplicaOwner { state.owner }
     package var appliedUpTo: Slot { state.appliedUpTo }
     package var keyCount: UInt64 { state.keyCount }

@@ -20,6 +20,12 @@ struct TableFiles: Sendable {
         return found
     }
 
+    /// Whether there is a table, or the emptied file of one. A replica that has been open leaves more than a shell does.
+    func hasOrHadTable() throws(StorageError) -> Bool {
+        let hasBeenOpen = try fileSystem.names(in: directory).contains { $0 == "snapshots" || $0.hasSuffix("-wal") }
+        return try !(hasBeenOpen ? namedGenerations() : generations()).isEmpty
+    }
+
     /// Points `table.sqlite` to a generation. SQLite follows the link before it looks for the `-wal`, so readers share the node's locks.
     /// The node itself never uses the link, and so goes on without it. Each start makes it again.
     func link(to generation: UInt64, noticed: (String) -> Void) {
