@@ -32,9 +32,12 @@ extension ClusterTests {
         }
     }
 
-    /// The contents of each file below a directory, by its path.
+    /// The contents of each file below a directory, by its path. Of a `-shm` only the name counts: every reader has its locks there.
     private func files(in directory: String) throws -> [String: Data] {
         let names = FileManager.default.enumerator(atPath: directory)?.compactMap { $0 as? String } ?? []
-        return Dictionary(uniqueKeysWithValues: names.map { ($0, FileManager.default.contents(atPath: directory + "/" + $0) ?? Data()) })
+        return Dictionary(
+            uniqueKeysWithValues: names.map {
+                ($0, $0.hasSuffix("-shm") ? Data() : FileManager.default.contents(atPath: directory + "/" + $0) ?? Data())
+            })
     }
 }

@@ -155,8 +155,12 @@ extension ClusterTests {
                 waitForProgress()
                 follower.killAndWait()
             }
-            let follower = try ChildProcess(move.arguments(move.url), standardError: log)
+            let follower = try ChildProcess(move.arguments(move.url), standardError: log + ".last")
             defer { follower.killAndWait() }
+            // Progress may still come from the import that was killed, before this one has learnt the other nodes' addresses.
+            cluster.expect(
+                Deadline(60).wait { (try? String(contentsOfFile: log + ".last", encoding: .utf8))?.contains("follows") == true }, "no start"
+            )
             waitForProgress()
             cluster.kill([cluster.nodes[0]])
             for _ in 0..<3 { waitForProgress() }

@@ -3,6 +3,8 @@ import DecreeRESP
 import Foundation
 import Testing
 
+private let twoShards = "  a: { keys: \"..b\" }\n  b: { keys: \"b..\" }"
+
 /// The rows of the table of questions in the manual.
 private func questions() throws -> [(question: String, query: String)] {
     let manual = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/sql.md")
@@ -13,7 +15,7 @@ private func questions() throws -> [(question: String, query: String)] {
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(3))) func writesLeavesOutWhatWasRefusedAcrossShards() async throws {
-        try await withCluster(try Cluster(nodeCount: 1)) { cluster in
+        try await withCluster(try Cluster(nodeCount: 1, shards: twoShards)) { cluster in
             try cluster.startAll()
             cluster.insist("MSET", "a", "x", "b", "x")
             cluster.insist("EVAL", "redis.call('SET', KEYS[1], 'loser', 'NX') return 1", "1", "a")
@@ -28,7 +30,7 @@ extension ClusterTests {
     }
 
     @Test(.timeLimit(.minutes(3))) func emptyFilesOfTheShellHarmNoNodeAndNoTool() async throws {
-        try await withCluster(try Cluster(nodeCount: 1)) { cluster in
+        try await withCluster(try Cluster(nodeCount: 1, shards: twoShards)) { cluster in
             try cluster.startAll()
             cluster.insist("SET", "a", "kept")
             cluster.kill(cluster.nodes)

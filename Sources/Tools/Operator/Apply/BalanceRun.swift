@@ -27,8 +27,7 @@ package struct BalanceRun {
 
     package mutating func advise() throws(ExitFailure) {
         let (file, status): (ParsedFile, ClusterStatus) = try present()
-        printNow("using \(status.title(access))")
-        if try edited(file, status) != file.rows { printNow("write this into \(path), and run decree apply") }
+        if try edited(file, status) != file.rows { printNow("write this into \(path), and run decree apply for \(status.title(access))") }
     }
 
     /// Only a file that the cluster runs with is edited. Any other has changes of an operator, or would take such changes back.
