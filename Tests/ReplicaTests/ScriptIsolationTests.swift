@@ -337,6 +337,8 @@ private final class Leader: ProcedurePort {
         #expect(leader.outcomes["write"] == nil)
         leader.shard.run(for: .milliseconds(3_000))
         #expect(leader.outcomes["write"] == .failed(.conflict))
+        let sessions = Set(try leader.shard.commands.map { try SessionCommand(bytes: $0).session }).subtracting([.none])
+        #expect(sessions.count == 3, "a session that is full of waiting writes or locks must not hold up what ends their wait")
     }
 
     @Test func aKilledScriptDoesNotRunAgain() throws {

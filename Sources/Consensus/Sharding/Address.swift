@@ -17,7 +17,7 @@ extension Address {
 
         package var description: String {
             switch self {
-            case .noAddress(let text): "'\(text)' is no address: write HOST:PORT, or [HOST]:PORT for IPv6"
+            case .noAddress(let text): "'\(text)' is not an address: write HOST:PORT, or [HOST]:PORT for IPv6"
             case .badPort(let text): "'\(text)' has no port from 1 to 65535 behind its last colon"
             }
         }
