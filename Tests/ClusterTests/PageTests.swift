@@ -14,8 +14,8 @@ private let canIsolate = (try? Program.run(["unshare", "-rnpf", "--mount-proc", 
 extension ClusterTests {
     @Suite(.enabled(if: canIsolate && Program.path(of: "redis-cli") != nil, "needs redis-cli and user namespaces"))
     struct Pages {
-        private func run(_ path: String, patience: Int = 60) throws -> (ending: ChildProcess.Ending, output: String) {
-            try Program.run([root + "/scripts/run-page", path, DecreeExecutable.path, "\(patience)"], seconds: 500)
+        private func run(_ path: String, retrySeconds: Int = 60) throws -> (ending: ChildProcess.Ending, output: String) {
+            try Program.run([root + "/scripts/run-page", path, DecreeExecutable.path, "\(retrySeconds)"], seconds: 500)
         }
 
         @Test func theREADMEPrintsWhatItShows() throws {
@@ -37,7 +37,7 @@ extension ClusterTests {
             let path = NSTemporaryDirectory() + "/decree-page-\(UUID()).md"
             try "```console\n$ \(block)\n```\n".write(toFile: path, atomically: false, encoding: .utf8)
             defer { unlink(path) }
-            #expect(try run(path, patience: 0).ending == .exited(passes ? 0 : 1))
+            #expect(try run(path, retrySeconds: 0).ending == .exited(passes ? 0 : 1))
         }
     }
 }

@@ -44,7 +44,7 @@ package struct ReplicaDirectory: Hashable, Sendable {
     static func tableGeneration(ofName name: Substring) -> UInt64? {
         guard name.hasPrefix(tablePrefix), name.hasSuffix(tableSuffix) else { return nil }
         let generation = UInt64(name.dropFirst(tablePrefix.count).dropLast(tableSuffix.count))
-        // A mistyped name such as `table-1.sqlite` is not that of generation 1.
+        // A mistyped name such as `table-1.sqlite` is not that of generation 1. A huge number would make the next one overflow.
         return generation.flatMap { $0 < .max / 4 && tableName(generation: $0) == name ? $0 : nil }
     }
 
