@@ -1,5 +1,6 @@
 import DecreeBench
 import DecreeRESP
+import Foundation
 import Testing
 
 @Suite("Requests and replies on the wire")
@@ -83,7 +84,7 @@ struct DialectTests {
         let text = written(etcd, .set, "k", value)
         let start = try #require(text.firstRange(of: #""value":""#)).upperBound
         let encoded = Array(text[start...].prefix { $0 != "\"" }.utf8)
-        let decoded = encoded.withUnsafeBufferPointer { etcd.decoded($0) }
+        let decoded = try #require(Data(base64Encoded: Data(encoded)))
         #expect(decoded.elementsEqual(value.utf8))
     }
 

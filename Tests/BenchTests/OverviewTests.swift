@@ -73,7 +73,7 @@ final class OverviewTests {
     @Test("Lost writes of all rounds are added up")
     func lostWrites() throws {
         try publish("recovery", "leader", [0, 1, 0].map { ("Decree", Figure("lost writes", $0, .count)) })
-        #expect(try read("docs/performance.md").contains("| Decree | – | 1 | – |"))
+        #expect(try read("docs/performance.md").contains("| Decree | – | 1 |"))
     }
 
     @Test("The page names errors, except those that kills cause", arguments: [("writes", true), ("recovery", false)])

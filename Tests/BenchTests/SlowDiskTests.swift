@@ -18,7 +18,7 @@ struct SlowDiskTests {
 
     @Test("Each sync of a launched process succeeds after the delay", .enabled(if: canDelay), arguments: [[], ["--data"]])
     func delayed(options: [String]) throws {
-        let disk: SlowDisk = try slowDisk(milliseconds: 20)
+        let disk = try slowDisk(milliseconds: 20)
         let start: UInt64 = Clock.now()
         #expect(try launch(["sync"] + options + [file, file, file], on: disk).wait(seconds: 60) == .exited(0))
         #expect(Clock.now() - start >= 60_000_000)
@@ -27,7 +27,7 @@ struct SlowDiskTests {
 
     @Test("Other calls, and the syncs of other processes, do not wait", .enabled(if: canDelay))
     func untouched() throws {
-        let disk: SlowDisk = try slowDisk(milliseconds: 1)
+        let disk = try slowDisk(milliseconds: 1)
         #expect(try launch(["cat", file], on: disk).wait(seconds: 60) == .exited(0))
         #expect(try ChildProcess(["sync", file], standardError: "/dev/null").wait(seconds: 60) == .exited(0))
         #expect(disk.totals.count == 0)
@@ -35,7 +35,7 @@ struct SlowDiskTests {
 
     @Test("Syncs wait concurrently, and a killed process holds up no other", .enabled(if: canDelay))
     func concurrent() throws {
-        let disk: SlowDisk = try slowDisk(milliseconds: 1000)
+        let disk = try slowDisk(milliseconds: 1000)
         let processes: [ChildProcess] = try (0..<4).map { _ in try launch(["sync"] + Array(repeating: file, count: 100), on: disk) }
         defer { for process in processes { process.killAndWait() } }
         #expect(Deadline(60).wait { disk.totals.mostAtOnce == 4 })
@@ -58,7 +58,7 @@ struct SlowDiskTests {
         #expect(failure?.contains("\n") == false)
     }
 
-    private func launch(_ words: [String], on disk: SlowDisk) throws -> ChildProcess {
+    private func launch(_ words: [String], on disk: DiskSupervisor) throws -> ChildProcess {
         try disk.launch { try ChildProcess(words, standardError: "/dev/null") }
     }
 }
@@ -67,11 +67,13 @@ struct SlowDiskTests {
 private let file: String = #filePath
 
 /// Whether the kernel is new enough, and no container's filter is in the way. It does not ask the code under test.
-private let canDelay: Bool = {
+let canDelay: Bool = {
     let system: ProcessInfo = ProcessInfo.processInfo
     let status: String = (try? String(contentsOfFile: "/proc/self/status", encoding: .utf8)) ?? ""
     return system.isOperatingSystemAtLeast(OperatingSystemVersion(majorVersion: 5, minorVersion: 19, patchVersion: 0))
         && status.contains("Seccomp:\t0")
 }()
 
-private func slowDisk(milliseconds: Int) throws -> SlowDisk { try SlowDisk(#require(try SyncDelay(microseconds: milliseconds * 1000))) }
+private func slowDisk(milliseconds: Int) throws -> DiskSupervisor {
+    try DiskSupervisor(delay: SyncDelay(microseconds: milliseconds * 1000))
+}

@@ -11,7 +11,8 @@ private let installedPeers: [String] = [("valkey", "valkey-server"), ("kvrocks",
 
 extension ClusterTests {
     @Test(.timeLimit(.minutes(4))) func theRecoveryBenchmarkFindsNoLostWrite() throws {
-        let options = "--systems decree --scenarios all kills wiped --sizes 1000 --keys 1000 --clients 8 --away 0.5 --kill-seconds 4"
+        let options =
+            "--systems decree --scenarios all kills wiped --sizes 1000 --keys 1000 --clients 8 --away 0.5 --missed 500 --kill-seconds 4"
         let findings = try measure(Recovery.parse(words(options)).run).findings
         #expect(findings.map(\.scenario) == ["all", "kills", "wiped"])
         for figure in findings.flatMap(\.figures) where figure.name == "lost writes" || figure.name == "wrong values" {
@@ -20,6 +21,32 @@ extension ClusterTests {
         for figure in findings.flatMap(\.figures) where ["current after", "first write", "one node", "received"].contains(figure.name) {
             #expect(figure.value > 0, "\(figure.name)")
         }
+    }
+
+    @Test(.timeLimit(.minutes(4)), arguments: ["power", "frozen", "follower --distance 20ms"])
+    func eachScenarioOfTheRecoveryBenchmarkChecksItsWrites(scenario: String) throws {
+        let options = "--systems decree --sizes 300 --keys 300 --clients 8 --rate 50 --away 0.1 --missed 100 --scenarios \(scenario)"
+        let report = try measure(Recovery.parse(words(options)).run)
+        #expect(report.failures == [])
+        #expect(report.heading[0].hasPrefix("Decree: 0 of "))
+        #expect(report.findings[0].figures.contains { $0.name == "acknowledged" && $0.value > 300 })
+    }
+
+    @Test(.timeLimit(.minutes(4))) func onlyThePowerCutFindsThatSyncsAreIgnored() throws {
+        let folder = NSTemporaryDirectory() + "decree-unsynced-\(UUID().uuidString)"
+        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let script = #"""
+            cd "$0"
+            echo 'int fsync(int f) { return 0; } int fdatasync(int f) { return 0; }' | clang -shared -x c - -o ignore.so
+            printf '#!/bin/sh\nLD_PRELOAD="%s" exec "%s" "$@"\n' "$0/ignore.so" "$1" > decree
+            chmod +x decree
+            """#
+        let builder = try ChildProcess(["sh", "-ec", script, folder, DecreeExecutable.path], standardError: "/dev/null")
+        try #require(builder.wait(seconds: 120) == .exited(0))
+        let options = words("--systems decree --scenarios all power --sizes 300 --clients 4")
+        let failures = try measure(Recovery.parse(options).run, program: folder + "/decree").failures
+        #expect(failures.map { $0.hasPrefix("power, Decree: lost writes") } == [true])
     }
 
     @Test(
@@ -98,7 +125,7 @@ extension ClusterTests {
         let bars: [Int] = try GeneratedDocs.Chart.allCases.map { chart in
             try String(contentsOfFile: "\(root)/\(chart.path)", encoding: .utf8).ranges(of: "height=\"16.0\"").count
         }
-        #expect(bars == [6, 2, 6, 2, 12])
+        #expect(bars == [6, 2, 6, 6, 12])
     }
 
     @Test(.timeLimit(.minutes(2))) func noWriteIsFasterThanTheDistancesAllow() throws {

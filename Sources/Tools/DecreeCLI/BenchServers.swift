@@ -22,8 +22,9 @@ struct BenchRecovery: ParsableCommand {
         abstract: "Kill servers under load, and measure what clients see: Decree and other stores side by side.",
         discussion: """
             Starts each system's servers on this machine (etcd, Redis, Valkey and Kvrocks if installed), with full durability. Scenarios: \
-            all (everything killed), leader (killed), follower (away for a while), wiped (has lost its disk), kills (random ones; \
-            counts acknowledged writes that are lost, key by key), rolling (restart of one node after the other).
+            all (everything killed), power (cut), leader (killed), frozen (leader), follower (away for a while), wiped (has lost its \
+            disk), kills (random ones), rolling (restart of one node after the other). Each checks every acknowledged write, and the \
+            command fails if one is lost. Begin with --quick.
             """)
 
     @OptionGroup var benchmark: Recovery
@@ -57,7 +58,7 @@ struct BenchCluster: ParsableCommand {
     @OptionGroup var benchmark: ClusterBenchmark
     @OptionGroup var testbed: TestbedOptions
 
-    func run() throws { try testbed.runChecked(benchmark.run) }
+    func run() throws { try testbed.run(benchmark.run) }
 }
 
 struct BenchOverview: ParsableCommand {
@@ -72,7 +73,7 @@ struct BenchOverview: ParsableCommand {
     @OptionGroup var benchmark: Overview
     @OptionGroup var testbed: TestbedOptions
 
-    func run() throws { try testbed.runChecked(benchmark.run) }
+    func run() throws { try testbed.run(benchmark.run) }
 }
 
 /// The options of all benchmarks that start their own servers.
@@ -88,14 +89,8 @@ struct TestbedOptions: ParsableArguments {
     @OptionGroup var output: ReportOptions
 
     /// Fails after the report if a figure is out of its bounds.
-    func runChecked(_ benchmark: (Testbed) throws -> FindingReport) throws {
-        let failures: [String] = try run(benchmark).failures
-        guard failures.isEmpty else { throw ExitFailure.unavailable("out of bounds: " + failures.joined(separator: "; ")) }
-    }
-
-    @discardableResult
-    func run(_ benchmark: (Testbed) throws -> FindingReport) throws -> FindingReport {
-        try failingClearly {
+    func run(_ benchmark: (Testbed) throws -> FindingReport) throws {
+        let failures: [String] = try failingClearly {
             try output.check()
             // Decree's servers run as processes of this same program.
             let program = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().path
@@ -104,7 +99,8 @@ struct TestbedOptions: ParsableArguments {
             let report = try Testbed(program: program, directory: folder, syncDelay: delay, say: printProgress).run(benchmark)
             StandardOutput.write(lines: report.text)
             try output.write(json: report.json, html: report.html)
-            return report
+            return report.failures
         }
+        guard failures.isEmpty else { throw ExitFailure.unavailable("out of bounds: " + failures.joined(separator: "; ")) }
     }
 }

@@ -5,6 +5,8 @@ import Synchronization
 package final class LoadControl: Sendable {
     private let stopping: Atomic<Bool> = Atomic(false)
     private let completed: Atomic<Int> = Atomic(0)
+    private let preserving: Atomic<Bool> = Atomic(false)
+    private let limit: Atomic<Int> = Atomic(.max)
 
     package init() {}
 
@@ -14,6 +16,16 @@ package final class LoadControl: Sendable {
     /// The number of operations that have succeeded so far.
     package var completedCount: Int { completed.load(ordering: .relaxed) }
     func note(completed count: Int) { completed.store(count, ordering: .relaxed) }
+
+    /// Gives each further write of a checked load a new key, since an overwrite would hide the loss of an earlier write.
+    func preserveKeys() { preserving.store(true, ordering: .relaxed) }
+    var preservesKeys: Bool { preserving.load(ordering: .relaxed) }
+
+    /// A closed loop pauses while this many operations have succeeded.
+    var completedMax: Int {
+        get { limit.load(ordering: .relaxed) }
+        set { limit.store(newValue, ordering: .relaxed) }
+    }
 
     /// Runs `body`, and returns the operations per second meanwhile.
     func rate(during body: () throws -> Void) rethrows -> Double {

@@ -25,13 +25,22 @@ package struct CheckedKeys: Sendable {
         own = (0..<clients).map { Array(stride(from: $0, to: keyCount, by: clients)) }
     }
 
+    var acknowledgedCount: Int { bounds.reduce(0) { $0 + $1.acknowledged } }
+
     package mutating func attempt(of client: Int, _ random: inout SplitMix64) -> (key: Int, number: Int) {
         let key = own[client][random.number(below: own[client].count)]
         bounds[key].attempted += 1
         return (key, bounds[key].attempted)
     }
 
-    package mutating func acknowledge(_ key: Int, _ number: Int) { bounds[key].acknowledged = number }
+    mutating func attemptNewKey() -> (key: Int, number: Int) {
+        bounds.append(Bounds(attempted: 1))
+        return (bounds.count - 1, 1)
+    }
+
+    package mutating func acknowledge(_ key: Int, _ number: Int) {
+        bounds[key] = Bounds(acknowledged: number, attempted: max(number, bounds[key].attempted))
+    }
 
     /// The server refused the write, so it has not happened and will not happen.
     package mutating func refuse(_ key: Int) { bounds[key].attempted -= 1 }
@@ -54,7 +63,11 @@ package struct CheckedKeys: Sendable {
             self.wrong = wrong
         }
 
-        var figures: [Figure] { [Figure("lost writes", lost, allowed: 0...0), Figure("wrong values", wrong, allowed: 0...0)] }
+        static func + (one: Verdict, other: Verdict) -> Verdict { Verdict(lost: one.lost + other.lost, wrong: one.wrong + other.wrong) }
+
+        func figures(mayLose: Bool = false) -> [Figure] {
+            [Figure("lost writes", lost, allowed: mayLose ? nil : 0...0), Figure("wrong values", wrong, allowed: 0...0)]
+        }
     }
 
     package func verdict(_ key: Int, holds value: [UInt8]?) -> Verdict {

@@ -6,13 +6,14 @@ extension LoadLoop {
     func offer(_ connection: LoadConnection, _ now: UInt64) {
         guard isIssuing, connection.state == .open, !connection.isPaused else { return }
         guard schedule == nil else { return becomeIdle(connection) }
+        guard recorder.successes < control.completedMax else { return pause(connection, now) }
         guard !settings.isBatched else { return issueBatch(connection, now) }
         while !connection.isFull, issue(connection, intended: now, now) {}
     }
 
     /// Returns false if no operations are left.
     func issue(_ connection: LoadConnection, intended: UInt64, _ now: UInt64) -> Bool {
-        guard let next = source.next(of: connection.index) else { return false }
+        guard let next = source.next(of: connection.index, takesNewKey: control.preservesKeys) else { return false }
         send(next, connection, intended: intended, now)
         endBatch(connection, hasWrite: next.request == .set)
         return true

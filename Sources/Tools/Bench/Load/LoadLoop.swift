@@ -10,7 +10,7 @@ package final class LoadLoop {
     let replicaWait: ReplicaWait?
     let replicaWaitRequest: [UInt8]
     private let addresses: [SocketAddress]
-    private let control: LoadControl
+    let control: LoadControl
     private let progress: (LoadResult.Point) -> Void
     private var poller: Poller
     var connections: [LoadConnection] = []

@@ -83,20 +83,25 @@ package struct LoadOutcome: Sendable {
     package let completed: Int
     package let checkedKeys: CheckedKeys?
 
-    /// The longest period without a success that ended after `moment`.
-    func longestGap(after moment: UInt64? = nil) -> Double {
-        result.gaps.first { $0.at + $0.seconds > Clock.seconds(from: began, to: moment ?? began) }?.seconds ?? 0
+    /// The longest period without a success that ended after `moment`, and began before `end`.
+    func longestGap(after moment: UInt64? = nil, before end: UInt64 = .max) -> Double {
+        result.gaps.first {
+            $0.at + $0.seconds > Clock.seconds(from: began, to: moment ?? began) && $0.at < Clock.seconds(from: began, to: end)
+        }?.seconds ?? 0
     }
 
-    /// Reads every key of a checked load through each endpoint.
-    package func verify(through endpoints: [Endpoint]) throws -> CheckedKeys.Verdict {
+    /// Reads every key of a checked load through each endpoint. With `isLocal`, each answers from its own copy.
+    package func verify(through endpoints: [Endpoint], isLocal: Bool = false) throws -> CheckedKeys.Verdict {
         var sum = CheckedKeys.Verdict()
         guard let checkedKeys else { return sum }
+        let written: [Int] = checkedKeys.bounds.indices.filter { checkedKeys.bounds[$0].attempted > 0 }
+        let batchSize: Int = max(1, min(500, 500_000 / settings.valueSize))
         for endpoint in endpoints {
             let server = try Server(endpoint, settings.peer, timeout: 15)
-            for key in checkedKeys.bounds.indices where checkedKeys.bounds[key].attempted > 0 {
-                let verdict = checkedKeys.verdict(key, holds: try server.get(settings.keys.text(key)))
-                sum = CheckedKeys.Verdict(lost: sum.lost + verdict.lost, wrong: sum.wrong + verdict.wrong)
+            for start in stride(from: 0, to: written.count, by: batchSize) {
+                let batch: ArraySlice<Int> = written[start...].prefix(batchSize)
+                let values: [[UInt8]?] = try server.values(of: batch.map(settings.keys.text), isLocal: isLocal)
+                sum = zip(batch, values).map(checkedKeys.verdict).reduce(sum, +)
             }
         }
         return sum

@@ -37,6 +37,8 @@ package struct LoadSettings: Sendable {
     package var interval = 1.0
     /// Only one client writes each key, with ascending numbers, so that lost writes can be detected afterwards.
     package var isChecked = false
+    /// What the keys of a checked load may hold at its start. Nil if they are new.
+    var checkedKeys: CheckedKeys?
     /// Visits each key once, in order.
     package var isFill = false
     /// How long a client pauses after an error, in seconds.
@@ -58,7 +60,8 @@ package struct LoadSettings: Sendable {
         try require(rate.map { $0 > 0 && $0 <= 1e7 } ?? true, "rate: above 0, at most ten million a second")
         try require(seconds > 0 && warmUp >= 0 && timeout > 0, "seconds and timeout: above 0")
         try require(peer == .redis || pipeline == 1, "etcd's gateway takes one request at a time on a connection")
-        try require(!isChecked || (pipeline == 1 && keys.count >= clients), "a checked load has one write under way for each client")
+        try require(
+            !isChecked || isFill || (pipeline == 1 && keys.count >= clients), "a checked load has one write under way for each client")
         try require(peer == .redis || command == nil, "etcd's gateway takes no Redis commands")
         try require(!isBatched || (rate == nil && !mix.modifies), "batches need a closed loop without read-modify-writes")
         return self

@@ -28,7 +28,7 @@ struct OperationSource {
         self.settings = settings
         keys = settings.keys
         random = SplitMix64(seed: settings.seed)
-        checkedKeys = settings.isChecked ? CheckedKeys(keyCount: keys.count, clients: settings.clients) : nil
+        checkedKeys = settings.isChecked ? settings.checkedKeys ?? CheckedKeys(keyCount: keys.count, clients: settings.clients) : nil
         keyBytes = Array(repeating: 0, count: keys.size)
         valueBytes = []
         valueBytes.reserveCapacity(settings.valueSize + Self.valueStarts)
@@ -39,13 +39,13 @@ struct OperationSource {
     var isExhausted: Bool { settings.isFill && nextFilled >= keys.count && again.isEmpty }
 
     /// Returns nil if a fill has written all its keys.
-    mutating func next(of client: Int) -> Next? {
-        if let (key, number) = checkedKeys?.attempt(of: client, &random) {
+    mutating func next(of client: Int, takesNewKey: Bool = false) -> Next? {
+        if !settings.isFill, let (key, number) = takesNewKey ? checkedKeys?.attemptNewKey() : checkedKeys?.attempt(of: client, &random) {
             return Next(kind: .write, request: .set, key: key, number: number)
         }
         guard !isExhausted else { return nil }
         let kind = settings.mix.draw(&random)
-        return Next(kind: kind, request: kind == .write ? .set : .get, key: settings.isFill ? nextOfFill() : keys.draw(&random), number: 0)
+        return Next(kind: kind, request: kind == .write ? .set : .get, key: settings.isFill ? nextOfFill() : keys.draw(&random), number: 1)
     }
 
     private mutating func nextOfFill() -> Int {
@@ -106,8 +106,9 @@ struct OperationSource {
     mutating func succeeded(_ key: Int, _ number: Int) { checkedKeys?.acknowledge(key, number) }
 
     mutating func failed(_ key: Int, of client: Int, isIndefinite: Bool) {
-        if settings.isFill { again.append(key) }
-        if isIndefinite {
+        if settings.isFill {
+            again.append(key)
+        } else if isIndefinite {
             checkedKeys?.giveUp(key, of: client)
         } else {
             checkedKeys?.refuse(key)

@@ -54,22 +54,31 @@ package struct Server {
     }
 
     func wait(_ wait: ReplicaWait) throws(BenchFailure) { _ = try ask(wait.words) }
-    func set(_ key: String, _ value: String) throws(BenchFailure) { _ = try request(.set, key, value) }
-    func get(_ key: String) throws(BenchFailure) -> [UInt8]? { try request(.get, key, "") }
 
-    private func request(_ request: Request, _ key: String, _ value: String) throws(BenchFailure) -> [UInt8]? {
+    func set(_ key: String, _ value: String) throws(BenchFailure) {
         var output = ByteQueue(capacity: 512)
         var key = key
         var value = value
-        key.withUTF8 { key in value.withUTF8 { dialect.write(request, key: key, value: $0, into: &output) } }
-        return try ask(Array(output.bytes), "a \(request)")
+        key.withUTF8 { key in value.withUTF8 { dialect.write(.set, key: key, value: $0, into: &output) } }
+        _ = try ask(Array(output.bytes), "a set")
+    }
+
+    /// Reads neighbouring keys in one round trip. With `isLocal`, the server answers from its own copy.
+    func values(of keys: [String], isLocal: Bool) throws -> [[UInt8]?] {
+        if case .etcd = dialect {
+            return try EtcdDialect.values(of: keys, in: post("/v3/kv/range", EtcdDialect.range(over: keys, isLocal: isLocal)))
+        }
+        // A replica of Redis refuses the command, and answers from its own copy anyway.
+        if isLocal { _ = try? ask(["READONLY"]) }
+        let pipeline: [UInt8] = keys.flatMap { Reply.request(["GET", $0]) }
+        return try keys.indices.map { try ask($0 == 0 ? pipeline : [], "a get") }
     }
 
     /// Sends a POST request with JSON, and returns the body of the answer.
     func post(_ path: String, _ json: String) throws(BenchFailure) -> [UInt8] {
         let request = EtcdDialect.head(path, endpoint.description) + "\(json.utf8.count)\r\n\r\n" + json
         let (status, body) = try exchange(Array(request.utf8)) { bytes throws(MalformedReply) in
-            try HTTPResponse.read(bytes).map { (($0.status, Array(bytes[$0.body])), $0.end) }
+            try HTTPResponse.read(bytes).map { (($0.status, ([$0.body] + $0.laterChunks).flatMap { bytes[$0] }), $0.end) }
         }
         guard status == 200 else { throw BenchFailure("\(path): HTTP \(status)") }
         return body
@@ -79,7 +88,7 @@ package struct Server {
         let (reply, value): (Response, [UInt8]?) = try exchange(bytes) { input throws(MalformedReply) in
             guard let (reply, end) = try dialect.reply(in: input) else { return nil }
             guard case .value(let range) = reply else { return ((reply, nil), end) }
-            return ((reply, dialect.decoded(UnsafeBufferPointer(rebasing: input[range]))), end)
+            return ((reply, Array(input[range])), end)
         }
         if case .failure(let failure) = reply { throw BenchFailure("\(endpoint) refuses \(name): \(failure.code)") }
         return value

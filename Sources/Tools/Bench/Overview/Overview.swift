@@ -52,7 +52,7 @@ package struct Overview: ParsableArguments {
         }
         let pages: GeneratedDocs? = try docs.map { try GeneratedDocs(root: $0) }
         let delay: SyncDelay = testbed.syncDelay ?? SyncDelay(nanoseconds: 2_000_000)
-        if parts.contains(where: \.delaysSyncs) { _ = try SlowDisk(delay) }
+        if parts.contains(where: \.delaysSyncs) { _ = try DiskSupervisor(delay: delay) }
         var report: FindingReport = FindingReport(
             title: "Overview", subtitle: try Machine(testbed: testbed).description(drivers), sections: [],
             notes: drivers.map { "\($0.name): \($0.guarantee) \($0.recovery)" })
@@ -95,8 +95,8 @@ package struct Overview: ParsableArguments {
             return try plan("\(compare) --workloads set --clients 1 --keys 100 --seconds \(Text.short(seconds / 8))", Comparison.run)
         case .recovery where !recovering.isEmpty:
             let names: String = recovering.joined(separator: " ")
-            // Without a short timeout, all clients of etcd can wait for 7 s on requests to the dead leader, long after the election.
-            let scenarios: String = "--scenarios leader all --sizes \(keys / 5) --timeout 0.5"
+            let scenarios: String =
+                "--scenarios leader frozen all power follower wiped --sizes \(keys / 5) --keys \(keys / 5) --missed \(keys * 2 / 5)"
             return try plan("recovery --rounds \(rounds) --systems \(names) \(scenarios)", Recovery.run)
         case .shards where hasDecree:
             let sizes: String = "--sizes 1 8 64 --keys \(keys) --seconds \(Text.short(seconds))"

@@ -32,14 +32,7 @@ package struct OverviewFigures {
             return BarChart(
                 "SET by the number of shards that one node leads",
                 [shardsPanel("CPU of all nodes for a SET", "CPU per operation"), shardsPanel("Operations a second", "throughput")])
-        case .recovery:
-            let keys: String = report.findings.first { $0.scenario == "recovery/all" }?.variant ?? Self.absent
-            return BarChart(
-                "Time without writes after kill -9 (less is better)",
-                [
-                    panel("The leader is killed under load", "outage", "recovery/leader"),
-                    panel("All nodes restart, with \(keys) keys", "first write", "recovery/all"),
-                ], legend: "Bars and numbers are medians. Lines show the range of the rounds. Each panel has its own scale.")
+        case .recovery: return RecoveryReport.chart(report, prefix: "recovery/")
         case .wan: return wan.chart
         }
     }
@@ -96,11 +89,12 @@ package struct OverviewFigures {
     }
 
     private var recovery: String {
-        let rows: [[String]] = systems("recovery/leader").map { system in
-            [system] + ["writes", "lost writes"].map { cell($0, "recovery/leader", system) } + [cell("one node", "recovery/all", system)]
+        let findings: [Finding] = report.findings.filter { $0.scenario.hasPrefix("recovery/") }
+        let rows: [[String]] = findings.map(\.system).distinct.map { system in
+            let figures: [Figure] = findings.filter { $0.system == system }.flatMap(\.figures)
+            return [system] + ["acknowledged", "lost writes"].map { name in figures.filter { $0.name == name }.summary ?? Self.absent }
         }
-        let head: [String] = ["", "acknowledged writes around the leader's kills", "of them lost", "a killed follower is current after"]
-        return Text.markdownTable([head] + rows)
+        return Text.markdownTable([["", "acknowledged writes", "of them lost"]] + rows)
     }
 
     private var wan: WanFigures { WanFigures(report, prefix: "wan/") }

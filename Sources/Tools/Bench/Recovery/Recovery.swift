@@ -1,30 +1,47 @@
 import ArgumentParser
-import Foundation
+import DecreeProcesses
 
 /// Kills servers under load, and measures what their clients see. Each round covers all systems.
 package struct Recovery: ParsableArguments {
     enum Scenario: String, CaseIterable, ExpressibleByArgument {
-        case all, leader, follower, wiped, kills, rolling
+        case all, power, leader, frozen, follower, wiped, kills, rolling
+
+        var restartsAll: Bool { self == .all || self == .power }
+
+        fileprivate func applies(to driver: any SystemDriver) -> Bool {
+            guard driver.isDurable else { return self == .power }
+            return self == .frozen ? driver.failsOver : driver.endpoints.count > 1 || (self != .follower && self != .wiped)
+        }
     }
+
+    private struct Trial {
+        let round: Int
+        let scenario: Scenario
+        let driver: any SystemDriver
+        let size: Int?
+    }
+
+    @Flag(help: "Give a first result within two minutes: only power and leader, with 10000 keys, for Decree, etcd and Valkey.")
+    var quick: Bool = false
 
     @OptionGroup var systems: Systems
 
-    @Option(parsing: .upToNextOption, help: "The scenarios to run.")
-    var scenarios: [Scenario] = Scenario.allCases
+    @Option(parsing: .upToNextOption, help: "The scenarios to run; by default, each of them.")
+    var scenarios: [Scenario] = []
 
     @Option(help: "How often each measurement is repeated; tables show medians and the worst.")
     var rounds: Int = 1
 
-    @Option(parsing: .upToNextOption, help: "Numbers of keys that are there when everything is killed.")
-    var sizes: [Int] = [10_000, 100_000]
+    @Option(parsing: .upToNextOption, help: "Numbers of keys in the scenarios all and power. (default: 10000, 100000)")
+    var sizes: [Int] = []
 
-    @Option(help: "How many keys there are while a follower is away.")
+    @Option(help: "How many keys there are in the other scenarios.")
     var keys: Int = 10_000
 
     @Option(help: "Bytes of a value, at least 20.")
     var valueSize: Int = 256
 
-    @Option(help: ArgumentHelp("The rate of writes in the scenarios leader and rolling.", valueName: "per-second"))
+    @Option(help: ArgumentHelp("The rate of writes in the scenarios leader, frozen and rolling.", valueName: "per-second"))
     var rate: Double = 500
 
     @Option(help: "The number of connections.")
@@ -33,8 +50,18 @@ package struct Recovery: ParsableArguments {
     @Option(help: ArgumentHelp("How long a client waits for a write before it tries the next node.", valueName: "seconds"))
     var timeout: Double = 10
 
-    @Option(help: ArgumentHelp("How long the follower is away.", valueName: "seconds"))
+    @Option(help: ArgumentHelp("How long the follower is away, at least.", valueName: "seconds"))
     var away: Double = 5
+
+    @Option(help: ArgumentHelp("How many writes the follower misses.", valueName: "writes"))
+    var missed: Int = 20_000
+
+    @Option(
+        parsing: .upToNextOption,
+        help: ArgumentHelp(
+            "Measure only Decree, with this round trip between its nodes: 60ms, or one for each pair: 30ms 60ms 90ms.", valueName: "time"),
+        transform: { Double($0.hasSuffix("ms") ? String($0.dropLast(2)) : $0) ?? -1 })
+    var distance: [Double] = []
 
     @Option(help: ArgumentHelp("How long random kills go on.", valueName: "seconds"))
     var killSeconds: Double = 20
@@ -45,76 +72,61 @@ package struct Recovery: ParsableArguments {
     package init() {}
 
     package func run(on testbed: Testbed) throws -> FindingReport {
-        try require((sizes + [rounds, keys, clients]).allSatisfy { $0 >= 1 }, "rounds, sizes, keys and clients: at least 1")
-        try require(
-            rate >= 1 && away > 0 && killSeconds > 0 && valueSize >= 20, "rate, away and kill-seconds: above 0; value-size: from 20")
+        try checkOptions()
+        let scenarios: [Scenario] = !scenarios.isEmpty ? scenarios.distinct : quick ? [.power, .leader] : Scenario.allCases
+        let drivers = try drivers(on: testbed, withControl: scenarios.contains(.power))
+        let trials: [Trial] = trials(scenarios, drivers)
+        try require(!trials.isEmpty, "none of the systems can run these scenarios: frozen needs failover, follower and wiped need replicas")
+        let relay = try distance.isEmpty ? nil : Relay.start(drivers.flatMap { ($0 as? DecreeDriver)?.relayLinks ?? [] })
+        defer { _ = try? relay?.stop() }
+        var report = RecoveryReport(options: self, scenarios: scenarios, drivers: drivers, testbed: testbed)
+        for (index, trial) in trials.enumerated() {
+            testbed.say("\(index + 1) of \(trials.count): \(trial.scenario), \(trial.driver.name), \(Text.number(trial.size ?? keys)) keys")
+            let cluster = try testbed.start(trial.driver, mayLosePower: trial.scenario == .power)
+            let result = Result {
+                try RecoveryRun(options: self, cluster: cluster, keys: trial.size ?? keys) { testbed.say("    " + $0) }
+                    .measure(trial.scenario, round: trial.round)
+            }
+            testbed.say("    " + report.add(result, trial.scenario, trial.driver.name, size: trial.size, round: trial.round))
+        }
+        return report.finished(machine: try Machine(testbed: testbed).description(drivers.filter(\.isDurable)))
+    }
+
+    private func checkOptions() throws(BenchFailure) {
+        try require((sizes + [keys, missed]).allSatisfy((1...100_000_000).contains), "sizes, keys and missed: 1 to 100000000")
+        try require([rounds, clients].allSatisfy((1...10_000).contains), "rounds and clients: 1 to 10000")
+        try require((1...1e7).contains(rate), "rate: 1 to ten million a second")
+        try require((20...512 << 20).contains(valueSize), "value-size: from 20 bytes to 512 MiB")
+        try require([away, killSeconds].allSatisfy { $0 > 0 && $0 <= 80_000 }, "away and kill-seconds: above 0, up to 80000")
         try require(timeout > 0 && timeout <= 3600, "timeout: above 0, up to 3600")
-        let drivers = try systems.drivers(on: testbed)
-        var report = FindingReport(
-            title: "Crash recovery", subtitle: Testbed.subtitle(rounds: rounds), sections: scenarios.map(section),
-            notes: testbed.notes + drivers.map { "\($0.name): \($0.guarantee) \($0.recovery)" } + legend)
+        try require(
+            [0, 1, 3].contains(distance.count) && distance.allSatisfy((0...2000).contains),
+            "distance: one or three times, from 0ms to 2000ms")
+        try require(distance.isEmpty || systems.areDefault || systems.systems == ["decree"], "distance: only with --systems decree")
+    }
+
+    private func drivers(on testbed: Testbed, withControl: Bool) throws -> [any SystemDriver] {
+        guard distance.isEmpty else {
+            return [DecreeDriver(program: testbed.program, port: systems.port, roundTrips: (0..<3).map { distance[$0 % distance.count] })]
+        }
+        var named: Systems = systems
+        if quick, systems.areDefault { named.systems = ["decree", "etcd", "valkey"] }
+        let control = RedisDriver(kind: .everysec, port: systems.port + 5)
+        return try named.drivers(on: testbed) + (withControl && Program.path(of: control.program) != nil ? [control] : [])
+    }
+
+    private func trials(_ scenarios: [Scenario], _ drivers: [any SystemDriver]) -> [Trial] {
+        let sizes: [Int?] = !sizes.isEmpty ? sizes : quick ? [10_000] : [10_000, 100_000]
+        var trials: [Trial] = []
         for round in 1...rounds {
             for scenario in scenarios {
-                // A single server has no followers.
-                for driver in drivers where driver.endpoints.count > 1 || (scenario != .follower && scenario != .wiped) {
-                    testbed.say("round \(round), \(scenario): \(driver.name)")
-                    for size in scenario == .all ? sizes.map(Optional.some) : [nil] {
-                        let run = RecoveryRun(options: self, cluster: try testbed.start(driver))
-                        report.add(
-                            try run.measure(scenario, keys: size ?? keys, round: round), "\(scenario)", driver.name, size: size,
-                            round: round)
-                    }
+                for driver in drivers where scenario.applies(to: driver) {
+                    // The row that has to lose proves the same at any size.
+                    let own: [Int?] = !scenario.restartsAll ? [nil] : driver.isDurable ? sizes : [sizes[0]]
+                    trials += own.map { Trial(round: round, scenario: scenario, driver: driver, size: $0) }
                 }
             }
         }
-        let command = (["decree"] + CommandLine.arguments.dropFirst()).joined(separator: " ")
-        report.heading =
-            drivers.map { Self.verdict(on: $0.name, report) } + [
-                try Machine(testbed: testbed).description(drivers), "\(Date().ISO8601Format()): \(command)",
-            ]
-        return report
-    }
-
-    private static func verdict(on system: String, _ report: FindingReport) -> String {
-        let checked = report.findings.filter { $0.system == system && $0.figures.contains { $0.name == "lost writes" } }
-        guard !checked.isEmpty else { return "\(system): no writes were checked; the scenarios leader, kills and rolling do that" }
-        func sum(_ names: String...) -> String {
-            checked.flatMap(\.figures).filter { names.contains($0.name) && $0.unit == .count }.summary ?? "0"
-        }
-        return
-            "\(system): \(sum("lost writes")) of \(sum("writes", "acknowledged")) acknowledged writes lost, \(sum("wrong values")) wrong "
-            + "(checked in: \(checked.map(\.scenario).distinct.joined(separator: ", ")))"
-    }
-
-    /// Explains the columns of the scenarios that run.
-    private var legend: [String] {
-        scenarios.flatMap { scenario -> [String] in
-            switch scenario {
-            case .all: ["one node: the time that a single killed node needs to restart and catch up."]
-            case .follower, .wiped:
-                ["undisturbed: the rate of writes before the kill. share meanwhile: the part of that rate while the node catches up."]
-            case .leader, .kills, .rolling:
-                [
-                    "outage: the longest time between two acknowledged writes. failed: writes that got an error or no reply.",
-                    "Clients wait \(Text.short(timeout)) s for a reply (--timeout), so an outage may include a server's own request timeout: 7 s in etcd.",
-                ]
-            }
-        }.distinct
-    }
-
-    private func section(_ scenario: Scenario) -> FindingReport.Section {
-        let openLoop = "under an open loop of \(Text.number(rate)) writes a second from \(clients) clients of all nodes"
-        let (title, note) =
-            switch scenario {
-            case .all:
-                ("Everything killed", "From the restart of all nodes to the first write and read; then one node until it is current.")
-            case .leader: ("Leader killed", "kill -9 \(openLoop). The outage is the longest time between two acknowledged writes.")
-            case .follower: ("Follower away", "Down for \(Text.seconds(away)) of full load; from its restart until it is current.")
-            case .wiped: ("Follower that has lost its disk", "It restarts with an empty directory, and is replaced.")
-            case .kills:
-                ("Random kills", "kill -9 of random nodes for \(Text.seconds(killSeconds)) of full load; then each key is checked.")
-            case .rolling: ("Rolling restart", "One node after the other gets SIGTERM and restarts, \(openLoop).")
-            }
-        return FindingReport.Section("\(scenario)", title, note: note, variantTitle: scenario == .all ? "keys" : "")
+        return trials
     }
 }

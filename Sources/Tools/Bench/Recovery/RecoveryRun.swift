@@ -1,128 +1,172 @@
+import DecreeProcesses
 import DecreeRandomness
 
-/// One scenario of the recovery benchmark on one cluster.
-struct RecoveryRun {
+/// One scenario of the recovery benchmark on one cluster. Every write belongs to a checked load.
+final class RecoveryRun {
+    private let options: Recovery
+    private let cluster: Cluster
+    /// The clients' load. It continues with the keys that the fill has written.
+    private var load: LoadSettings
+    /// The runs of all loads, for the check at the end. No two have the same keys.
+    private var outcomes: [LoadOutcome] = []
     /// The times of events on `Clock`, for the plots.
-    private typealias Events = [(moment: UInt64, text: String)]
+    private var events: [(moment: UInt64, text: String)] = []
+    /// The node whose own copy is checked. Without one, the check reads as clients do.
+    private var caughtUpNode: Int?
 
-    let options: Recovery
-    let cluster: Cluster
-
-    func measure(_ scenario: Recovery.Scenario, keys: Int, round: Int) throws -> Measurement {
-        switch scenario {
-        case .all: try allKilled(load(keys: keys))
-        case .leader: try leaderKilled()
-        case .follower, .wiped: try followerAway(load(keys: keys), isWiped: scenario == .wiped)
-        case .kills: try randomKills(seed: options.seed &+ UInt64(round))
-        case .rolling: try rollingRestart()
-        }
-    }
-
-    /// Each point of the plots covers a tenth of a second.
-    private func load(keys: Int) throws -> LoadSettings {
-        var load = cluster.driver.load(try KeySpace(count: keys))
-        load.clients = options.clients
+    /// Writes each key once.
+    init(options: Recovery, cluster: Cluster, keys: Int, say: @escaping (String) -> Void) throws {
+        self.options = options
+        self.cluster = cluster
+        load = cluster.driver.load(try KeySpace(count: keys))
+        load.clients = min(options.clients, keys)
         load.valueSize = options.valueSize
         load.interval = 0.1
         load.seed = options.seed
-        return load
+        load.isChecked = true
+        var fill: LoadSettings = load.filling()
+        fill.isChecked = true
+        fill.checkedKeys = CheckedKeys(keyCount: keys, clients: load.clients)
+        fill.interval = 10
+        let control = LoadControl()
+        load.checkedKeys = try LoadLoop(fill, control: control) { _ in
+            say("\(Text.number(control.completedCount)) of \(Text.number(keys)) keys are written")
+            if cluster.hasEndedNode { control.stop() }
+        }.run().checkedKeys
+        load.timeout = options.timeout
+        try cluster.waitUntilWritable()
     }
 
-    private func allKilled(_ load: LoadSettings) throws -> Measurement {
-        try load.filling().run()
-        try killUnderLoad(cluster.nodes, load)
+    func measure(_ scenario: Recovery.Scenario, round: Int) throws -> Measurement {
+        let figures: [Figure] =
+            switch scenario {
+            case .all: try restartAll { cluster.kill(cluster.nodes) } + [restartOne()]
+            case .power: try restartAll(after: cluster.cutPower)
+            case .leader, .frozen: try loseLeader(isFrozen: scenario == .frozen)
+            case .follower, .wiped: try loseFollower(isWiped: scenario == .wiped)
+            case .kills: try killAtRandom(seed: options.seed &+ UInt64(round))
+            case .rolling: try restartInTurn()
+            }
+        guard !events.isEmpty, let outcome = outcomes.last else { return Measurement(figures + (try check())) }
+        let marks = events.map { Plot.Mark(at: Clock.seconds(from: outcome.began, to: $0.moment), text: $0.text) }
+        return Measurement(
+            figures + [Figure("failed", outcome.result.errorCount)] + (try check()), errors: outcome.result.errors,
+            timeline: outcome.result.timeline, marks: marks)
+    }
+
+    // MARK: Scenarios
+
+    private func restartAll(after crash: () throws -> Void) throws -> [Figure] {
+        try runBriefly(load, until: crash)
         let start = Clock.now()
         try cluster.startAll()
-        let probes = [Mix.set, .get].map { mix in
+        let clients = try [Mix.set, .get].map { mix in
             // One client for each node retries quickly until it succeeds.
-            var probe = load
+            var probe: LoadSettings = try sideLoad("ap", clients: load.endpoints.count)
             probe.mix = mix
-            probe.clients = load.endpoints.count
+            probe.isChecked = mix == .set
             probe.pause = 0.002
             probe.seconds = 300
-            probe.drains = false
             return probe.start()
         }
-        defer { for probe in probes { probe.control.stop() } }
-        try cluster.wait("a write and a read") { probes.allSatisfy { $0.control.completedCount > 0 } }
-        let first = try probes.map { Clock.seconds((try $0.stop().firstSuccess ?? start) - start) }
+        defer { for client in clients { client.control.stop() } }
+        try cluster.wait("a write and a read") { clients.allSatisfy { $0.control.completedCount > 0 } }
+        let probes = try clients.map { try $0.stop() }
+        outcomes += probes
+        return zip(["first write", "first read"], probes).map { Figure($0, Clock.seconds(($1.firstSuccess ?? start) - start), .seconds) }
+    }
+
+    private func restartOne() throws -> Figure {
         try cluster.waitUntilWritable()
         let node = try follower()
-        try killUnderLoad([node], load)
-        let one = try Clock.time {
+        try runBriefly(sideLoad("aq", clients: load.clients)) { cluster.kill([node]) }
+        let seconds = try Clock.time {
             try cluster.start(node)
             try cluster.waitUntilCurrent(node)
         }
-        return Measurement([
-            Figure("first write", first[0], .seconds), Figure("first read", first[1], .seconds), Figure("one node", one, .seconds),
-        ])
+        return Figure("one node", seconds, .seconds)
     }
 
-    /// The load writes a tail of the log that no checkpoint has copied yet.
-    private func killUnderLoad(_ nodes: some Sequence<Int>, _ load: LoadSettings) throws {
-        _ = try load.run { _ in
-            Clock.sleep(1)
-            cluster.kill(nodes)
+    private func loseLeader(isFrozen: Bool) throws -> [Figure] {
+        let outcome = try runOpenLoop {
+            Clock.sleep(3)
+            let leader = try cluster.leader()
+            note(isFrozen ? "frozen" : "killed")
+            if isFrozen {
+                cluster.freeze(leader) { Clock.sleep(4) }
+                note("continued")
+            } else {
+                cluster.kill([leader])
+                if cluster.driver.failsOver { Clock.sleep(4) }
+                note("started")
+                try cluster.start(leader)
+            }
+            Clock.sleep(4)
         }
+        let returned: UInt64 = cluster.driver.failsOver ? events[1].moment : .max
+        let pause: [Figure] = cluster.driver.failsOver ? [Figure("at its return", outage(after: returned), .seconds)] : []
+        return [Figure("outage", outage(after: events[0].moment, before: returned), .seconds)] + pause + [
+            Figure("longest latency", outcome.result.latency(\.max) / 1e6, .seconds), Figure("writes", outcome.result.count),
+        ]
     }
 
-    /// The last node that does not lead, or else the only node.
-    private func follower() throws -> Int {
-        let leader = try cluster.leader()
-        return cluster.nodes.last { $0 != leader } ?? leader
-    }
-
-    private func followerAway(_ load: LoadSettings, isWiped: Bool) throws -> Measurement {
-        try load.filling().run()
+    private func loseFollower(isWiped: Bool) throws -> [Figure] {
         var figures: [Figure] = []
-        var events: Events = []
-        let outcome = try load.run { control in
+        try run(load) { control in
             Clock.sleep(1)
             let undisturbed = control.rate { Clock.sleep(3) }
             let node = try follower()
-            events.append((Clock.now(), "killed"))
-            cluster.kill([node])
-            Clock.sleep(options.away)
-            if isWiped { try cluster.wipe(node) }
-            events.append((Clock.now(), "started"))
-            let meanwhile = try control.rate {
-                if isWiped { try cluster.driver.replace(node, in: cluster) } else { try cluster.start(node) }
-                try cluster.waitUntilCurrent(node)
+            let missed = try keepAway(node, isWiped: isWiped, control)
+            note("started")
+            var meanwhile = 0.0
+            func catchUp() throws {
+                meanwhile = try control.rate { try cluster.waitUntilCurrent(node) }
+                note("current")
             }
-            events.append((Clock.now(), "current"))
-            figures = [
-                Figure("current after", Clock.seconds(events[2].moment - events[1].moment), .seconds),
-                Figure("undisturbed", undisturbed, .perSecond), Figure("share meanwhile", meanwhile / max(1, undisturbed), .ratio),
+            if isWiped {
+                try cluster.driver.replace(node, in: cluster, meanwhile: catchUp)
+            } else {
+                try cluster.start(node)
+                try catchUp()
+            }
+            figures = [Figure("current after", Clock.seconds(events[2].moment - events[1].moment), .seconds)]
+            if isWiped { figures.append(Figure("replaced after", Clock.seconds(Clock.now() - events[1].moment), .seconds)) }
+            figures += [
+                Figure("missed writes", missed), Figure("undisturbed", undisturbed, .perSecond),
+                Figure("share meanwhile", meanwhile / max(1, undisturbed), .ratio),
             ]
-            if let transport = (cluster.driver as? DecreeDriver)?.status(node)?.transport {
-                figures.append(Figure("received", transport.streamBytesReceived + transport.datagramBytesReceived, .bytes))
-            }
+            figures += costs(of: node)
+            caughtUpNode = node
             Clock.sleep(1)
         }
-        return measurement(figures + [Figure("longest outage", outcome.longestGap(after: events[1].moment), .seconds)], outcome, events)
+        return figures + [Figure("longest outage", outage(after: events[1].moment), .seconds)]
     }
 
-    private func leaderKilled() throws -> Measurement {
-        let (outcome, events) = try runChecked(rate: options.rate) { events in
-            Clock.sleep(3)
-            let leader = try cluster.leader()
-            events.append((Clock.now(), "killed"))
-            cluster.kill([leader])
-            if cluster.driver.failsOver { Clock.sleep(4) }
-            events.append((Clock.now(), "started"))
-            try cluster.start(leader)
-            Clock.sleep(4)
-        }
-        let figures = [
-            Figure("outage", outcome.longestGap(after: events[0].moment), .seconds),
-            Figure("longest latency", outcome.result.latency(\.max) / 1e6, .seconds), Figure("writes", outcome.result.count),
-        ]
-        return try verified(figures, outcome, events)
+    /// Kills a node, and lets it miss as many writes and as much time as in every other system. Returns the number of writes.
+    private func keepAway(_ node: Int, isWiped: Bool, _ control: LoadControl) throws -> Int {
+        control.preserveKeys()
+        note("killed")
+        cluster.kill([node])
+        let before: Int = control.completedCount
+        control.completedMax = before + options.missed
+        if isWiped { try cluster.wipe(node) }
+        Clock.sleep(options.away)
+        try cluster.wait("the writes that the follower misses") { control.completedCount >= control.completedMax }
+        let paused: Int = control.completedCount
+        control.completedMax = .max
+        try cluster.wait("the load to continue") { control.completedCount > paused }
+        return paused - before
     }
 
-    private func randomKills(seed: UInt64) throws -> Measurement {
+    private func costs(of node: Int) -> [Figure] {
+        let memory = Figure("memory", Usage([cluster.processes[node]?.identifier].compactMap(\.self)).peakMemory, .bytes)
+        guard let transport = (cluster.driver as? DecreeDriver)?.status(node)?.transport else { return [memory] }
+        return [memory, Figure("received", transport.streamBytesReceived + transport.datagramBytesReceived, .bytes)]
+    }
+
+    private func killAtRandom(seed: UInt64) throws -> [Figure] {
         var random = SplitMix64(seed: seed)
-        let (outcome, events) = try runChecked(rate: nil) { events in
+        let outcome = try runProbed(load) {
             let end = Clock.now() + Clock.nanoseconds(options.killSeconds)
             while Clock.now() < end {
                 Clock.sleep(0.5 + 2 * random.fraction())
@@ -134,49 +178,96 @@ struct RecoveryRun {
             }
             Clock.sleep(2)
         }
-        let figures = [
+        return [
             Figure("kills", events.count), Figure("writes", outcome.result.perSecond, .perSecond),
-            Figure("acknowledged", outcome.result.count), Figure("longest outage", outcome.longestGap(), .seconds),
+            Figure("longest outage", outage(), .seconds),
         ]
-        return try verified(figures, outcome, events)
     }
 
-    private func rollingRestart() throws -> Measurement {
-        let (outcome, events) = try runChecked(rate: options.rate) { events in
+    private func restartInTurn() throws -> [Figure] {
+        let result = try runOpenLoop {
             Clock.sleep(2)
             for node in cluster.nodes {
-                events.append((Clock.now(), "stop \(node + 1)"))
+                note("stop \(node + 1)")
                 cluster.stop(node)
                 try cluster.start(node)
                 try cluster.waitUntilCurrent(node)
                 Clock.sleep(1.5)
             }
-        }
-        let result = outcome.result
-        let figures = [
+        }.result
+        return [
             Figure("p99", result.latency(\.p99) / 1e6, .seconds), Figure("longest latency", result.latency(\.max) / 1e6, .seconds),
-            Figure("longest outage", outcome.longestGap(), .seconds), Figure("writes", result.count),
+            Figure("longest outage", outage(), .seconds), Figure("writes", result.count),
         ]
-        return try verified(figures, outcome, events)
     }
 
-    private func runChecked(rate: Double?, during body: (inout Events) throws -> Void) throws -> (LoadOutcome, Events) {
-        var load: LoadSettings = try load(keys: 1000)
-        var events: Events = []
-        load.isChecked = true
-        load.rate = rate
-        load.timeout = options.timeout
-        return (try load.run { _ in try body(&events) }, events)
+    /// The last node that does not lead, or else the only node.
+    private func follower() throws -> Int {
+        let leader = try cluster.leader()
+        return cluster.nodes.last { $0 != leader } ?? leader
     }
 
-    private func verified(_ figures: [Figure], _ outcome: LoadOutcome, _ events: Events) throws -> Measurement {
+    private func note(_ event: String) { events.append((Clock.now(), event)) }
+
+    // MARK: Loads
+
+    @discardableResult
+    private func run(_ load: LoadSettings, during body: (LoadControl) throws -> Void) throws -> LoadOutcome {
+        let outcome = try load.run(during: body)
+        outcomes.append(outcome)
+        return outcome
+    }
+
+    /// The load writes a tail of the log that no checkpoint has copied yet.
+    private func runBriefly(_ load: LoadSettings, until crash: () throws -> Void) throws {
+        try run(load) { _ in
+            Clock.sleep(1)
+            try crash()
+        }
+    }
+
+    private func runOpenLoop(during body: () throws -> Void) throws -> LoadOutcome {
+        var open: LoadSettings = load
+        open.rate = options.rate
+        return try runProbed(open, during: body)
+    }
+
+    /// All clients may wait for requests that a dead leader has swallowed, in etcd for 7 s. So beside them runs a probe that always has a
+    /// free connection, and notices when the system takes writes again.
+    private func runProbed(_ load: LoadSettings, during body: () throws -> Void) throws -> LoadOutcome {
+        var probe: LoadSettings = try sideLoad("ap", clients: 128)
+        probe.timeout = 1 + 2 * cluster.driver.longestRoundTrip
+        probe.rate = 100 / probe.timeout
+        probe.pause = 0.2
+        return try run(load) { control in
+            control.preserveKeys()
+            try run(probe) { control in
+                control.preserveKeys()
+                try body()
+            }
+        }
+    }
+
+    /// A load on other keys of the same shard.
+    private func sideLoad(_ prefix: String, clients: Int) throws -> LoadSettings {
+        var side: LoadSettings = load
+        side.keys = try KeySpace(count: max(clients, min(load.keys.count, 100_000)), prefixes: [.init(prefix)])
+        side.clients = clients
+        side.checkedKeys = nil
+        return side
+    }
+
+    /// The longest time without an acknowledged write, as seen by the load that got through best.
+    private func outage(after start: UInt64? = nil, before end: UInt64 = .max) -> Double {
+        outcomes.map { $0.longestGap(after: start, before: end) }.min() ?? 0
+    }
+
+    private func check() throws -> [Figure] {
         try cluster.waitUntilWritable()
-        let verdict = try outcome.verify(through: Array(cluster.driver.writableEndpoints.suffix(1)))
-        return measurement(figures + [Figure("failed", outcome.result.errorCount)] + verdict.figures, outcome, events)
-    }
-
-    private func measurement(_ figures: [Figure], _ outcome: LoadOutcome, _ events: Events) -> Measurement {
-        let marks = events.map { Plot.Mark(at: Clock.seconds(from: outcome.began, to: $0.moment), text: $0.text) }
-        return Measurement(figures, errors: outcome.result.errors, timeline: outcome.result.timeline, marks: marks)
+        let driver: any SystemDriver = cluster.driver
+        let endpoints: [Endpoint] = caughtUpNode.map { [driver.endpoints[$0]] } ?? driver.writableEndpoints.suffix(1)
+        let verdicts = try outcomes.map { try $0.verify(through: endpoints, isLocal: caughtUpNode != nil) }
+        let acknowledged: Int = outcomes.compactMap(\.checkedKeys?.acknowledgedCount).reduce(0, +)
+        return [Figure("acknowledged", acknowledged)] + verdicts.reduce(CheckedKeys.Verdict(), +).figures(mayLose: !driver.isDurable)
     }
 }

@@ -73,6 +73,20 @@ struct BarChart {
             """
     }
 
+    /// The bars for a terminal.
+    var lines: [String] {
+        let nameWidth: Int = panels.flatMap(\.bars).map(\.name.count).max() ?? 0
+        return panels.flatMap { panel in
+            let longest: Double = (sharesScale ? panels.flatMap(\.bars) : panel.bars).map(\.values.median).max() ?? 0
+            return [panel.title]
+                + panel.bars.map { bar in
+                    let length: Int = longest > 0 ? max(1, Int((40 * bar.values.median / longest).rounded())) : 1
+                    let blanks = String(repeating: " ", count: nameWidth - bar.name.count)
+                    return "  \(bar.name)\(blanks) \(String(repeating: "█", count: length)) \(bar.label)"
+                }
+        }
+    }
+
     /// The values as text, for screen readers and for diffs.
     private var description: String {
         panels.map { "\n\($0.title): " + $0.bars.map { "\($0.name) \($0.label)" }.joined(separator: "; ") + "." }.joined() + "\n"

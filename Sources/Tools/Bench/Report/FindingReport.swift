@@ -19,7 +19,7 @@ package struct FindingReport: Encodable {
     /// The findings of all rounds for one system and variant. There is at least one.
     private typealias Row = [Finding]
 
-    private enum CodingKeys: CodingKey { case title, subtitle, heading, findings, notes }
+    private enum CodingKeys: CodingKey { case title, subtitle, heading, origin, findings, notes }
 
     private let title: String
     let subtitle: String
@@ -29,8 +29,10 @@ package struct FindingReport: Encodable {
     package private(set) var findings: [Finding] = []
     /// The first lines of the text and of the page.
     package internal(set) var heading: [String] = []
-    /// The page shows it above the tables.
+    /// The chart stands above the tables.
     var chart: BarChart?
+    /// The versions, the machine, the date and the command line.
+    var origin: [String] = []
 
     package init(title: String, subtitle: String, sections: [Section], notes: [String] = []) {
         self.title = title
@@ -69,7 +71,7 @@ package struct FindingReport: Encodable {
 
     package var text: String {
         let tables: [String] = filled.map { "\($0.title)\n" + Text.table(table($0, $1)) }
-        let head = heading.isEmpty ? [] : [heading.map { $0 + "\n" }.joined()]
+        let head = [heading, chart?.lines ?? [], origin].filter { !$0.isEmpty }.map { $0.joined(separator: "\n") + "\n" }
         return (head + tables + (notes.isEmpty ? [] : ["Notes\n" + notes.map { "- \($0)\n" }.joined()])).joined(separator: "\n")
     }
 
@@ -77,7 +79,7 @@ package struct FindingReport: Encodable {
 
     package var html: String {
         let tables: [String] = filled.map { HTML.section($0.title, note: $0.note, [HTML.table(table($0, $1))] + plots($1, of: $0)) }
-        let parts = [heading.isEmpty ? nil : HTML.list(heading), chart?.svg].compactMap(\.self)
+        let parts = [heading.isEmpty ? nil : HTML.list(heading), chart?.svg, origin.isEmpty ? nil : HTML.list(origin)].compactMap(\.self)
         let summary = parts.isEmpty ? [] : [HTML.section("Summary", parts)]
         return HTML.page(
             title: title, subtitle: subtitle, summary + tables + (notes.isEmpty ? [] : [HTML.section("Notes", [HTML.list(notes)])]))

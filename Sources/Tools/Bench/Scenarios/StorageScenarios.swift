@@ -166,7 +166,7 @@ struct StorageScenarios {
         let rows: Rows = try zip(["before", "during", "after"], phases).map { name, phase in
             let result = phase.outcome.result
             let verdict = try phase.outcome.verify(through: [driver.endpoints[2]])
-            let figures = [Figure("takes", result.seconds, .seconds)] + result.latencyFigures + phase.sizes + verdict.figures
+            let figures = [Figure("takes", result.seconds, .seconds)] + result.latencyFigures + phase.sizes + verdict.figures()
             return (name, Measurement(figures, errors: result.errors))
         }
         // The logs drop the moved rows once the tables are durable. Only later writes overwrite them.

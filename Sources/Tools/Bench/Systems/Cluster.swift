@@ -7,22 +7,26 @@ final class Cluster {
     var driver: any SystemDriver
     let directory: String
     private let servers: LocalCluster<Int> = LocalCluster()
-    /// Nil unless syncs are delayed.
-    private let slowDisk: SlowDisk?
+    private let syncDelay: SyncDelay?
+    /// Nil unless syncs are delayed, or the power is to be cut.
+    private var disk: DiskSupervisor?
 
     /// With this program of util-linux, the kernel kills a server when the benchmark ends for any reason.
     private static let guardian: [String] = Program.path(of: "setpriv").map { [$0, "--pdeathsig", "KILL"] } ?? []
 
     /// Creates an empty directory for the servers; `deinit` removes it. Throws an error if something already listens on one of the ports,
     /// because the benchmark would then fill and measure that server instead.
-    init(_ driver: any SystemDriver, on testbed: Testbed) throws {
+    init(_ driver: any SystemDriver, on testbed: Testbed, mayLosePower: Bool = false) throws {
         for endpoint in driver.endpoints where (try? Server(endpoint, driver.peer, timeout: 1)) != nil {
             throw BenchFailure("\(endpoint), for \(driver.name), is in use: stop what listens there, or name other ports with --port")
         }
         self.driver = driver
-        slowDisk = try testbed.syncDelay.map(SlowDisk.init)
+        syncDelay = testbed.syncDelay
         directory = "\(testbed.directory)/\(driver.name.lowercased().filter { $0.isLetter || $0.isNumber })"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+        if mayLosePower || syncDelay != nil {
+            disk = try DiskSupervisor(delay: syncDelay, directories: mayLosePower ? nodes.map(data) : [])
+        }
         try driver.prepare(directory)
     }
 
@@ -34,6 +38,7 @@ final class Cluster {
     var nodes: Range<Int> { driver.endpoints.indices }
     var processes: [Int: ChildProcess] { servers.processes }
     var usage: Usage { Usage(processes.values.map(\.identifier)) }
+    var hasEndedNode: Bool { processes.values.contains { $0.poll() != nil } }
     func data(_ node: Int) -> String { "\(directory)/data\(node + 1)" }
     func log(_ node: Int) -> String { "\(directory)/log\(node + 1)" }
 
@@ -43,7 +48,7 @@ final class Cluster {
     }
 
     private func launch(_ spawn: @escaping @Sendable () throws -> ChildProcess) throws -> ChildProcess {
-        try slowDisk?.launch(spawn) ?? spawn()
+        try disk?.launch(spawn) ?? spawn()
     }
 
     func startAll() throws {
@@ -51,6 +56,20 @@ final class Cluster {
     }
 
     func kill(_ nodes: some Sequence<Int>) { servers.remove(Array(nodes)) }
+
+    /// Kills all nodes, and takes back what they have not synced. Later processes write at full speed again.
+    func cutPower() throws {
+        kill(nodes)
+        try disk?.cutPower()
+        disk = try syncDelay.map { try DiskSupervisor(delay: $0) }
+    }
+
+    /// Stops a node's process while `body` runs. Its connections stay open.
+    func freeze(_ node: Int, during body: () -> Void) {
+        processes[node]?.signal(SIGSTOP)
+        body()
+        processes[node]?.signal(SIGCONT)
+    }
 
     /// Ends a node with SIGTERM. Kills it if it is still running after 15 seconds.
     func stop(_ node: Int) {
@@ -89,7 +108,7 @@ final class Cluster {
         }
         for node in nodes { try waitUntilCurrent(node) }
         // Such a system would be compared at full speed with systems that are slowed down.
-        if slowDisk?.totals.count == 0 {
+        if syncDelay != nil, driver.isDurable, disk?.totals.count == 0 {
             throw BenchFailure("can't delay the syncs of \(driver.name): it has acknowledged writes without fsync or fdatasync")
         }
     }
@@ -99,7 +118,7 @@ final class Cluster {
         try wait("node \(node + 1) to be current") {
             guard let leader = driver.leader(), let goal = driver.position(leader) else { return false }
             if node == leader { return true }
-            Clock.sleep(0.02)
+            Clock.sleep(0.02 + driver.longestRoundTrip)
             return driver.position(node).map { $0 >= goal } ?? false
         }
     }
@@ -130,7 +149,7 @@ final class Cluster {
     /// Runs a load, and returns its figures with what the servers have used for it.
     func measure(_ load: () throws -> LoadOutcome) rethrows -> Measurement {
         let before = usage
-        let syncsBefore: SlowDisk.Totals? = slowDisk?.totals
+        let syncsBefore: DiskSupervisor.Totals? = disk?.totals
         let outcome = try load()
         let after = usage
         let result = outcome.result
@@ -140,7 +159,7 @@ final class Cluster {
             Figure("written per operation", (after.written - before.written) / count, .bytes), Figure("memory", after.peakMemory, .bytes),
             Figure("load generator's CPU", result.generator.cpuPerOperation, .microseconds),
         ]
-        if let syncsBefore, let syncs = slowDisk?.totals, syncs.count > syncsBefore.count {
+        if let syncsBefore, let syncs = disk?.totals, syncs.count > syncsBefore.count {
             let delayed: Double = Double(syncs.count - syncsBefore.count)
             costs.append(Figure("syncs per operation", delayed / count, .ratio))
             costs.append(Figure("mean sync delay", Double(syncs.nanoseconds - syncsBefore.nanoseconds) / 1000 / delayed, .microseconds))

@@ -36,11 +36,20 @@ struct DecreeDriver: SystemDriver {
     var settings: String = ""
     /// Further arguments of `decree serve`.
     var options: [String] = []
-    /// The port of the relay through which one node reaches another; nil for a direct connection.
-    var relayPort: @Sendable (_ from: Int, _ to: Int) -> Int? = { _, _ in nil }
+    /// The round trips between nodes 1 and 2, 1 and 3, 2 and 3, in milliseconds. If there are any, a relay has to serve `relayLinks`.
+    var roundTrips: [Double] = []
 
     var endpoints: [Endpoint] { (0..<nodeCount).map { Endpoint(port: port + $0) } }
     func peerPort(_ node: Int) -> Int { port + max(10, nodeCount) + node }
+
+    var longestRoundTrip: Double { (roundTrips.max() ?? 0) / 1000 }
+
+    var relayLinks: [Relay.Link] { (0..<3).flatMap { from in (0..<3).compactMap { link(from: from, to: $0) } } }
+
+    private func link(from: Int, to: Int) -> Relay.Link? {
+        guard from != to, !roundTrips.isEmpty else { return nil }
+        return Relay.Link(port: port + 30 + 3 * from + to, target: peerPort(to), delay: UInt64(roundTrips[from + to - 1] / 2 * 1e6))
+    }
 
     /// Each node has its own cluster file, since the files differ behind a relay.
     func prepare(_ directory: String) throws {
@@ -49,7 +58,7 @@ struct DecreeDriver: SystemDriver {
 
     func writeClusterFile(for reader: Int, to path: String) throws {
         let nodes = endpoints.enumerated().map { node, client in
-            let peer = Endpoint(port: relayPort(reader, node) ?? peerPort(node))
+            let peer = Endpoint(port: link(from: reader, to: node)?.port ?? peerPort(node))
             let fields = "{ datacenter: Datacenter\(node % 3 + 1), peer: \(peer), client: \(client) }"
             return "  dc\(node + 1): \(removedNodes.contains(node) ? "removed" : fields)\n"
         }
@@ -83,14 +92,13 @@ struct DecreeDriver: SystemDriver {
 
     func position(_ node: Int) -> UInt64? {
         guard let shard = status(node)?.shards.first(where: { $0.name == "shard1" }), shard.fetching == nil else { return nil }
-        return shard.role == "leader" || shard.role == "follower" ? shard.appliedUpTo : nil
+        return ["leader", "follower", "learner"].contains(shard.role) ? shard.appliedUpTo : nil
     }
 
-    func replace(_ node: Int, in cluster: Cluster) throws {
+    func replace(_ node: Int, in cluster: Cluster, meanwhile: () throws -> Void) throws {
         try cluster.start(node)
-        let words = ["replace", "--endpoint", "\(endpoints[try helper(for: node)])", "--node", "dc\(node + 1)", "--wait", "60"]
-        // The command fails until the new node has reported that it is not a member.
-        try cluster.wait("decree replace", seconds: 60) { (try? cluster.run(words)) != nil }
+        let words = ["replace", "--endpoint", "\(endpoints[try helper(for: node)])", "--node", "dc\(node + 1)", "--wait", "3600"]
+        try cluster.run(words) { _ in try meanwhile() }
     }
 
     /// The answer to a subcommand of `DECREE`; nil after an error.

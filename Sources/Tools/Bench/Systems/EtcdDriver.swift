@@ -60,7 +60,7 @@ struct EtcdDriver: SystemDriver {
     }
 
     /// To etcd, a member that has lost its files is a new member: this removes the old one and adds the new one.
-    func replace(_ node: Int, in cluster: Cluster) throws {
+    func replace(_ node: Int, in cluster: Cluster, meanwhile: () throws -> Void) throws {
         let helper = try helper(for: node)
         let body = try post(helper, "/v3/cluster/member/list", "{}")
         let members = try? JSONDecoder().decode(Members.self, from: Data(body))
@@ -71,6 +71,7 @@ struct EtcdDriver: SystemDriver {
         _ = try post(helper, "/v3/cluster/member/add", "{\"peerURLs\":[\"\(peerURL(node))\"]}")
         cluster.driver = EtcdDriver(port: port, isRejoining: true)
         try cluster.start(node)
+        try meanwhile()
     }
 
     private func post(_ node: Int, _ path: String, _ json: String) throws(BenchFailure) -> [UInt8] {

@@ -8,14 +8,18 @@ struct RedisDriver: SystemDriver {
         case redisWithReplicas
         case valkey
         case kvrocks
+        /// One server that syncs only once a second. A power cut has to cost it writes.
+        case everysec
     }
 
     let failsOver: Bool = false
     let kind: Kind
     let port: Int
 
-    var endpoints: [Endpoint] { (0..<(kind == .redis ? 1 : 3)).map { Endpoint(port: port + $0) } }
-    var replicaWait: ReplicaWait? { ReplicaWait(replicas: kind == .redis ? 0 : 1, isSynced: kind == .valkey) }
+    var isDurable: Bool { kind != .everysec }
+    private var isAlone: Bool { kind == .redis || kind == .everysec }
+    var endpoints: [Endpoint] { (0..<(isAlone ? 1 : 3)).map { Endpoint(port: port + $0) } }
+    var replicaWait: ReplicaWait? { ReplicaWait(replicas: isAlone ? 0 : 1, isSynced: kind == .valkey) }
 
     var name: String {
         switch kind {
@@ -23,6 +27,7 @@ struct RedisDriver: SystemDriver {
         case .redisWithReplicas: "Redis, WAIT 1"
         case .valkey: "Valkey"
         case .kvrocks: "Kvrocks"
+        case .everysec: program == "valkey-server" ? "Valkey, everysec" : "Redis, everysec"
         }
     }
 
@@ -31,6 +36,7 @@ struct RedisDriver: SystemDriver {
         case .redis, .redisWithReplicas: "redis-server"
         case .valkey: "valkey-server"
         case .kvrocks: "kvrocks"
+        case .everysec: Program.path(of: "valkey-server") == nil ? "redis-server" : "valkey-server"
         }
     }
 
@@ -43,9 +49,10 @@ struct RedisDriver: SystemDriver {
             case .valkey:
                 "A write counts once the primary and one of two replicas have synced it (appendfsync always, WAIT 1, WAITAOF 1 1)."
             case .kvrocks: "A write counts once the primary and one of two replicas have synced it (synced write-ahead log, WAIT 1)."
+            case .everysec: "The only server syncs once a second (appendfsync everysec). Its losses show that the power cut works."
             }
         let reads: String = " There is no consensus: the primary answers reads alone, and can show a write that no replica has yet."
-        return copies + (kind == .redis ? "" : reads) + (isValkeyInDisguise ? " On this machine, redis-server is a link to Valkey." : "")
+        return copies + (isAlone ? "" : reads) + (isValkeyInDisguise ? " On this machine, redis-server is a link to Valkey." : "")
     }
 
     var recovery: String {
@@ -54,7 +61,7 @@ struct RedisDriver: SystemDriver {
             + "The loss of its disk is not measured."
         let outage: String = " Writes then wait until a replica has reconnected and caught up."
         switch kind {
-        case .redis: return restart
+        case .redis, .everysec: return restart
         case .redisWithReplicas, .valkey: return restart + outage + " A replica copies all data again if it or the primary was killed."
         case .kvrocks:
             return restart + outage + " It continues from the primary's write-ahead log, or copies a checkpoint if that log is too short."
@@ -63,7 +70,7 @@ struct RedisDriver: SystemDriver {
 
     /// Some packages of Valkey install it under Redis' name too.
     private var isValkeyInDisguise: Bool {
-        guard kind != .valkey, let path = Program.path(of: program) else { return false }
+        guard program == "redis-server", let path = Program.path(of: program) else { return false }
         return URL(fileURLWithPath: path).resolvingSymlinksInPath().lastPathComponent.hasPrefix("valkey")
     }
 
@@ -74,12 +81,17 @@ struct RedisDriver: SystemDriver {
     }
 
     /// An empty replica fetches everything by itself.
-    func replace(_ node: Int, in cluster: Cluster) throws { try cluster.start(node) }
+    func replace(_ node: Int, in cluster: Cluster, meanwhile: () throws -> Void) throws {
+        try cluster.start(node)
+        try meanwhile()
+    }
 
     func command(_ node: Int, _ directory: String) -> [String] {
         let common: [String] = [program, "--port", "\(port + node)", "--bind", "127.0.0.1", "--dir", "\(directory)/data\(node + 1)"]
         guard kind == .kvrocks else {
-            return common + ["--appendonly", "yes", "--appendfsync", "always", "--save", "", "--repl-diskless-sync-delay", "0"]
+            return common + [
+                "--appendonly", "yes", "--appendfsync", isDurable ? "always" : "everysec", "--save", "", "--repl-diskless-sync-delay", "0",
+            ]
                 + (node > 0 ? ["--replicaof", "127.0.0.1", "\(port)"] : [])
         }
         // With group sync, a replica syncs once before each acknowledgement, instead of once for each write. The cache is in MiB.

@@ -11,6 +11,10 @@ protocol SystemDriver: Sendable {
     var replicaWait: ReplicaWait? { get }
     /// Whether another node takes over from a lost leader. If not, only the first node accepts writes.
     var failsOver: Bool { get }
+    /// Whether the system is set up to lose no acknowledged write.
+    var isDurable: Bool { get }
+    /// Between two nodes, in seconds.
+    var longestRoundTrip: Double { get }
     /// For reports: what holds for a write that counts, and for a read.
     var guarantee: String { get }
     /// For reports: what happens after a server is killed.
@@ -24,14 +28,16 @@ protocol SystemDriver: Sendable {
     /// How far a node has caught up: it has everything that other nodes had at the same position. Nil while the node does not answer or has
     /// no contact with the others.
     func position(_ node: Int) -> UInt64?
-    /// Starts a node that has lost its files, and makes it a member again.
-    func replace(_ node: Int, in cluster: Cluster) throws
+    /// Starts a node that has lost its files, and makes it a member again. `meanwhile` runs as soon as the node can catch up.
+    func replace(_ node: Int, in cluster: Cluster, meanwhile: () throws -> Void) throws
 }
 
 extension SystemDriver {
     var peer: LoadSettings.Peer { .redis }
     var replicaWait: ReplicaWait? { nil }
     var failsOver: Bool { true }
+    var isDurable: Bool { true }
+    var longestRoundTrip: Double { 0 }
     var writableEndpoints: [Endpoint] { failsOver ? endpoints : [endpoints[0]] }
 
     func prepare(_ directory: String) throws {}

@@ -13,6 +13,8 @@ struct Systems: ParsableArguments {
     @Option(help: "The first of 400 ports on 127.0.0.1.")
     var port: Int = 17_000
 
+    var areDefault: Bool { systems == Self.names }
+
     /// Returns a driver for each system that is installed, and reports the others.
     func drivers(on testbed: Testbed) throws -> [any SystemDriver] {
         let drivers = try systems.map { name -> any SystemDriver in

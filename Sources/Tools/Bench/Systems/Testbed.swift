@@ -41,8 +41,8 @@ package struct Testbed {
     }
 
     /// Returns a new cluster that accepts writes.
-    func start(_ driver: any SystemDriver) throws -> Cluster {
-        let cluster = try Cluster(driver, on: self)
+    func start(_ driver: any SystemDriver, mayLosePower: Bool = false) throws -> Cluster {
+        let cluster = try Cluster(driver, on: self, mayLosePower: mayLosePower)
         try cluster.startAll()
         try cluster.waitUntilWritable()
         return cluster

@@ -40,7 +40,7 @@ package struct Usage {
         return fields.dropFirst(11).prefix(2).compactMap { Double($0) }.reduce(0, +) * 1_000_000 / Double(sysconf(Int32(_SC_CLK_TCK)))
     }
 
-    private static func field(_ name: String, in text: String) -> Double {
+    static func field(_ name: String, in text: String) -> Double {
         let line = text.split(separator: "\n").first { $0.hasPrefix(name) }
         return line?.split(whereSeparator: \.isWhitespace).dropFirst().first.flatMap { Double($0) } ?? 0
     }

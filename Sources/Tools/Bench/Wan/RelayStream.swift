@@ -29,9 +29,10 @@ final class RelayStream {
         var bytes = [UInt8](repeating: 0, count: 65_536)
         let count = recv(sockets[side], &bytes, bytes.count, Int32(MSG_DONTWAIT))
         if count < 0, errno == EAGAIN || errno == EINTR { return }
-        guard count >= 0, lines[side].byteCount < Self.bytesMax else { return close() }
-        hasEnded[side] = count == 0
-        lines[side].append(Array(bytes[..<count]), due: now + delay + extra)
+        guard lines[side].byteCount < Self.bytesMax else { return close() }
+        // A reset has to travel too, or the other side would learn of a crash too early.
+        hasEnded[side] = count <= 0
+        lines[side].append(Array(bytes[..<max(0, count)]), due: now + delay + extra)
     }
 
     /// Sends the data that is due. Passes the delay beyond the due time of each parcel to `late`.
@@ -40,7 +41,7 @@ final class RelayStream {
             while isOpen, let parcel = lines[side].take(by: now) {
                 guard !parcel.bytes.isEmpty else { return close() }
                 let count = send(sockets[1 - side], parcel.bytes, parcel.bytes.count, Int32(MSG_NOSIGNAL | MSG_DONTWAIT))
-                if count < 0, errno != EAGAIN { return close() }
+                if count < 0, errno != EAGAIN { continue }
                 late(now - parcel.due)
                 guard count < parcel.bytes.count else { continue }
                 lines[side].putBack(Array(parcel.bytes[max(0, count)...]), due: now + Clock.second / 1000)

@@ -73,16 +73,8 @@ package struct Wan: ParsableArguments {
         try require(mixRate > 0 && mixRate <= 10_000, "mix-rate: above 0, up to 10000")
         try require((1...1_000_000).contains(keys), "keys: 1 to 1000000")
         let pages: GeneratedDocs? = try docs.map { try GeneratedDocs(root: $0) }
-        var driver = DecreeDriver(program: testbed.program, port: port)
-        driver.relayPort = { [port] from, to in from == to ? nil : port + 30 + 3 * from + to }
-        let links = (0..<3).flatMap { from in
-            (0..<3).compactMap { to in
-                driver.relayPort(from, to).map {
-                    Relay.Link(port: $0, target: driver.peerPort(to), delay: UInt64(roundTrip(from, to) / 2 * 1e6))
-                }
-            }
-        }
-        let relay = try Relay.start(links, jitter: UInt64(jitter * 1e6), loss: loss / 100, seed: seed)
+        var driver = DecreeDriver(program: testbed.program, port: port, roundTrips: rtt)
+        let relay = try Relay.start(driver.relayLinks, jitter: UInt64(jitter * 1e6), loss: loss / 100, seed: seed)
         var report: FindingReport = emptyReport(notes: testbed.notes)
         var elections: Int = 0
         for reads in Reads.allCases {

@@ -1,6 +1,5 @@
 package import DecreeRESP
 import DecreeRESPWriter
-import Foundation
 
 /// What a load needs to know of a reply, in any protocol.
 package enum Response: Hashable {
@@ -67,14 +66,6 @@ package enum Dialect {
         switch self {
         case .redis(let dialect): try dialect.reply(in: bytes)
         case .etcd(let dialect): try dialect.reply(in: bytes)
-        }
-    }
-
-    /// Decodes a value from a reply into the bytes that were set.
-    package func decoded(_ value: UnsafeBufferPointer<UInt8>) -> [UInt8] {
-        switch self {
-        case .redis: Array(value)
-        case .etcd: Array(Data(base64Encoded: Data(value)) ?? Data())
         }
     }
 }

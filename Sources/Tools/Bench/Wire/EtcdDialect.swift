@@ -30,6 +30,20 @@ package struct EtcdDialect {
         queue.append(text: "\"}")
     }
 
+    /// The request for everything from the lowest of the keys to the highest.
+    static func range(over keys: [String], isLocal: Bool) -> String {
+        let bounds: [String] = [keys.min() ?? "", (keys.max() ?? "") + "\0"].map { Data($0.utf8).base64EncodedString() }
+        return #"{"key":"\#(bounds[0])","range_end":"\#(bounds[1])","serializable":\#(isLocal)}"#
+    }
+
+    static func values(of keys: [String], in answer: [UInt8]) throws -> [[UInt8]?] {
+        struct Pair: Decodable { let key, value: Data }
+        struct Answer: Decodable { let kvs: [Pair]? }
+        let pairs: [Pair] = try JSONDecoder().decode(Answer.self, from: Data(answer)).kvs ?? []
+        let values = Dictionary(pairs.map { ($0.key, Array($0.value)) }) { first, _ in first }
+        return keys.map { values[Data($0.utf8)] }
+    }
+
     static func base64Length(_ count: Int) -> Int { (count + 2) / 3 * 4 }
 
     private static func append(base64 bytes: UnsafeBufferPointer<UInt8>, to queue: inout ByteQueue) {
@@ -41,7 +55,8 @@ package struct EtcdDialect {
     private static let bracketBytes = 10
 
     func reply(in bytes: UnsafeBufferPointer<UInt8>) throws(MalformedReply) -> (reply: Response, end: Int)? {
-        guard let (status, body, end) = try HTTPResponse.read(bytes) else { return nil }
+        guard let response = try HTTPResponse.read(bytes) else { return nil }
+        let (status, body, end) = (response.status, response.body, response.end)
         guard status == 200 else { return (.failure(Self.failure(status, bytes, body)), end) }
         // The answer to a put, or to a range request that found no key.
         guard let value = Self.text(of: Self.valueName, in: bytes, body) else { return (.done, end) }
@@ -67,11 +82,18 @@ package struct EtcdDialect {
     }
 }
 
-enum HTTPResponse {
+/// The parts of a response, as positions in the received bytes.
+struct HTTPResponse {
+    let status: Int
+    /// The whole body, or its first chunk.
+    let body: Range<Int>
+    var laterChunks: [Range<Int>] = []
+    let end: Int
+
     private static let headBytesMax = 65_536
 
-    /// Returns the status, the position of the body, and the end of the response. Nil while the response is incomplete.
-    static func read(_ bytes: UnsafeBufferPointer<UInt8>) throws(MalformedReply) -> (status: Int, body: Range<Int>, end: Int)? {
+    /// Nil while the response is incomplete.
+    static func read(_ bytes: UnsafeBufferPointer<UInt8>) throws(MalformedReply) -> HTTPResponse? {
         guard let head = ByteSearch.first(headEnd, in: bytes, from: 0, to: bytes.count) else {
             guard bytes.count < headBytesMax else { throw MalformedReply(bytes) }
             return nil
@@ -84,22 +106,26 @@ enum HTTPResponse {
             let digits = bytes[field.upperBound..<head.lowerBound].prefix { $0 != UInt8(ascii: "\r") }
             guard let length = Decimal.value(digits), (0...bodyBytesMax).contains(length) else { throw MalformedReply(bytes) }
             let end = head.upperBound + length
-            return bytes.count < end ? nil : (status, head.upperBound..<end, end)
+            return bytes.count < end ? nil : HTTPResponse(status: status, body: head.upperBound..<end, end: end)
         }
         return try chunked(bytes, from: head.upperBound, status)
     }
 
-    /// Reads a chunked body with trailer fields. It returns only the first chunk, since no request here has a larger body in its answer.
+    /// Reads a chunked body with trailer fields.
     private static func chunked(
         _ bytes: UnsafeBufferPointer<UInt8>, from start: Int, _ status: Int
-    ) throws(MalformedReply) -> (status: Int, body: Range<Int>, end: Int)? {
-        var body: Range<Int>?
+    ) throws(MalformedReply) -> HTTPResponse? {
+        var chunks: [Range<Int>] = []
         var offset = start
         while let line = ByteSearch.first(lineEnd, in: bytes, from: offset, to: bytes.count) {
             let digits = String(decoding: bytes[offset..<line.lowerBound], as: UTF8.self)
             guard let length = Int(digits, radix: 16), (0...bodyBytesMax).contains(length) else { throw MalformedReply(bytes) }
-            if length == 0 { return trailer(bytes, from: line.upperBound).map { (status, body ?? start..<start, $0) } }
-            body = body ?? line.upperBound..<line.upperBound + length
+            if length == 0 {
+                return trailer(bytes, from: line.upperBound).map {
+                    HTTPResponse(status: status, body: chunks.first ?? start..<start, laterChunks: Array(chunks.dropFirst()), end: $0)
+                }
+            }
+            chunks.append(line.upperBound..<line.upperBound + length)
             offset = line.upperBound + length + lineEnd.count
             guard offset <= bytes.count else { return nil }
         }

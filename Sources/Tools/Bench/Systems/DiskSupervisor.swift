@@ -1,0 +1,139 @@
+import DecreeCEpoll
+import DequeModule
+import Foundation
+import Synchronization
+
+/// Sees each `fsync` and `fdatasync` of the processes that `launch` starts, whether or not they call the C library. It can delay the
+/// syncs, and take back what was not synced.
+///
+/// The launcher thread has a seccomp filter, which its child processes inherit. The filter suspends a thread that syncs and notifies the
+/// supervisor thread, which lets the real sync begin after the delay. End the processes first: without a supervisor their calls fail.
+package final class DiskSupervisor {
+    /// The syncs that have been delayed so far.
+    package struct Totals: Sendable {
+        package var count: Int = 0
+        /// The sum of their delays. It includes the time by which the supervisor was late.
+        var nanoseconds: UInt64 = 0
+        /// The most syncs that have waited at the same time.
+        package var mostAtOnce: Int = 0
+    }
+
+    private final class Shared: Sendable {
+        let totals = Mutex(Totals())
+        let files: Mutex<SyncedTree>
+
+        init(directories: [String]) throws { files = Mutex(try SyncedTree(roots: directories)) }
+    }
+
+    private let launcher: Launcher
+    private let shared: Shared
+    private let supervisor: Background<Void>
+
+    /// - Parameter directories: the empty directories that `cutPower` is to act on. If there are any, each write waits briefly too.
+    package init(delay: SyncDelay?, directories: [String] = []) throws {
+        let poller = Mutex(try Poller())
+        let shared = try Shared(directories: directories)
+        let launcher = Launcher()
+        let listener: Int32 = try launcher.run { intercept_calls(!directories.isEmpty) }
+        guard listener >= 0 else {
+            throw BenchFailure(
+                "can't \(directories.isEmpty ? "delay syncs" : "cut the power"): seccomp: \(String(cString: strerror(-listener))). "
+                    + "It needs Linux 5.19 or newer on x86-64 or ARM64, and a container that allows seccomp user notifications")
+        }
+        self.launcher = launcher
+        self.shared = shared
+        supervisor = Background { control in
+            defer { close(listener) }
+            poller.withLock { Self.supervise(listener, delay: delay?.nanoseconds ?? 0, poller: &$0, shared: shared, control: control) }
+        }
+    }
+
+    deinit {
+        try? supervisor.stop()
+    }
+
+    package var totals: Totals { shared.totals.withLock { $0 } }
+
+    /// Runs `body` on the thread whose calls, and whose child processes' calls, are supervised.
+    package func launch<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) throws -> Value { try launcher.run(body) }
+
+    /// Ends the supervision, and leaves only what was synced in the directories. The processes must have ended.
+    package func cutPower() throws {
+        try supervisor.stop()
+        try shared.files.withLock { try $0.restore() }
+    }
+
+    private static func supervise(_ listener: Int32, delay: UInt64, poller: inout Poller, shared: Shared, control: LoadControl) {
+        _ = wait_precisely()
+        poller.add(listener, as: 0, forWriting: false)
+        // All syncs wait equally long, so the first is due first. Each thread of a server has at most one here.
+        var waiting: Deque<(call: file_call, since: UInt64)> = []
+        while !control.isStopping {
+            let now: UInt64 = Clock.now()
+            while let sync = waiting.first, sync.since + delay <= now {
+                waiting.removeFirst()
+                shared.totals.withLock { totals in
+                    totals.count += 1
+                    totals.nanoseconds += now - sync.since
+                }
+                shared.files.withLock { $0.noteSync(of: sync.call.link) }
+                release_call(listener, sync.call.id)
+            }
+            let due: UInt64 = waiting.first.map { $0.since + delay } ?? now + Clock.second / 20
+            var call = file_call()
+            guard poller.wait(nanoseconds: due - min(due, Clock.now())) > 0, receive_call(listener, &call) == 0 else { continue }
+            if call.is_sync {
+                waiting.append((call, Clock.now()))
+                shared.totals.withLock { $0.mostAtOnce = max($0.mostAtOnce, waiting.count) }
+            } else {
+                shared.files.withLock { $0.file(at: call.link)?.keep(from: call.start, count: Int(call.length)) }
+                release_call(listener, call.id)
+            }
+        }
+    }
+}
+
+extension file_call {
+    fileprivate var link: String { "/proc/\(thread)/fd/\(descriptor)" }
+
+    /// The first byte that the call changes. Where a call appends, an earlier offset does no harm.
+    fileprivate var start: Int {
+        offset >= 0 ? Int(offset) : Int(Usage.field("pos:", in: text(ofFile: "/proc/\(thread)/fdinfo/\(descriptor)")))
+    }
+}
+
+/// A thread that runs closures, and lives as long as this object. A thread for each closure would not do: a filter belongs to one thread,
+/// and `setpriv --pdeathsig` kills a server when the thread that started it ends.
+private final class Launcher {
+    private final class Inbox: Sendable {
+        let job: Mutex<(@Sendable () -> Void)?> = Mutex(nil)
+        /// A signal without a job ends the thread.
+        let posted: DispatchSemaphore = DispatchSemaphore(value: 0)
+
+        func next() -> (@Sendable () -> Void)? {
+            posted.wait()
+            return job.withLock { $0.take() }
+        }
+    }
+
+    private let inbox: Inbox = Inbox()
+
+    init() {
+        Thread.detachNewThread { [inbox] in
+            while let job = inbox.next() { job() }
+        }
+    }
+
+    deinit {
+        inbox.posted.signal()
+    }
+
+    func run<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) throws -> Value {
+        let job: Background<Value> = Background(
+            on: { work in
+                inbox.job.withLock { $0 = work }
+                inbox.posted.signal()
+            }, { _ in try body() })
+        return try job.result()
+    }
+}

@@ -1,0 +1,93 @@
+import Foundation
+
+/// A file or directory of a server. For a file it keeps the synced bytes that have been overwritten since, so its cost grows with the
+/// writes and not with the file.
+final class SyncedFile {
+    struct Identity: Hashable {
+        private let device: dev_t
+        private let inode: ino_t
+
+        /// Nil unless the path leads to a regular file or a directory.
+        init?(_ path: String) {
+            var status = stat()
+            guard stat(path, &status) == 0, [S_IFREG, S_IFDIR].contains(status.st_mode & S_IFMT) else { return nil }
+            device = status.st_dev
+            inode = status.st_ino
+        }
+    }
+
+    private static let blockBytes = 4096
+
+    /// The descriptor keeps a deleted file readable, and its inode number from being used again.
+    private let descriptor: Int32
+    private var syncedSize = 0
+    /// By block number.
+    private var overwritten: [Int: [UInt8]] = [:]
+    /// The durable entries of a directory.
+    var entries: [String: SyncedFile] = [:]
+
+    /// Nil if the file is gone.
+    init?(_ path: String) throws(BenchFailure) {
+        let opened: Int32 = open(path, O_RDONLY | O_CLOEXEC)
+        if opened < 0, errno == ENOENT { return nil }
+        guard opened >= 0 else { throw BenchFailure("can't cut the power: \(path): \(Socket.lastError)") }
+        descriptor = opened
+    }
+
+    deinit {
+        close(descriptor)
+    }
+
+    /// A path that leads to this file, whatever its name is by now.
+    var link: String { "/proc/self/fd/\(descriptor)" }
+    var isDirectory: Bool { status.st_mode & S_IFMT == S_IFDIR }
+    var isDeleted: Bool { status.st_nlink == 0 }
+    var hasSeveralNames: Bool { !isDirectory && status.st_nlink > 1 }
+
+    func noteSync() {
+        syncedSize = status.st_size
+        overwritten = [:]
+    }
+
+    /// Keeps the synced bytes of a range that is about to change.
+    func keep(from start: Int, count: Int) {
+        guard start < syncedSize, count > 0 else { return }
+        let last: Int = start + min(count, syncedSize - start) - 1
+        for block in start / Self.blockBytes...last / Self.blockBytes where overwritten[block] == nil {
+            overwritten[block] = read(at: block * Self.blockBytes, count: Self.blockBytes)
+        }
+    }
+
+    /// Puts the synced state at a path that does not exist. As after a reboot, the page cache then holds none of it.
+    func restore(at path: String) throws {
+        func check(_ succeeds: Bool) throws(BenchFailure) {
+            guard succeeds else { throw BenchFailure("can't cut the power: \(path): \(Socket.lastError)") }
+        }
+        guard !isDirectory else {
+            try check(mkdir(path, status.st_mode & 0o777) == 0)
+            for (name, file) in entries { try file.restore(at: "\(path)/\(name)") }
+            return
+        }
+        try check(isDeleted || linkat(AT_FDCWD, link, AT_FDCWD, path, AT_SYMLINK_FOLLOW) == 0)
+        let target: Int32 = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, status.st_mode & 0o777)
+        try check(target >= 0)
+        defer { close(target) }
+        func write(_ bytes: [UInt8], at offset: Int) throws { try check(pwrite(target, bytes, bytes.count, offset) == bytes.count) }
+        if isDeleted {
+            for offset in stride(from: 0, to: syncedSize, by: 1 << 20) { try write(read(at: offset, count: 1 << 20), at: offset) }
+        }
+        for (block, bytes) in overwritten { try write(bytes, at: block * Self.blockBytes) }
+        try check(ftruncate(target, min(syncedSize, lseek(target, 0, SEEK_END))) == 0 && fsync(target) == 0)
+        posix_fadvise(target, 0, 0, POSIX_FADV_DONTNEED)
+    }
+
+    private var status: stat {
+        var status = stat()
+        fstat(descriptor, &status)
+        return status
+    }
+
+    private func read(at offset: Int, count: Int) -> [UInt8] {
+        Array(unsafeUninitializedCapacity: count) { bytes, filled in filled = max(0, pread(descriptor, bytes.baseAddress, count, offset)) }
+    }
+}

@@ -1,0 +1,89 @@
+import Foundation
+
+/// What a power cut would leave of some directories.
+///
+/// A sync of a file keeps its bytes, and a sync of a directory keeps its entries. Either also keeps the path that leads there. POSIX does
+/// not promise the latter, but Linux's file systems do it for a new file, and etcd and Valkey rely on it.
+struct SyncedTree {
+    /// What a report has to say about the model.
+    static let limits: String =
+        "The power cut takes back every write, rename and deletion that was not synced, and evicts the files from the page cache. "
+        + "It leaves out torn or reordered writes, a cut during a sync, and disks that lie. It does not see overwrites by mmap, "
+        + "writev, O_TRUNC or io_uring, and counts only fsync and fdatasync as syncs."
+
+    private var roots: [(path: String, directory: SyncedFile)] = []
+    private var files: [SyncedFile.Identity: SyncedFile] = [:]
+    /// After a sync that could not be recorded, a cut would blame the server for a loss.
+    private var failure: (any Error)?
+
+    init(roots paths: [String]) throws {
+        for path in paths {
+            try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
+            guard let directory = try track(path), let resolved = Self.target(of: directory.link) else { continue }
+            roots.append((resolved, directory))
+        }
+    }
+
+    /// Nil if nothing of the file is synced.
+    func file(at path: String) -> SyncedFile? { SyncedFile.Identity(path).flatMap { files[$0] } }
+
+    /// - Parameter link: the descriptor's entry in `/proc`.
+    mutating func noteSync(of link: String) {
+        do {
+            guard !roots.isEmpty, let path = Self.target(of: link),
+                let root = roots.first(where: { (path + "/").hasPrefix($0.path + "/") }), let file = try track(link)
+            else { return }
+            if file.isDirectory { try keepEntries(of: file) } else { file.noteSync() }
+            var parent: SyncedFile? = root.directory
+            for name in path.dropFirst(root.path.count).split(separator: "/") {
+                parent = try parent.flatMap { try keepEntry(String(name), of: $0) }
+            }
+        } catch {
+            failure = failure ?? error
+        }
+    }
+
+    func restore() throws {
+        if let failure { throw failure }
+        for (path, directory) in roots {
+            try FileManager.default.moveItem(atPath: path, toPath: path + ".cut")
+            try directory.restore(at: path)
+            try FileManager.default.removeItem(atPath: path + ".cut")
+        }
+    }
+
+    private mutating func keepEntries(of directory: SyncedFile) throws {
+        guard !directory.isDeleted else { return }
+        let names: [String] = try FileManager.default.contentsOfDirectory(atPath: directory.link + "/.")
+        for name in names { _ = try keepEntry(name, of: directory) }
+        directory.entries = directory.entries.filter { names.contains($0.key) }
+        // A deleted file lives on only while a durable entry names it.
+        files = files.filter { !$0.value.isDeleted }
+    }
+
+    private mutating func keepEntry(_ name: String, of directory: SyncedFile) throws -> SyncedFile? {
+        guard let file = try track("\(directory.link)/\(name)") else { return nil }
+        if directory.entries[name] !== file, !file.hasSeveralNames {
+            // A rename is atomic, so the former name goes.
+            for other in files.values { other.entries = other.entries.filter { $0.value !== file } }
+        }
+        directory.entries[name] = file
+        return file
+    }
+
+    private mutating func track(_ path: String) throws -> SyncedFile? {
+        if let known = file(at: path) { return known }
+        guard SyncedFile.Identity(path) != nil, let file = try SyncedFile(path), let identity = SyncedFile.Identity(file.link) else {
+            return nil
+        }
+        files[identity] = files[identity] ?? file
+        return files[identity]
+    }
+
+    /// The path of an open file. Nil if its process has ended.
+    private static func target(of link: String) -> String? {
+        var bytes = [UInt8](repeating: 0, count: Int(PATH_MAX))
+        let count: Int = readlink(link, &bytes, bytes.count)
+        return count > 0 ? String(decoding: bytes[..<count], as: UTF8.self) : nil
+    }
+}
