@@ -32,6 +32,8 @@ final class Cluster {
     var isTraced: Bool { traceMax > 0 }
     var eventCount = 0
     var readsAnswered = 0
+    /// What the heartbeat that was delivered last has asked for.
+    var askedLease = TimeSpan.zero
     var staleChecked = 0
     /// Separate random numbers, so that losses do not change the other random choices of a seed.
     var losses: SeededRandom
@@ -127,6 +129,9 @@ final class Cluster {
             return
         }
         let now = nodes[index].local(time)
+        if case .received(let envelope) = input, case .heartbeat(let message) = envelope.message {
+            askedLease = min(message.lease, settings.lease)
+        }
         let promisedBefore = nodes[index].group?.promised ?? .zero
         let chosenBefore = nodes[index].group?.chosenUpTo ?? .none
         guard let output = nodes[index].group?.step(input, at: now) else { return }

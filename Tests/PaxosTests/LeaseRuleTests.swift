@@ -14,12 +14,13 @@ import Testing
 
     @Test func aLeaseIsCountedFromTheSendingOfItsRequest() throws {
         var fixture = try Fixture(leader: n1)
+        try fixture.beat(n1, times: 6)
         let messages = heartbeats(of: n1, &fixture)
         let sentAt = fixture.now
         fixture.pass(.milliseconds(200))
         for envelope in messages { fixture.step(envelope.to.node, .received(envelope)) }
         try fixture.settle()
-        let end = sentAt + fixture.settings.lease
+        let end = sentAt + fixture.settings.heartbeatInterval + fixture.settings.leaseMargin
         #expect(fixture[n1].leaseHolds(at: end - .milliseconds(1)))
         #expect(!fixture[n1].leaseHolds(at: end))
     }

@@ -37,7 +37,11 @@ import Testing
     }
 
     private func installSnapshots(_ fixture: inout Fixture) {
-        for (node, need) in fixture.needs where fixture[node].awaitsSnapshot != nil { fixture.install(from: need.peer, at: node) }
+        for (node, need) in fixture.needs where fixture[node].awaitsSnapshot != nil {
+            // A receiver asks the next peer if the first has no such snapshot.
+            let source = ([need.peer] + Self.all).first { fixture[$0].appliedUpTo >= need.atLeast }
+            fixture.install(from: source ?? need.peer, at: node)
+        }
         fixture.needs = []
     }
 
@@ -261,7 +265,11 @@ import Testing
         // Its newcomers can't catch up before that.
         fixture.step(leader, .membersWanted(nodes(4, 5, 6)))
         try fixture.live(150)
-        for (node, need) in fixture.needs { fixture.install(from: need.peer, at: node) }
+        for (node, need) in fixture.needs {
+            // A receiver asks the next peer if the first has no such snapshot.
+            let source = ([need.peer] + Self.all).first { fixture[$0].appliedUpTo >= need.atLeast }
+            fixture.install(from: source ?? need.peer, at: node)
+        }
         try fixture.live(150)
         let members = try #require(fixture.leaderOfAll().flatMap { fixture[$0].configuration?.members.map(\.node) })
         #expect(members == Self.all)

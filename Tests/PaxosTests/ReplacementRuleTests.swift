@@ -3,9 +3,10 @@ import Testing
 
 /// Tests how the next incarnation of a node replaces its lost one as a member.
 @Suite struct ReplacementRuleTests {
-    private func makeBench(alpha: Int = 16) throws -> Fixture {
+    private func makeBench(alpha: Int = 16, fillsWindow: Bool = true) throws -> Fixture {
         var settings = Settings()
         settings.alpha = alpha
+        if !fillsWindow { settings.fillingEntriesMax = 0 }
         var fixture = try Fixture(settings: settings)
         try fixture.lose(n3, underLeader: n1)
         return fixture
@@ -47,9 +48,35 @@ import Testing
         #expect(fixture[leader].appliedUpTo == fixture[leader].lastSlot)
     }
 
+    @Test func aNewcomerAsksAFollowerAtOnceForASnapshotThatAdmitsIt() throws {
+        var fixture = try makeBench()
+        fixture.step(n1, .replacementWanted(n3))
+        let admission = fixture[n1].lastSlot
+        try fixture.settle()
+        #expect(fixture.needs.map(\.need.atLeast) == [admission])
+        #expect(fixture.needs.map(\.need.peer) == [n2])
+    }
+
+    @Test func aReplacementWaitsForNoTimerButHeartbeats() throws {
+        var fixture = try makeBench(alpha: 4096)
+        fixture.step(n1, .replacementWanted(n3))
+        try fixture.settle()
+        #expect(!fixture[n1].isConfigurationPending)
+        fixture.install(from: n1, at: n3)
+        try fixture.live(3)
+        #expect(member(fixture, n3, at: n1)?.isVoter == true)
+    }
+
+    @Test func aLeaderHearsOfALearnerThatWaitsForItsSnapshot() throws {
+        var fixture = try makeBench()
+        fixture.step(n1, .replacementWanted(n3))
+        try fixture.live(30)
+        #expect(fixture[n1].peerProgress.last?.heardAt == fixture.now)
+    }
+
     /// The configuration with the lost incarnation still governs the slots within α of the change.
     @Test func aNewLifeDoesNotVoteInThePlaceOfTheLostOne() throws {
-        var fixture = try makeBench(alpha: 4096)
+        var fixture = try makeBench(alpha: 4096, fillsWindow: false)
         fixture.step(n1, .replacementWanted(n3))
         try fixture.live(4)
         #expect(fixture[n1].isConfigurationPending)
@@ -63,13 +90,13 @@ import Testing
         try fixture.settle { $0.to.node == other || $0.from.node == other }
         #expect(fixture[leader].peerProgress.contains { $0.node == n3 && $0.acknowledged == fixture[leader].lastSlot })
         #expect(fixture[leader].chosenUpTo == before && before < fixture[leader].lastSlot)
-        try fixture.live(1)
+        try fixture.live(3)
         #expect(fixture[leader].chosenUpTo > before)
     }
 
     /// Neither a lease nor an election may depend on the new incarnation.
     @Test func aNewLifeNeitherElectsNorConfirms() throws {
-        var fixture = try makeBench(alpha: 4096)
+        var fixture = try makeBench(alpha: 4096, fillsWindow: false)
         fixture.step(n1, .replacementWanted(n3))
         try fixture.live(4)
         fixture.install(from: n2, at: n3)
@@ -157,7 +184,7 @@ import Testing
     @Test func aLaterLeaderGoesOnWithWhatAnEarlierOneBegan() throws {
         var fixture = try makeBench(alpha: 1024)
         fixture.step(n1, .replacementWanted(n3))
-        try fixture.live(1)
+        try fixture.live(1) { if case .accept(let message) = $0.message { message.first > Slot(500) } else { false } }
         let leader = try #require(fixture.leaderOfAll())
         #expect(fixture[leader].isConfigurationPending)
         for node in [n1, n2] { fixture.restart(node) }
@@ -227,6 +254,7 @@ import Testing
         #expect(fixture[n3].stage == .notMember)
         let members = place(fixture, incarnation: Incarnation(rawValue: 999)).members
         let message = Message.introduction(Introduction(stage: .bootstrapped, members: members, wantsAnswer: false))
+        fixture.handle(.preVote(PreVote(ballot: Ballot(round: 1, node: n1), chosenUpTo: Slot(1))), from: n1, at: n3)
         fixture.handle(message, from: n1, at: n3)
         #expect(fixture.needs.isEmpty)
         try fixture.sync(n3)

@@ -80,6 +80,19 @@ import Testing
         #expect(try rows(replicas) == "31|40|10\n30")
     }
 
+    @Test func aLogExceedsItsLimitOnlyWhileAPeerCatchesUp() throws {
+        let replicas = Replicas(limits: Self.limits(bytes: 200_000))
+        let replica = try replicas.open(recorder)
+        let value = String(repeating: "x", count: 10_000)
+        replica.ledger.commit(LedgerWrite(number: 1, entries: [opening] + (2...40).map { set($0, "a", value) }, chosenUpTo: Slot(35)))
+        replica.ledger.compact(upTo: Slot(2), durableUpTo: Slot(30))
+        for extraBytes in [1_000_000, 0] {
+            replica.ledger.extendLog(byBytes: extraBytes)
+            for _ in 1...20 { replicas.executor.runDelayed() }
+            #expect(try shell(replicas.ledgerPath, "SELECT compacted_up_to > 2 FROM acceptor") == (extraBytes == 0 ? "1" : "0"))
+        }
+    }
+
     @Test func aLogThatIsTooLargeGivesUpWhatASlowFollowerMayLack() throws {
         let replicas = Replicas(limits: Self.limits(bytes: 200_000))
         let replica = try replicas.open(recorder)

@@ -25,6 +25,7 @@ final class Inbox: Sendable {
         var lines: [String] = []
         /// The nodes with streams in both directions, for each report.
         var streams: [[NodeID]] = []
+        var closed: [NodeID] = []
     }
 
     private let contents = Mutex(Contents())
@@ -35,12 +36,14 @@ final class Inbox: Sendable {
     var services: [ServiceMessage] { contents.withLock { $0.services } }
     var lines: [String] { contents.withLock { $0.lines } }
     var streams: [[NodeID]] { contents.withLock { $0.streams } }
+    var closed: [NodeID] { contents.withLock { $0.closed } }
 
     var handlers: TransportHandlers {
         TransportHandlers(
             onEnvelope: { envelope, _ in self.contents.withLock { $0.envelopes.append(envelope) } },
             onService: { message, _, _ in self.contents.withLock { $0.services.append(message) } },
             onStreamsChanged: { nodes in self.contents.withLock { $0.streams.append(nodes) } },
+            onClosed: { node in self.contents.withLock { $0.closed.append(node) } },
             log: { line in
                 self.contents.withLock { $0.lines.append(line) }
                 self.onLine.withLock { $0 }?()

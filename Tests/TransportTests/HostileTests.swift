@@ -163,6 +163,17 @@ import Testing
         try await mute.close()
     }
 
+    @Test func theEndOfAPeerIsReported() async throws {
+        let description = try await loopbackCluster()
+        let group = MultiThreadedEventLoopGroup.singleton
+        let first = try await RunningNode(description, id(1), on: group.next(), limits: .quick)
+        let second = try await RunningNode(description, id(2), on: group.next(), limits: .quick)
+        try await eventually("the peer answers on the stream") { try await first.counters.framesReceived > 10 }
+        try await second.stop()
+        try await eventually("the stream closes") { first.inbox.closed.contains(id(2)) }
+        try await first.stop()
+    }
+
     /// A suspended process or machine finds its peers' answers when it goes on. They are no reason to dial again, which loses what waits.
     @Test func anOwnPauseIsNotTakenForAPeersSilence() async throws {
         var limits = TransportLimits.quick

@@ -16,6 +16,12 @@ package protocol LedgerPort: AnyObject {
     /// number at once, but in small steps while the log is too large. It may forget only what the table holds durably (`tableDurable`).
     /// Never answered.
     func compact(upTo: Slot, durableUpTo: Slot)
+    /// Lets the log exceed its limit by this many bytes, as far as the disk has ample room. Never answered.
+    func extendLog(byBytes count: Int)
+}
+
+extension LedgerPort {
+    package func extendLog(byBytes count: Int) {}
 }
 
 package struct LedgerRead: Hashable, Sendable {
@@ -67,6 +73,8 @@ package struct ReadPoint: Hashable, Sendable {
 
 /// The table: keys and values. It applies entries in slot order. A read sees everything that was applied before the read was handed over.
 package protocol TablePort: BriefTable {
+    /// The bytes that the table's file used at its last checkpoint, and so about those of a snapshot. 0 before the first.
+    var byteCount: Int { get }
     /// Answered by `applied`.
     func apply(_ entries: [SlottedEntry])
     /// Answered by `answers`, in the order of the queries. Entries that are handed over later may pass reads that wait behind a long one.
@@ -95,6 +103,7 @@ package protocol TableJob: Sendable {
 }
 
 extension TablePort {
+    package var byteCount: Int { 0 }
     package func reportChanges(_ isWanted: Bool) {}
     package func dropReads(keeping count: Int) {}
     package func dropLongReads(through number: UInt64) {}

@@ -21,7 +21,7 @@ final class Replica {
     /// A read that begins later would end after its client's timeout.
     private let readWaitMax: TimeSpan
     let limits: ShardLimits
-    private let table: any TablePort
+    let table: any TablePort
     private let network: any NetworkPort
     let timing: any TimingPort
     private let leases: SharedLeases
@@ -560,7 +560,7 @@ final class Replica {
     private func serve(_ request: LogRequest) {
         // A peer that awaits a snapshot would not take the log from a witness, if this replica failed.
         guard !group.hasWitnesses else { return log.read(request) }
-        switch log.catchUpCost.choice(from: request.from, through: status.chosenUpTo) {
+        switch log.catchUpCost.choice(from: request.from, through: status.chosenUpTo, tableBytes: table.byteCount) {
         case .log: log.read(request)
         case .logUntilSizeIsKnown:
             requests.append(.snapshotSize(atLeast: request.from))

@@ -17,6 +17,7 @@ final class ReplicaLog {
     private var reads: [UInt64: LogRequest] = [:]
     private var localReads: [UInt64: ([SlottedEntry]) -> Void] = [:]
     private var lastToken: UInt64 = 0
+    private var durableUpTo = Slot.none
     /// The ledger has deleted its rows up to here, or soon will.
     private(set) var compactedUpTo: Slot
     /// The chosen index that a restart would find in the ledger.
@@ -88,12 +89,17 @@ final class ReplicaLog {
     }
 
     /// The table is durable up to `slot`. Backups and the receivers of snapshots need the log from `neededSlots` on.
-    func compact(durable slot: Slot, neededSlots: [Slot], of group: Group, at now: Instant) {
-        let followers = group.peerProgress.filter { peer in peer.repliedAt.map { now <= $0 + Self.followerTimeout } ?? false }
+    func compact(durable slot: Slot, tableBytes: Int, neededSlots: [Slot], of group: Group, at now: Instant) {
+        let followers = group.peerProgress.filter { peer in peer.heardAt.map { now <= $0 + Self.followerTimeout } ?? false }
         // A follower that waits for a snapshot has acknowledged nothing to a new leader.
         let needed = followers.map { min($0.acknowledged, $0.appliedUpTo).next } + neededSlots
         let upTo = compaction.upTo(durable: slot, chosen: group.chosenUpTo, needed: needed, hasRoom: hasRoom)
         invariant(upTo <= min(slot, group.chosenUpTo), "the log keeps what the table's file lacks, and what is not chosen")
+        // A snapshot takes a time that grows with the table, and the log has to cover that time. A longer log would cost its reader more
+        // than the next snapshot (`CatchUpCost`).
+        let isAnyBehind: Bool = needed.contains { $0 <= durableUpTo }
+        ledger.extendLog(byBytes: isAnyBehind ? 2 * tableBytes : 0)
+        durableUpTo = slot
         compactedUpTo = max(compactedUpTo, min(upTo, group.storedByAll ?? upTo))
         ledger.compact(upTo: compactedUpTo, durableUpTo: slot)
     }

@@ -164,6 +164,8 @@ package final class ShardServer: CommandExecutor {
         step(.streamsChanged(with: nodes))
     }
 
+    package func streamClosed(to node: NodeID) { if replica.status.leader == node { step(.streamClosed(node)) } }
+
     /// The node's heartbeats no longer replace those of the group.
     package func endQuiescence() { step(.wakeWanted) }
 
@@ -216,7 +218,9 @@ package final class ShardServer: CommandExecutor {
         case .hashed(let hash): hashes.hashed(hash)
         case .rowsHashed(let hash): hashes.rowsHashed(hash)
         case .tableDurable(let slot):
-            replica.log.compact(durable: slot, neededSlots: snapshots.neededSlots + backups.neededSlots, of: replica.group, at: timing.now)
+            replica.log.compact(
+                durable: slot, tableBytes: replica.table.byteCount, neededSlots: snapshots.neededSlots + backups.neededSlots,
+                of: replica.group, at: timing.now)
         case .ledgerCommitted, .ledgerEntries, .applied, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
             .expiry, .roomChanged, .snapshotInstalled:
             break

@@ -31,6 +31,7 @@ final class PeerLink {
     private var opener = DatagramOpener()
     /// Called when the peer first answers on a connection. It may be a new process.
     var onConnected: () -> Void = {}
+    var onClosed: (NodeID) -> Void = { _ in }
     var onRemoved: (NodeID, UInt64) -> Void = { _, _ in }
     private var isConnectionNew = false
 
@@ -236,5 +237,9 @@ extension PeerLink: PeerConnectionDelegate {
         onConnected()
     }
 
-    func connectionLost() { counts.log("\(name): connection lost") }
+    func connectionLost() {
+        counts.log("\(name): connection lost")
+        // A proxy accepts connections to a dead peer, and a firewall may reset each one. Only a stream that has worked says anything.
+        if !isConnectionNew { onClosed(peer) }
+    }
 }

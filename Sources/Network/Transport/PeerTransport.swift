@@ -19,6 +19,8 @@ package struct TransportHandlers {
     package let onStreamsChanged: ([NodeID]) -> Void
     /// A peer has answered on a new connection. It may have been restarted, even if `onStreamsChanged` reported no outage.
     package let onConnected: () -> Void
+    /// The stream to a peer has closed, as it does when the peer's process ends.
+    package let onClosed: (NodeID) -> Void
     /// A peer's map of this epoch says that this node has been removed.
     package let onRemoved: (NodeID, _ epoch: UInt64) -> Void
     /// Comes each time that the caller dials. Its connection is closed.
@@ -30,10 +32,12 @@ package struct TransportHandlers {
         onEnvelope: @escaping (Envelope, ShardID) -> Void, onService: @escaping (ServiceMessage, NodeID, ShardID) -> Void,
         onNodeMessage: @escaping (NodeMessage, NodeID) -> Void = { _, _ in },
         onBroadcast: @escaping (Broadcast, NodeID) -> Void = { _, _ in }, onStreamsChanged: @escaping ([NodeID]) -> Void = { _ in },
-        onConnected: @escaping () -> Void = {}, onRemoved: @escaping (NodeID, UInt64) -> Void = { _, _ in },
+        onConnected: @escaping () -> Void = {}, onClosed: @escaping (NodeID) -> Void = { _ in },
+        onRemoved: @escaping (NodeID, UInt64) -> Void = { _, _ in },
         onUnknownCaller: @escaping (UnknownCaller) -> Void = { _ in }, log: @escaping (String) -> Void
     ) {
         self.onConnected = onConnected
+        self.onClosed = onClosed
         self.onRemoved = onRemoved
         self.onUnknownCaller = onUnknownCaller
         self.onEnvelope = onEnvelope
@@ -118,6 +122,7 @@ package final class PeerTransport: NetworkPort {
                     counts: counts, lookUp: lookUp)
             }
             links[place]?.onConnected = handlers.onConnected
+            links[place]?.onClosed = handlers.onClosed
             links[place]?.onRemoved = handlers.onRemoved
             if ticker != nil { links[place]?.start() }
         }

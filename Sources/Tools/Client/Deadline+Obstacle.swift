@@ -3,12 +3,14 @@ package import DecreeProcesses
 
 extension Deadline {
     /// Returns once there is no obstacle. At the deadline, the last one is the reason why the command fails.
-    package func require(pollMilliseconds: UInt32 = 100, no obstacle: () throws(ExitFailure) -> String?) throws(ExitFailure) {
-        var last: String?
-        _ = try wait(pollMilliseconds: pollMilliseconds) { () throws(ExitFailure) in
-            last = try obstacle()
-            return last == nil
+    /// With `isEager`, the first pauses are shorter.
+    package func require(pollMilliseconds: UInt32 = 100, isEager: Bool = false, no obstacle: () throws(ExitFailure) -> String?)
+        throws(ExitFailure)
+    {
+        var milliseconds: UInt32 = isEager ? 10 : pollMilliseconds
+        while let last = try obstacle() {
+            guard pause(milliseconds: milliseconds) else { throw .unavailable(last) }
+            milliseconds = min(milliseconds + 5, pollMilliseconds)
         }
-        if let last { throw .unavailable(last) }
     }
 }

@@ -18,6 +18,8 @@ enum Event: Hashable, Sendable {
     /// The table has answered the read.
     case tableAnswers
     case handover
+    /// The stream to the replica's leader closes, although that leader may live.
+    case streamCloses
     /// An operator asks the leader to change the membership to `Scenario.nextMembers`.
     case membersWanted
     /// A message arrives. The value is its index in `Vocabulary.messages`.

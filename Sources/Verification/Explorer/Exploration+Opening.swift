@@ -29,6 +29,7 @@ extension Exploration {
                 }
             case .loseHeartbeats:
                 try change(&world) { state, vocabulary in state.sent.removeAll { vocabulary.messages[Int($0)].isGroupHeartbeat } }
+            case .pass(let units): world = world.at(time: world.time + units)
             case .budgetsRefill: try change(&world) { state, _ in state.refill() }
             }
         }

@@ -83,7 +83,9 @@ package final class Exploration {
             let before = tables[node].summaries[world[node]]
             let after = tables[node].summaries[state[node]]
             do throws(Violation) {
-                if scenario.hasMarks { try properties(of: state).checkHorizons(at: scenario.instant(at: state.time)) }
+                if scenario.hasMarks || scenario.settings == .changingLeases {
+                    try properties(of: state).checkHorizons(at: scenario.instant(at: state.time))
+                }
                 guard after.differsInWhatIsJudged(from: before) else { return }
                 let properties = properties(of: state)
                 try properties.check(vocabulary)

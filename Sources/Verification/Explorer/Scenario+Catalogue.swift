@@ -4,7 +4,9 @@ import DecreePaxos
 extension Scenario {
     package static let all: [Scenario] =
         [oneLeader, twoLeaders, preVote, refusals, slowLeader, slowDisks] + [restart, restartLeader, recovery, catchUp]
-        + [lease, leaseRestart, quorumReads, newLeaderReads, handover] + [nodeLease, nodeLeaseRestart, nodeLeaseAgain]
+        + [lease, leaseRestart, changingLeases, closedStream, quorumReads, newLeaderReads, handover] + [
+            nodeLease, nodeLeaseRestart, nodeLeaseAgain,
+        ]
         + [fewerMembers, newMembers, witness] + withMarks + withReadLeases
 
     package static func named(_ name: String) -> Scenario? { all.first { $0.name == name } }
@@ -90,6 +92,20 @@ extension Scenario {
         summary: "n1 leads with n3, has a lease, and is read; n3, which granted it, crashes once; n2 has a ballot, and asks for promises",
         settings: .leased, timeOutsMax: [0, 1, 0], commandsMax: nobody, readsMax: [1, 0, 0],
         restartsMax: [0, 0, 1], restartsInAllMax: 1, disks: quick, times: 2...3, losesRefusals: true, opening: contested)
+
+    /// n1 leads with n3. Its first lease is over, and it has a short one.
+    private static let shortLease: [Opening] = exchange + [.pass(4), .happens(.heartbeat, at: 0), .settle([0, 2]), .budgetsRefill]
+
+    static let changingLeases = Scenario(
+        name: "changing-leases",
+        summary: "n1 leads with n3 and is read; slow replies and lapses lengthen its lease; n2's prepare is on its way",
+        settings: .changingLeases, timeOutsMax: nobody, commandsMax: nobody, heartbeatsMax: [1, 0, 0], readsMax: [1, 0, 0], disks: quick,
+        times: 4...11, losesRefusals: true, goals: [.newLeader], opening: [.prepare([0, 1]), .losePreVotes] + shortLease)
+
+    static let closedStream = Scenario(
+        name: "closed-stream", summary: "n1 leads with n3's short lease, and is read; n3 takes it for dead, and stands before its timeout",
+        settings: .changingLeases, timeOutsMax: [0, 0, 1], commandsMax: nobody, readsMax: [1, 0, 0], disks: quick, times: 4...10,
+        losesRefusals: true, goals: [.newLeader], opening: [.prepare([0])] + shortLease + [.happens(.streamCloses, at: 2)])
 
     static let quorumReads = Scenario(
         name: "quorum-reads", summary: "no leases: n1 leads and is read, n2 stands at any time",

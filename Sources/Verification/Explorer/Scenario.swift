@@ -76,6 +76,8 @@ package struct Scenario: Sendable {
         case loseProposals
         /// What has happened so far does not count against the limits.
         case budgetsRefill
+        /// So many units of time pass.
+        case pass(Int)
     }
 }
 
@@ -96,6 +98,14 @@ extension Settings {
         return settings
     }
 
+    /// Settings under which a lease lasts two units of time, or up to four after a slow reply or a lapse.
+    static var changingLeases: Settings {
+        var settings = bounded
+        settings.lease = TimeSpan(nanoseconds: 4 * Scenario.unit - 1)
+        settings.leaseMargin = TimeSpan(nanoseconds: 3 * Scenario.unit / 2)
+        return settings
+    }
+
     /// Settings under which a group is idle at once. The lease lasts two units of time, so that the next unit can renew it.
     static var quiescent: Settings {
         var settings = bounded
@@ -110,6 +120,9 @@ extension Settings {
         settings.electionJitter = .zero
         settings.heartbeatInterval = .zero
         settings.alpha = 8
+        settings.fillingEntriesMax = 0
+        settings.pacesCatchUp = false
+        settings.yieldsToCandidates = false
         return settings
     }
 

@@ -46,6 +46,7 @@ struct Turn {
         case .handover:
             state.handovers += 1
             try step(.handoverWanted)
+        case .streamCloses: if let leader = state.group.leader { try step(.streamClosed(leader)) }
         case .membersWanted:
             state.changes += 1
             try step(.membersWanted((scenario.nextMembers ?? []).map { scenario.members[$0] }))

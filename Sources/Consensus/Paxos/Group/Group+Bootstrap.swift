@@ -46,15 +46,22 @@ extension Group {
 
     mutating func handle(_ message: Introduction, in envelope: Envelope, _ now: Instant, _ output: inout Output) {
         if message.wantsAnswer { introduce(to: envelope.from.node, wantsAnswer: false, &output) }
+        if let index = leadership?.index(of: envelope.from.life) {
+            if message.stage == .notMember, !chosen.isVoter(envelope.from.life) { leadership?.followers[index].introducedAt = now }
+            if message.stage == .bootstrapped { greetFollower(now) }
+        }
         if isBootstrapped, message.stage == .bootstrapped { return checkMembership(against: message.members, in: envelope, now, &output) }
         switch bootstrap.receive(message, from: envelope.from, configuration: envelope.configuration, &output) {
         case .advance: advanceBootstrap(now, &output)
         case .enter(let stage, let genesis): enter(stage, genesis: genesis, now, &output)
         case .leave(let reason): loseMembership(reason, now, &output)
-        case .join: join(askingFirst: envelope.from.node, now)
+        case .join: join(message.members, in: envelope, now)
         case nil: break
         }
     }
+
+    /// A follower that has just started waits for a heartbeat. The delay lets the other peers end their handshakes too.
+    mutating func greetFollower(_ now: Instant) { leadership?.hastenHeartbeat(to: now + settings.heartbeatInterval / 5) }
 
     /// Learns from a peer with a newer configuration whether this replica is still a member.
     private mutating func checkMembership(

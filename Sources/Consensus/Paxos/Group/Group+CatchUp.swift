@@ -12,9 +12,10 @@ extension Group {
     // MARK: Fetching
 
     /// Fetches chosen slots that the leader will not send by itself. These are the slots below its ballot's first slot, and the slots that
-    /// an earlier heartbeat announced as chosen but that have not arrived.
+    /// an earlier heartbeat announced as chosen but that have not arrived, or are beyond its window.
     mutating func fetchMissing(announced: Slot, from leader: NodeID, _ now: Instant, _ output: inout Output) {
-        let isMissing = chosenUpTo.next < acceptor.first || acceptor.upTo < acceptor.announced
+        let isMissing =
+            chosenUpTo.next < acceptor.first || acceptor.upTo < acceptor.announced || acceptor.upTo.distance(to: announced) > settings.alpha
         acceptor.note(announced: announced)
         if isMissing, chosenUpTo < announced { fetch(through: announced, from: leader, now, &output) }
     }
@@ -125,13 +126,17 @@ extension Group {
         }
     }
 
-    func answerFetch(_ request: LogRequest, with rows: LogRows, _ output: inout Output) {
+    mutating func answerFetch(_ request: LogRequest, with rows: LogRows, _ now: Instant, _ output: inout Output) {
         var entries: [Entry] = []
         for row in rows.entries where row.slot == request.from.advanced(by: entries.count) && row.slot <= request.through {
             entries.append(row.entry)
         }
         // A replica reports rows as compacted only if its table covers them. Otherwise the peer asks the next replica.
         let compactedUpTo = rows.compactedUpTo <= appliedUpTo && !isWitness ? rows.compactedUpTo : .none
+        if entries.isEmpty, compactedUpTo >= request.from, let index = leadership?.followers.firstIndex(where: { $0.node == request.peer })
+        {
+            leadership?.followers[index].pace.noteOvertaken(at: request.from, now)
+        }
         let next = request.from.advanced(by: entries.count)
         let isFollowed = request.runs > 1 && !entries.isEmpty && next <= request.through
         answer(request.peer, first: request.from, entries, compactedUpTo: compactedUpTo, isFollowed: isFollowed, &output)

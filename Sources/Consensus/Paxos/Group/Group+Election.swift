@@ -6,7 +6,7 @@ extension Group {
     /// When this replica becomes a candidate, unless a leader contacts it first.
     var electionDueAt: Instant {
         guard mayLead else { return .distantFuture }
-        return election.campaignsAt(notBefore: max(grant.endsAt, election.contactAt + settings.electionTimeout * timeoutFactor()), settings)
+        return election.campaignsAt(notBefore: grant.endsAt, timeoutFactor: timeoutFactor(), settings)
     }
 
     mutating func tickElection(_ now: Instant, mayCampaign: Bool, _ output: inout Output) {
@@ -79,9 +79,34 @@ extension Group {
     mutating func handle(_ message: PreVote, from candidate: NodeID, _ now: Instant, _ output: inout Output) {
         guard isVoter else { return exchangeChosenSlots(with: candidate, at: message.chosenUpTo, now, &output) }
         if message.ballot == promised, election.leaderBallot < promised, leadership == nil { waitForCandidate(now) }
-        let isLeaderSilent = leadership == nil && election.hasExpired(at: now, settings)
-        let isGranted = message.ballot > promised && isLeaderSilent && now >= election.startupEndsAt && now >= grant.endsAt
+        guard message.ballot.node == candidate else { return }
+        answer(message, now, &output)
+    }
+
+    private mutating func answer(_ message: PreVote, _ now: Instant, _ output: inout Output) {
+        let candidate: NodeID = message.ballot.node
+        let isPossible: Bool = message.ballot > promised && leadership == nil
+        let isGranted: Bool = isPossible && now >= grantsPreVotesAt
         send(.preVoteReply(PreVoteReply(ballot: message.ballot, isGranted: isGranted, promised: promised)), to: candidate, &output)
+        if isPossible, !isGranted, grantsPreVotesAt < now + settings.voteRetryInterval { election.earlyPreVote = message }
+        // Of two replicas whose pre-votes have crossed, only one goes on.
+        guard isGranted, candidacy == nil || candidacy?.isPreVoting == true && rank(of: candidate) > rank(of: identity.node) else { return }
+        if settings.yieldsToCandidates, election.yield(at: now, settings) { candidacy = nil }
+    }
+
+    /// After a start, a live leader needs time to make contact. It sends a heartbeat as soon as it has answered the handshake.
+    private var grantsPreVotesAt: Instant {
+        let isIntroduced: Bool = handshake.isRequired && peers.haveAllAnswered
+        return max(election.expiresAt(settings), max(grant.endsAt, isIntroduced ? .zero : election.startupEndsAt))
+    }
+
+    /// Incarnations are random, so the shards of a lost node spread over the survivors.
+    private func rank(of node: NodeID) -> UInt64 { node == preferredLeader ? .max : configuration?.member(node)?.incarnation.rawValue ?? 0 }
+
+    var earlyPreVoteDueAt: Instant { election.earlyPreVote == nil ? .distantFuture : grantsPreVotesAt }
+
+    mutating func tickEarlyPreVote(_ now: Instant, _ output: inout Output) {
+        if now >= earlyPreVoteDueAt, let message = election.earlyPreVote.take() { answer(message, now, &output) }
     }
 
     /// The candidate that has this replica's promise is still in phase 1. A second candidate would only force it to start over.

@@ -5,8 +5,7 @@ extension Group {
     mutating func tickHandover(_ now: Instant, _ output: inout Output) {
         guard let current = leadership else { return }
         if let handover = current.handover {
-            guard now >= handover.deadline else { return completeHandover(to: handover.target, now, &output) }
-            leadership?.cancelHandover(retryAt: now + settings.handoverSteadiness * 5)
+            if now >= handover.deadline { leadership?.cancelHandover(retryAt: now + settings.handoverSteadiness * 5) }
             return
         }
         guard now >= current.handoverNotBefore else { return }
@@ -29,12 +28,14 @@ extension Group {
         leadership?.beginHandover(to: target, deadline: now + settings.handoverTimeout)
         output.notices.append(.handsOver(to: target))
         // A slow disk may not finish the open slots before the deadline. The successor recovers them.
-        if slowSyncTime != nil { release(to: target, now, &output) } else { completeHandover(to: target, now, &output) }
+        if slowSyncTime != nil { release(to: target, now, &output) }
     }
 
-    private mutating func completeHandover(to target: NodeID, _ now: Instant, _ output: inout Output) {
+    mutating func completeHandover(to target: NodeID, _ now: Instant, _ output: inout Output) {
         guard let last = leadership?.last, chosenUpTo == last, appliedUpTo == last, leadership?.follower(at: target)?.acknowledged == last
         else { return }
+        // A target that does not know the last slots to be chosen would first fetch them.
+        sendHeartbeats(now, &output)
         release(to: target, now, &output)
     }
 

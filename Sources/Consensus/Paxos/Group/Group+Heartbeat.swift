@@ -29,6 +29,7 @@ extension Group {
 
     /// Asks a quorum at once for the proof of leadership that a read waits for, unless a heartbeat has just left.
     mutating func confirmLeadership(_ now: Instant, _ output: inout Output) {
+        if let end = leaseEnd, end <= now { leadership?.leaseSpans.noteLapse(at: end) }
         if let sentAt = leadership?.lastHeartbeat, sentAt < now { sendHeartbeats(now, &output) }
     }
 
@@ -46,14 +47,20 @@ extension Group {
         let isIdle = !hasOpenProposals && current.isReady && current.hasSentNoEntries(for: settings.idleAfter, at: now)
         let interval = settings.heartbeatInterval * (isCrowded ? 3 : isIdle ? 2 : 1)
         let next = settings.nextHeartbeat(of: identity.incarnation, after: now, interval)
+        leadership?.pace(at: now, settings)
         leadership?.heartbeatSent(at: now, next: next)
         let offer = offerQuiescence(now)
         let holdsLease = leaseHolds(at: now)
         let confirmed = confirmedAt
         let horizon: Slot = horizon
-        // The leader relies only on the usual lease. A longer grant just keeps the followers from an election.
+        // The heartbeats of the node, and the read leases of a large group, continue from a full lease.
+        let isFull: Bool = offer != nil || isCrowded || settings.reads == .everywhere && otherVotesNeeded > 1
+        let wanted: TimeSpan =
+            !settings.leasedReads ? .zero : isFull ? settings.lease : current.leaseSpans.shortest(interval: interval, settings)
+        let lease: TimeSpan = leadership?.leaseSpans.ask(for: wanted, at: now, lastAskedAt: current.lastHeartbeat, settings) ?? .zero
+        // The leader relies only on that lease. A longer grant just keeps the followers from an election.
         let timeoutFactor = timeoutFactor(expecting: byteCount)
-        let askedLease: TimeSpan = settings.leasedReads || timeoutFactor > 1 ? settings.lease * timeoutFactor : .zero
+        let askedLease: TimeSpan = timeoutFactor > 1 ? settings.lease * timeoutFactor : lease
         if current.isReady, let confirmed {
             // A leader probes itself. Its horizon covers everything acknowledged while it certainly led.
             freshness.note(probe: holdsLease ? now : min(confirmed, now), needs: horizon, appliedUpTo: table.appliedUpTo)
@@ -100,7 +107,15 @@ extension Group {
         let wasSilent = leadership?.followers[index].hasGoneSilent(at: now, settings) == true
         let boot = peers[life.node]?.boot ?? .unknown
         let ownReach = reach
-        leadership?.followers[index].record(message, boot: boot, settings, at: now)
+        let confirmedBefore: Instant? = confirmedAt
+        let lease: TimeSpan = leadership?.leaseSpans.span(askedAt: message.sentAt) ?? .zero
+        leadership?.followers[index].record(message, lease: lease, boot: boot, settings, at: now)
+        if confirmedAt != confirmedBefore { leadership?.leaseSpans.noteRenewal(after: now - message.sentAt, at: now, settings) }
+        // A learner gets its vote only within α slots of the leader.
+        let lagMax: Int = chosen.isVoter(life) ? .max : settings.alpha
+        if settings.pacesCatchUp {
+            leadership?.followers[index].pace.review(leader: table.appliedUpTo, follower: message.appliedUpTo, lagMax: lagMax, at: now)
+        }
         leadership?.followers[index].compare(leaderApplied: table.appliedUpTo, leaderReach: ownReach, settings, at: now)
         record(message.acknowledgement, of: life, at: index, now)
         renewReadLease(at: index, answering: message, now, &output)

@@ -26,9 +26,12 @@ extension Group {
             }
         }
         if let memberRequest, now < memberRequest.expiresAt { return changeMembers(to: memberRequest.nodes, now, &output) }
-        guard let learner = newest.configuration.nextLearner, hasCaughtUp(learner, now), !isChangeUnderWay else { return }
+        guard let learner = newest.configuration.nextLearner, !isChangeUnderWay else { return }
+        let next: Configuration = newest.configuration.next(with: Configuration.Member(learner.life))
+        // If the quorum stays the same, no write has to wait for the new voter. So it need not prove that it keeps up.
+        guard hasCaughtUp(learner, now) || next.quorum == newest.configuration.quorum && isCurrent(learner, now) else { return }
         output.notices.append(.promotes(learner.node))
-        propose([.configuration(newest.configuration.next(with: Configuration.Member(learner.life)))], now, &output)
+        propose([.configuration(next)], now, &output)
     }
 
     /// Proposes no-operations, so that a configuration governs soon even without writes.
@@ -136,6 +139,12 @@ extension Group {
 
     private func isUp(_ member: Configuration.Member, _ now: Instant) -> Bool {
         member.life == identity.life || leadership?.followers.contains { $0.life == member.life && $0.keepsUp(at: now, settings) } ?? false
+    }
+
+    private func isCurrent(_ learner: Configuration.Member, _ now: Instant) -> Bool {
+        guard let leadership, let follower = leadership.followers.first(where: { $0.life == learner.life }) else { return false }
+        return follower.hasReplied(within: settings.heartbeatInterval * 4, at: now) && follower.acknowledged >= leadership.first
+            && follower.appliedUpTo.distance(to: appliedUpTo) <= settings.alpha / 4
     }
 
     private func hasCaughtUp(_ learner: Configuration.Member, _ now: Instant) -> Bool {

@@ -40,7 +40,10 @@ extension Group {
         guard isBootstrapped, isForMe, isKnown, hasOtherLife || peers.admit(sender) else {
             // The introduction lets the sender address its next messages correctly, and reveals if either replica is no longer a member. An
             // introduction never gets this correction, so two replicas can't correct each other for ever.
-            introduce(to: sender.node, wantsAnswer: isBootstrapped && !isKnown && envelope.configuration > newest?.number ?? 0, &output)
+            let mayJoin: Bool = bootstrap.overhear(envelope) && catchUp.snapshot == nil
+            introduce(
+                to: sender.node, wantsAnswer: mayJoin || isBootstrapped && !isKnown && envelope.configuration > newest?.number ?? 0, &output
+            )
             return false
         }
         return hasFinishedHandshake(with: sender.node, now, &output)
@@ -110,7 +113,9 @@ extension Group {
         return true
     }
 
-    mutating func startIsDurable(_ replica: ReplicaIdentity, _ output: inout Output) {
-        if peers.finishStoring(replica) { introduce(to: replica.node, wantsAnswer: false, &output) }
+    mutating func startIsDurable(_ replica: ReplicaIdentity, _ now: Instant, _ output: inout Output) {
+        guard peers.finishStoring(replica) else { return }
+        introduce(to: replica.node, wantsAnswer: false, &output)
+        greetFollower(now)
     }
 }

@@ -3,9 +3,7 @@ extension Group {
     /// The followers that this leader's writes wait for, ascending.
     package var holders: [NodeID] { leadership?.holders ?? [] }
 
-    mutating func use(_ reads: ReadMode, _ now: Instant) {
-        // The heartbeats so far have asked for no lease.
-        if settings.reads == .quorum, reads != .quorum { leadership?.invalidateLease(before: now + TimeSpan(nanoseconds: 1)) }
+    mutating func use(_ reads: ReadMode) {
         if reads == .quorum { acceptor.lease = nil }
         settings.reads = reads
     }
@@ -35,8 +33,8 @@ extension Group {
     private mutating func grantReadLease(at index: Int, answering reply: HeartbeatReply, _ now: Instant, _ output: inout Output) {
         guard let followers = leadership?.followers else { return }
         let node: NodeID = followers[index].node
-        let echoes: [Instant] = followers.filter { $0.node != node && isVoter($0) }.compactMap(\.echoed)
-        guard let span = settings.readLease(from: now, otherEchoes: echoes, grantsNeeded: otherVotesNeeded) else { return }
+        let ends: [Instant] = followers.filter { $0.node != node && isVoter($0) }.compactMap(\.grantEnd)
+        guard let span = settings.readLease(from: now, otherGrants: ends, grantsNeeded: otherVotesNeeded) else { return }
         noteReadLease(at: index, until: now + settings.grantSpan(for: span))
         guard let slot = leadership?.followers[index].holder.admittedAfter else { return }
         send(.readGrant(ReadGrant(ballot: reply.ballot, probe: reply.probe, lease: span, needs: slot)), to: node, &output)

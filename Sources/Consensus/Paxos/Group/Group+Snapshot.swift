@@ -19,9 +19,17 @@ extension Group {
 
     /// Requests a snapshot, because the group has added this life as a learner. The ledger must first say that this replica is not a member.
     /// Otherwise the snapshot could record it as bootstrapped, and the older write would then undo that.
-    mutating func join(askingFirst peer: NodeID, _ now: Instant) {
-        guard catchUp.snapshot == nil, !durability.isStagePending else { return }
-        catchUp.awaitSnapshot(atLeast: appliedUpTo.next, from: peer, at: now)
+    ///
+    /// Only a snapshot with the admitting configuration is of use, so the request waits until a leader or candidate has named such a slot.
+    mutating func join(_ members: [Configuration.Member], in envelope: Envelope, _ now: Instant) {
+        guard catchUp.snapshot == nil, !durability.isStagePending, let admission = bootstrap.admission,
+            admission.configuration >= envelope.configuration
+        else { return }
+        let follower = members.first {
+            $0.isVoter && !$0.isWitness && $0.node != admission.sender && peers[$0.node]?.incarnation == $0.incarnation
+        }
+        let source: NodeID = isWitness ? admission.sender : follower?.node ?? envelope.from.node
+        catchUp.awaitSnapshot(atLeast: max(admission.slot, appliedUpTo.next), from: source, at: now)
         nextIntroduction = now
     }
 
@@ -38,7 +46,7 @@ extension Group {
     /// The only replica that was ahead may be down, and all others may wait like this one. An election recovers the slots from what a quorum
     /// has accepted. So a voter whose table can continue from the log stops waiting, as it would after a restart.
     mutating func continueWithoutSnapshot(_ now: Instant) {
-        guard isVoter, !isWitness, election.hasExpired(at: now, settings) else { return }
+        guard isVoter, !isWitness, now >= election.expiresAt(settings) else { return }
         if handedUpTo >= log.start.previous { catchUp.stopAwaitingSnapshot() }
     }
 
@@ -87,6 +95,7 @@ extension Group {
         }
         bootstrap.membership = membership
         election.reset(at: now)
+        for life in otherLives { introduce(to: life.node, wantsAnswer: true, &output) }
         output.notices.append(.joined)
     }
 }

@@ -82,7 +82,7 @@ extension Group {
         leadership?.followers.map {
             PeerProgress(
                 node: $0.node, incarnation: $0.life.incarnation, acknowledged: $0.acknowledged, appliedUpTo: $0.appliedUpTo,
-                repliedAt: $0.repliedAt, hasRoom: $0.hasRoom, supportedLevel: $0.supportedLevel)
+                repliedAt: $0.repliedAt, heardAt: $0.repliedAt ?? $0.introducedAt, hasRoom: $0.hasRoom, supportedLevel: $0.supportedLevel)
         } ?? []
     }
 
@@ -98,14 +98,20 @@ extension Group {
 
     /// The latest moment on this leader's clock after which a quorum still followed it: the quorum-th newest `sentAt` echoed. Nil if this
     /// replica does not lead, or no quorum has answered yet.
-    package var confirmedAt: Instant? {
+    package var confirmedAt: Instant? { reachedByQuorum { $0.echoed } }
+
+    /// When the leader's lease ends. Nil if this replica has none.
+    var leaseEnd: Instant? { settings.leasedReads ? reachedByQuorum { $0.grantEnd } : nil }
+
+    /// The latest moment that enough followers have reached to be a quorum with this leader.
+    @inline(__always) private func reachedByQuorum(_ moment: @escaping (Follower) -> Instant?) -> Instant? {
         guard let leadership else { return nil }
         var confirmed = Instant.distantFuture
         for open in chosen.open {
             let others = open.configuration.quorum - (open.configuration.isVoter(identity.life) ? 1 : 0)
             guard others > 0 else { continue }
             // Each step of a leader asks for this, and sorting would allocate.
-            let echoes = leadership.followers.lazy.compactMap { open.configuration.isVoter($0.life) ? $0.echoed : nil }
+            let echoes = leadership.followers.lazy.compactMap { open.configuration.isVoter($0.life) ? moment($0) : nil }
             guard let echo = echoes.filter({ echo in echoes.count { $0 >= echo } >= others }).max() else { return nil }
             confirmed = min(confirmed, echo)
         }
@@ -114,9 +120,8 @@ extension Group {
 
     /// What the driver needs to answer reads until the next step.
     package var readStatus: ReadStatus {
-        let confirmedAt = settings.leasedReads ? confirmedAt : nil
-        return ReadStatus(
-            leaseEnd: confirmedAt.map { $0 == .distantFuture ? $0 : $0 + settings.lease } ?? readLeaseEnd,
+        ReadStatus(
+            leaseEnd: leaseEnd ?? readLeaseEnd,
             isCurrentLeader: isReadable && appliedUpTo == horizon, asOf: freshness.asOf)
     }
 

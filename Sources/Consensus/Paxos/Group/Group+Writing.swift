@@ -51,7 +51,7 @@ extension Group {
             case .promise(let ballot, let candidate, let from): sendPromise(ballot, to: candidate, from: from, restingOn: durable, &output)
             case .accept: accepted = durable
             case .enter(let stage): stageIsDurable(stage, now, &output)
-            case .remember(let replica): startIsDurable(replica, &output)
+            case .remember(let replica): startIsDurable(replica, now, &output)
             case .store, .choose: break
             }
         }

@@ -78,7 +78,7 @@ package struct Group: Hashable, Sendable {
         let members = chosen.open.flatMap(\.configuration.members).map(\.node) + (bootstrap.stage == .bootstrapped ? [] : firstMembers)
         peers = Peers(of: identity.node, nodes: members, remembering: state.peers)
         let aloneSince = min(aloneSince ?? now, now)
-        let isPreferred = (preferredLeader ?? state.identity.node) == state.identity.node
+        let isPreferred = preferredLeader.map { $0 == state.identity.node }
         election = ElectionTimer(aloneSince: aloneSince, isPreferred: isPreferred, random: random, settings, at: now)
         grant = LeaseGrant(boot: identity.boot, aloneSince: aloneSince, settings: settings)
         // This replica can't promise anything before that moment anyway.
@@ -100,7 +100,7 @@ package struct Group: Hashable, Sendable {
             tick(now, mayCampaign: mayCampaign, isCrowded: isCrowded, &output)
         case .persisted(let receipt): persisted(receipt, now, &output)
         case .applied(let slot): applied(upTo: slot, now, &output)
-        case .ledgerRead(let request, let rows): answerFetch(request, with: rows, &output)
+        case .ledgerRead(let request, let rows): answerFetch(request, with: rows, now, &output)
         case .snapshotInstalled(let snapshot): installed(snapshot, now, &output)
         case .snapshotNotFound: continueWithoutSnapshot(now)
         case .replacementWanted(let node): output.notices.append(.replacement(of: node, proposeReplacement(of: node, now, &output)))
@@ -108,13 +108,16 @@ package struct Group: Hashable, Sendable {
         case .hasNoReplica(let node): hasNoReplica(node, now, &output)
         case .roomChanged(let hasRoom): self.hasRoom = hasRoom
         case .streamsChanged(let nodes): streams = nodes
-        case .readsChanged(let reads): use(reads, now)
+        case .streamClosed(let node): election.noteClosedStream(to: node, at: now)
+        case .readsChanged(let reads): use(reads)
         case .pauseNoticed: pauseNoticed(now)
         case .confirmationWanted: confirmLeadership(now, &output)
         case .longCommandComes(let byteCount): sendHeartbeats(now, expecting: byteCount, &output)
         case .handoverWanted: handOverToBestSuccessor(now, &output)
         case .wakeWanted: break
         }
+        if leads != nil, isConfigurationPending { tickConfiguration(now, &output) }
+        if let target = leadership?.handover?.target { completeHandover(to: target, now, &output) }
         // Any message may reveal that this replica is an older copy.
         if !isBootstrapped { wake() }
         // Only a leader that is awake notices that its ledger stalls.
@@ -162,6 +165,7 @@ package struct Group: Hashable, Sendable {
             if leadership != nil {
                 tickLeadership(now, mayHandOver: mayCampaign, isCrowded: isCrowded, &output)
             } else {
+                tickEarlyPreVote(now, &output)
                 tickElection(now, mayCampaign: mayCampaign, &output)
             }
         }
@@ -176,7 +180,7 @@ package struct Group: Hashable, Sendable {
     /// When the next tick is due. Earlier or later ticks do no harm.
     package var deadline: Instant {
         guard isBootstrapped else { return nextIntroduction }
-        let ofRole = quiescenceEndsAt ?? leadership?.deadline ?? candidacy?.deadline ?? electionDueAt
+        let ofRole = quiescenceEndsAt ?? leadership?.deadline ?? min(candidacy?.deadline ?? electionDueAt, earlyPreVoteDueAt)
         let ofLog = min(catchUp.fetchDeadline, catchUp.snapshotDeadline(settings), chosenIndexDueAt, diskProbeDueAt)
         return min(min(ofRole, ofLog), min(handshakeDueAt, membershipCheckDueAt, announcementDueAt))
     }

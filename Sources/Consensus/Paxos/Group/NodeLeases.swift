@@ -21,6 +21,7 @@ package struct NodeLeases: Hashable, Sendable {
     private struct Grantor: Hashable, Sendable {
         let node: NodeID
         var echoed: Instant
+        var grantEnd: Instant
         var repliedAt: Instant
         /// `LeaseHolder.endsAt`.
         var readLeaseEnd: Instant?
@@ -66,8 +67,10 @@ package struct NodeLeases: Hashable, Sendable {
         case .leads(let since):
             guard let leadership = group.leadership, let configuration = group.configuration else { return }
             let followers = leadership.followers.compactMap { peer -> Grantor? in
-                guard peer.isQuiescent, let echoed = peer.echoed, let repliedAt = peer.repliedAt else { return nil }
-                return Grantor(node: peer.node, echoed: echoed, repliedAt: repliedAt, readLeaseEnd: peer.holder.endsAt)
+                guard peer.isQuiescent, let echoed = peer.echoed, let end = peer.grantEnd, let repliedAt = peer.repliedAt else {
+                    return nil
+                }
+                return Grantor(node: peer.node, echoed: echoed, grantEnd: end, repliedAt: repliedAt, readLeaseEnd: peer.holder.endsAt)
             }
             led[number] = Led(since: since, grantsNeeded: configuration.quorum - (group.isVoter ? 1 : 0), followers: followers)
         case .follows(let leader, let ticket):
@@ -90,7 +93,7 @@ package struct NodeLeases: Hashable, Sendable {
         for follower in led[number]?.followers ?? [] {
             guard let index = group.leadership?.followers.firstIndex(where: { $0.node == follower.node }) else { continue }
             if group.leadership?.followers[index].echoed != follower.echoed { isRenewed = true }
-            group.leadership?.followers[index].renew(echoed: follower.echoed, repliedAt: follower.repliedAt)
+            group.leadership?.followers[index].renew(echoed: follower.echoed, grantEnd: follower.grantEnd, repliedAt: follower.repliedAt)
             if let end = follower.readLeaseEnd { group.noteReadLease(at: index, until: end) }
         }
         if isRenewed, let confirmedAt = group.confirmedAt, confirmedAt < .distantFuture { group.noteFreshness(asOf: confirmedAt) }
@@ -110,7 +113,7 @@ package struct NodeLeases: Hashable, Sendable {
         var named: [NodeID: GroupSet] = [:]
         var withHolders: [UInt16] = []
         for (number, entry) in led where entry.since < now {
-            let holdsLease = entry.followers.count { now < $0.echoed + settings.lease } >= entry.grantsNeeded
+            let holdsLease = entry.followers.count { now < $0.grantEnd } >= entry.grantsNeeded
             if holdsLease, entry.followers.allSatisfy({ now - $0.repliedAt <= settings.peerTimeout }) {
                 for follower in entry.followers { named[follower.node, default: GroupSet()].insert(number) }
                 if entry.followers.contains(where: { $0.readLeaseEnd != nil }) { withHolders.append(number) }
@@ -136,9 +139,9 @@ package struct NodeLeases: Hashable, Sendable {
         for number in numbers {
             guard let entry = led[number] else { continue }
             for (index, holder) in entry.followers.enumerated() {
-                var echoes: [Instant] { entry.followers.filter { $0.node != holder.node }.map(\.echoed) }
+                var ends: [Instant] { entry.followers.filter { $0.node != holder.node }.map(\.grantEnd) }
                 guard let end = holder.readLeaseEnd, let start = probes[holder.node]?.arrivedAt,
-                    let span = settings.readLease(from: start, otherEchoes: echoes, grantsNeeded: entry.grantsNeeded)
+                    let span = settings.readLease(from: start, otherGrants: ends, grantsNeeded: entry.grantsNeeded)
                 else { continue }
                 led[number]?.followers[index].readLeaseEnd = max(end, start + settings.grantSpan(for: span))
                 grants[holder.node, default: NodeReadGrants(lease: span)].insert(number, lease: span)
@@ -192,6 +195,7 @@ package struct NodeLeases: Hashable, Sendable {
             guard entry.since < sentAt, let index = entry.followers.firstIndex(where: { $0.node == node }) else { return }
             guard message.groups.contains(number) else { return wake.append(number) }
             entry.followers[index].echoed = max(entry.followers[index].echoed, sentAt)
+            entry.followers[index].grantEnd = max(entry.followers[index].grantEnd, sentAt + settings.lease)
             entry.followers[index].repliedAt = now
         }
         return wake.sorted()

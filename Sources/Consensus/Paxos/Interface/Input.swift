@@ -25,6 +25,8 @@ package enum Input: Hashable, Sendable {
     case roomChanged(hasRoom: Bool)
     /// The nodes that this node has streams with, in both directions.
     case streamsChanged(with: [NodeID])
+    /// The stream to this node has closed, so its process may have ended.
+    case streamClosed(NodeID)
     case readsChanged(ReadMode)
     /// The machine was paused, and so was the clock that leases are counted on.
     case pauseNoticed
@@ -44,7 +46,14 @@ package struct LogRequest: Hashable, Sendable {
     package let from: Slot
     package let through: Slot
     /// How many messages of rows to send, one after the other.
-    var runs = 1
+    let runs: Int
+
+    package init(peer: NodeID, from: Slot, through: Slot, runs: Int = 1) {
+        self.peer = peer
+        self.from = from
+        self.through = through
+        self.runs = runs
+    }
 }
 
 /// The ledger's answer to a `LogRequest`.

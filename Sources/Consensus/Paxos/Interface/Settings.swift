@@ -10,7 +10,7 @@ package enum ReadMode: String, Hashable, Sendable, CaseIterable {
 
 /// The durations and limits of a group. Leases are counted on `CLOCK_BOOTTIME`.
 package struct Settings: Hashable, Sendable {
-    /// How often a leader sends heartbeats. Several fit into a lease, so that one may be lost.
+    /// How often a leader sends heartbeats. Several fit into an election timeout, so that some may be lost.
     package var heartbeatInterval = TimeSpan.milliseconds(50)
     /// A leader that has sent no entries for this long sends half as many heartbeats.
     package var idleAfter = TimeSpan.milliseconds(2000)
@@ -18,8 +18,10 @@ package struct Settings: Hashable, Sendable {
     package var quiescentAfter = TimeSpan.milliseconds(150)
     /// A quiescent group exchanges heartbeats of its own at least this often. They carry the time by which keys expire.
     package var quiescenceMax = TimeSpan.milliseconds(60_000)
-    /// How long a heartbeat's grants let the leader answer reads alone. A restarted replica always waits until such a lease must be over.
+    /// The longest time for which a heartbeat's grants let the leader answer reads alone. A restarted replica always waits until such a lease must be over.
     package var lease = TimeSpan.milliseconds(300)
+    /// A busy leader asks for a lease of a heartbeat interval, 1.5 round trips and this much.
+    package var leaseMargin = TimeSpan.milliseconds(30)
     package var reads: ReadMode = .lease
     /// How much faster or slower than true time a clock may run, in parts per thousand.
     package var clockDriftPerMille: Int64 = 10
@@ -76,6 +78,11 @@ package struct Settings: Hashable, Sendable {
     /// How many no-operations a leader has open at once, so that a configuration governs soon.
     package var fillingEntriesMax = 512
 
+    /// Whether a leader slows writes for a follower that would not catch up otherwise.
+    package var pacesCatchUp = true
+    /// Whether a replica that grants a pre-vote puts off its own. Safety rests on neither this nor the pace, so the explorer does without both.
+    package var yieldsToCandidates = true
+
     package init() {}
 
     /// The leaders on a machine send their heartbeats at the same few moments, so that those for one peer share a datagram. If all came at
@@ -99,11 +106,12 @@ package struct Settings: Hashable, Sendable {
 
     /// How long a read lease may last whose probe arrived at `moment`. Nil if none may be granted. The holder, the leader, and the other
     /// voters whose grants are in force have to be a quorum throughout.
+    /// - Parameter otherGrants: when the leases end that those voters have granted.
     /// - Parameter grantsNeeded: how many followers make a quorum with the leader.
-    func readLease(from moment: Instant, otherEchoes: @autoclosure () -> [Instant], grantsNeeded: Int) -> TimeSpan? {
+    func readLease(from moment: Instant, otherGrants: @autoclosure () -> [Instant], grantsNeeded: Int) -> TimeSpan? {
         guard grantsNeeded > 1 else { return lease }
-        guard let echo = otherEchoes().sorted(by: >).dropFirst(grantsNeeded - 2).first, echo + lease > moment else { return nil }
-        return min(lease, echo + lease - moment)
+        guard let end = otherGrants().sorted(by: >).dropFirst(grantsNeeded - 2).first, end > moment else { return nil }
+        return min(lease, end - moment)
     }
 
     /// How long a follower waits without leader contact before it may become a candidate. By then its own grant is over.
@@ -117,6 +125,12 @@ package struct Settings: Hashable, Sendable {
 
     /// A peer that has sent nothing for this long counts as silent.
     var peerTimeout: TimeSpan { electionTimeout * 2 }
+
+    /// What a process has sent before its end may be read up to this long after its stream has closed.
+    var stragglerTime: TimeSpan { heartbeatInterval / 2 }
+
+    /// A candidate repeats its requests this often.
+    var voteRetryInterval: TimeSpan { heartbeatInterval * 2 }
 
     /// How many runs one fetch may ask for. Each run is one message.
     var fetchRunsMax: Int { min(max(1, flightBytesMax / messageBytesMax), 64) }

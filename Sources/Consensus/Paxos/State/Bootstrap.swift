@@ -14,6 +14,13 @@ struct Bootstrap: Hashable, Sendable {
         case join
     }
 
+    /// A chosen slot at or above that of a configuration.
+    struct Admission: Hashable, Sendable {
+        let configuration: UInt64
+        let slot: Slot
+        let sender: NodeID
+    }
+
     private let identity: ReplicaIdentity
     let origin: Origin
     /// What the ledger holds, or will hold once its writes are synced.
@@ -41,6 +48,8 @@ struct Bootstrap: Hashable, Sendable {
     private var hasReportedWitnesses = false
     /// A member has said that the group's configuration does not include this node.
     var isExcluded = false
+    /// The last one that a leader or a candidate has named to this non-member.
+    private(set) var admission: Admission?
 
     init(
         identity: ReplicaIdentity, origin: Origin, membership: Membership, firstMembers: [NodeID], otherNodes: [NodeID],
@@ -113,6 +122,21 @@ struct Bootstrap: Hashable, Sendable {
         let awaited = (firstPeers + (stage == .bootstrapping && asksAllNodes ? otherNodes : [])).filter { !heard.contains($0) }
         if awaited != missing, !awaited.isEmpty { output.notices.append(.waitingFor(awaited)) }
         missing = awaited
+    }
+
+    /// Reads a message that this non-member can't handle yet. Returns true if the group may have admitted it.
+    mutating func overhear(_ envelope: Envelope) -> Bool {
+        // A leader begins a new ballot after each configuration.
+        let slot: Slot? =
+            switch envelope.message {
+            case .heartbeat(let message) where message.ballotFirst > .none: message.ballotFirst.previous
+            case .prepare(let message) where message.from > .none: message.from.previous
+            case .preVote(let message): message.chosenUpTo
+            default: nil
+            }
+        guard stage == .notMember, let slot, [identity.incarnation, .unknown].contains(envelope.to.incarnation) else { return false }
+        admission = Admission(configuration: envelope.configuration, slot: slot, sender: envelope.from.node)
+        return true
     }
 
     /// Returns false if that was known.

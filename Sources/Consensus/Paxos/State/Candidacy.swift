@@ -60,7 +60,7 @@ struct Candidacy: Hashable, Sendable {
         return min(heardAt + settings.candidacyTimeout + allowance, progressAt + settings.transferTimeout)
     }
 
-    var deadline: Instant { min(endsAt, readLeasesEndAt, askedAt + settings.heartbeatInterval * 2) }
+    var deadline: Instant { min(endsAt, readLeasesEndAt, askedAt + settings.voteRetryInterval) }
 
     /// A holder drops its read lease when it promises.
     var awaitsHolders: Bool { holders.contains { node in !promises.contains { $0.life.node == node } } }

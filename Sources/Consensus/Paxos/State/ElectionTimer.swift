@@ -16,6 +16,13 @@ struct ElectionTimer: Hashable, Sendable {
     /// (docs/internals/paxos.md, "Far quorums").
     private(set) var allowance: TimeSpan = .zero
     private var timedOut: TimedOutCandidacy?
+    /// When the stream to the leader closed.
+    private var closedAt: Instant?
+    /// The preferred leader's first candidacy after its start has no jitter.
+    private var standsFirst: Bool
+    private var hasYielded = false
+    /// A pre-vote that came shortly before this replica could grant it.
+    var earlyPreVote: PreVote?
 
     private struct TimedOutCandidacy: Hashable, Sendable {
         let ballot: Ballot
@@ -23,25 +30,53 @@ struct ElectionTimer: Hashable, Sendable {
         let waitingSince: Instant
     }
 
-    init(aloneSince: Instant, isPreferred: Bool, random: UInt64, _ settings: Settings, at now: Instant) {
+    /// - Parameter isPreferred: nil if the group prefers no leader.
+    init(aloneSince: Instant, isPreferred: Bool?, random: UInt64, _ settings: Settings, at now: Instant) {
         // A process that took long to start may campaign at once. A live leader and its followers refuse it anyway.
         contactAt = max(aloneSince, now - settings.electionTimeout)
         startupEndsAt = now + settings.heartbeatInterval * 2
         // If all nodes start together, the preferred leader campaigns first. That saves a handover.
-        backsOffUntil = isPreferred ? .zero : startupEndsAt
+        backsOffUntil = isPreferred == false ? startupEndsAt : .zero
+        standsFirst = isPreferred == true
         self.random = random
     }
 
-    func campaignsAt(notBefore grantEnd: Instant, _ settings: Settings) -> Instant {
-        let jitter = TimeSpan(nanoseconds: Int64(random % UInt64(max(1, settings.electionJitter.nanoseconds))))
-        return max(contactAt + settings.electionTimeout, grantEnd, backsOffUntil) + jitter
+    /// - Parameter timeoutFactor: how many times longer than usual a leader may be silent.
+    func campaignsAt(notBefore grantEnd: Instant, timeoutFactor: Int64, _ settings: Settings) -> Instant {
+        let earliest: Instant = max(grantEnd, backsOffUntil)
+        if let crash = crashNoticedAt(settings) { return max(crash, earliest) }
+        let jitter = TimeSpan(nanoseconds: standsFirst ? 0 : Int64(random % UInt64(max(1, settings.electionJitter.nanoseconds))))
+        return max(contactAt + settings.electionTimeout * timeoutFactor, earliest) + jitter
     }
 
-    func hasExpired(at now: Instant, _ settings: Settings) -> Bool { now >= contactAt + settings.electionTimeout }
+    /// When the leader counts as gone.
+    func expiresAt(_ settings: Settings) -> Instant {
+        min(contactAt + settings.electionTimeout, crashNoticedAt(settings) ?? .distantFuture)
+    }
+
+    /// Nil unless the leader's stream has closed, and only stragglers have come since.
+    private func crashNoticedAt(_ settings: Settings) -> Instant? {
+        closedAt.flatMap { contactAt <= $0 + settings.stragglerTime ? $0 + settings.stragglerTime : nil }
+    }
+
+    mutating func noteClosedStream(to node: NodeID, at now: Instant) { if node == leader { closedAt = now } }
+
+    /// Lets another candidate go first, and returns true. It does so only once for each attempt of its own, since the other may be unable
+    /// to win.
+    mutating func yield(at now: Instant, _ settings: Settings) -> Bool {
+        guard !exchange(&hasYielded, with: true) else { return false }
+        backsOffUntil = max(backsOffUntil, now + settings.electionTimeout)
+        return true
+    }
+
     func nextBallot(above promised: Ballot, of node: NodeID) -> Ballot { Ballot(round: max(promised.round, highestRound) + 1, node: node) }
 
     /// Restarts the timeout. Without further arguments, no leader is known from now on.
     mutating func reset(at now: Instant, leader: NodeID? = nil, ballot: Ballot = .zero) {
+        if leader == nil || ballot != leaderBallot { closedAt = nil }
+        standsFirst = false
+        hasYielded = false
+        earlyPreVote = nil
         contactAt = now
         self.leader = leader
         leaderBallot = ballot

@@ -4,12 +4,17 @@ struct Follower: Hashable, Sendable {
     let life: Life
     var window: SendWindow
     var holder = LeaseHolder()
+    var pace = CatchUpPace()
     /// The follower gets a mark for this slot once the leader's own write is synced.
     var awaitedMark: Slot?
     /// Whether the follower has accepted the current offer of quiescence.
     var isQuiescent = false
-    /// The newest `Heartbeat.sentAt` that the follower has echoed. The lease counts from here.
+    /// The newest `Heartbeat.sentAt` that the follower has echoed.
     private(set) var echoed: Instant?
+    /// When the lease ends that the follower has granted.
+    private(set) var grantEnd: Instant?
+    /// When a learner that waits for its first snapshot has last introduced itself. It answers no heartbeat yet.
+    var introducedAt: Instant?
     private(set) var repliedAt: Instant?
     private(set) var appliedUpTo = Slot.none
     private(set) var storedUpTo = Slot.none
@@ -58,8 +63,13 @@ struct Follower: Hashable, Sendable {
     }
 
     /// - Parameter boot: the follower's current start.
-    mutating func record(_ reply: HeartbeatReply, boot: Boot, _ settings: Settings, at now: Instant) {
-        if hasGoneSilent(at: now, settings) { currentSince = nil }
+    /// - Parameter lease: the span that the answered heartbeat has asked for.
+    mutating func record(_ reply: HeartbeatReply, lease: TimeSpan, boot: Boot, _ settings: Settings, at now: Instant) {
+        if hasGoneSilent(at: now, settings) {
+            currentSince = nil
+            pace = CatchUpPace()
+        }
+        grantEnd = max(grantEnd ?? reply.sentAt, reply.sentAt + lease)
         echoed = max(echoed ?? reply.sentAt, reply.sentAt)
         repliedAt = now
         appliedUpTo = max(appliedUpTo, reply.appliedUpTo)
@@ -109,9 +119,14 @@ struct Follower: Hashable, Sendable {
     }
 
     /// Records a reply to the node's heartbeat, which stands in for those of a quiescent group.
-    mutating func renew(echoed: Instant, repliedAt: Instant) {
+    mutating func renew(echoed: Instant, grantEnd: Instant, repliedAt: Instant) {
         self.echoed = echoed
+        self.grantEnd = grantEnd
         self.repliedAt = repliedAt
     }
-    mutating func forgetEcho() { echoed = nil }
+
+    mutating func forgetEcho() {
+        echoed = nil
+        grantEnd = nil
+    }
 }

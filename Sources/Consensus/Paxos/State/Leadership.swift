@@ -15,6 +15,9 @@ struct Leadership: Hashable, Sendable {
     /// A follower may take the slots up to here for chosen before this leader does.
     private(set) var markedUpTo: Slot = .none
     var followers: [Follower]
+    var leaseSpans = LeaseSpans()
+    /// While a follower catches up, no later slot is proposed before the next heartbeat.
+    private(set) var pacedUpTo: Slot?
     private(set) var nextHeartbeat: Instant
     private(set) var lastHeartbeat: Instant
     /// Since when heartbeats offer quiescence. Nothing has been proposed since.
@@ -93,6 +96,18 @@ struct Leadership: Hashable, Sendable {
     mutating func heartbeatSent(at now: Instant, next: Instant) {
         lastHeartbeat = now
         nextHeartbeat = next
+    }
+
+    mutating func hastenHeartbeat(to moment: Instant) { nextHeartbeat = min(nextHeartbeat, moment) }
+
+    /// Allows the slots of the time since the last heartbeat. A follower with a slow disk or without room slows nothing.
+    mutating func pace(at now: Instant, _ settings: Settings) {
+        let sound = followers.lazy.filter {
+            !$0.hasGoneSilent(at: now, settings) && $0.hasRoom && $0.syncTime ?? .zero < DiskHealth.slowSync
+        }
+        guard let rate = sound.compactMap(\.pace.rateMax).min() else { return pacedUpTo = nil }
+        let count = Int((Double(rate) * (now - lastHeartbeat).milliseconds / 1000).rounded(.up))
+        pacedUpTo = min((pacedUpTo ?? last).advanced(by: count), last.advanced(by: rate))
     }
 
     /// Gives up the lease until a quorum answers a heartbeat sent from `moment` on.

@@ -33,11 +33,11 @@ package struct CatchUpCost: Hashable {
     }
 
     /// The choice for a peer that lacks all slots from `from` to `through`.
-    package func choice(from: Slot, through: Slot) -> Choice {
+    package func choice(from: Slot, through: Slot, tableBytes: Int = 0) -> Choice {
         guard rowCount > 0 else { return .log }
         let (product, overflows) = UInt64(max(0, from.distance(to: through) + 1)).multipliedReportingOverflow(by: rowBytes / rowCount)
         let logBytes = overflows ? .max : product
-        guard logBytes >= Self.logBytesMin else { return .log }
+        guard logBytes >= Self.logBytesMin, logBytes / 2 > tableBytes else { return .log }
         // An older snapshot would not do, and the table may have grown since.
         guard let newest, newest.slot >= from else { return .logUntilSizeIsKnown }
         return logBytes / 2 > newest.byteCount ? .snapshot : .log

@@ -13,7 +13,6 @@ package final class LedgerStore: LedgerPort, Sendable {
         case read(LedgerRead)
     }
 
-    /// Used on the executor only.
     private struct State {
         /// A blocked write, and the requests queued after it. All are answered in order.
         var waiting: Deque<Request> = []
@@ -23,6 +22,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         weak var table: TableStore?
         /// Whether anything was committed since the last maintenance run.
         var hasCommitted = false
+        var wantedExtraBytes = 0
         var maintenanceRuns = 0
         var scheduledRun = 0
         /// The time to the next maintenance run.
@@ -76,6 +76,8 @@ package final class LedgerStore: LedgerPort, Sendable {
             _ = file.perform { (file) throws(StorageError) in file.compaction.want(upTo: upTo, durableUpTo: durableUpTo) }
         }
     }
+
+    package func extendLog(byBytes count: Int) { state.withLock { $0.wantedExtraBytes = count } }
 
     /// Runs `body` on the ledger's executor, then calls `then` there. If the file is closed or has failed, neither runs.
     func perform<Result: Sendable>(
@@ -227,7 +229,9 @@ package final class LedgerStore: LedgerPort, Sendable {
         }
         if let hasRoom { tell(hasRoom: hasRoom) }
         crowded?.makeDurable()
+        let extraBytes: Int = state.withLock { $0.room.hasRoom ? min($0.wantedExtraBytes, Int(clamping: (free ?? 0) / 4)) : 0 }
         let hasMore = file.perform { (file) throws(StorageError) in
+            file.compaction.extraBytes = extraBytes
             if checksFiles { try watch.withLock { (watch) throws(StorageError) in try watch.check(file.connection) } }
             var hasMore = false
             // If an obstacle prevents this, the next run retries it.

@@ -11,6 +11,8 @@ struct LogCompaction {
     private(set) var durableUpTo = Slot.none
     private var wantedUpTo = Slot.none
     private let bytesMax: Int
+    /// What the log may have beyond its limit, for a replica that catches up.
+    var extraBytes = 0
     private var pageCount = 0
     private var freePageCount = 0
 
@@ -42,7 +44,7 @@ struct LogCompaction {
     }
 
     /// Whether the log exceeds its limit. It is all that grows in the file. Compacted rows that wait to be written over count as well.
-    var isTooLarge: Bool { (pageCount - freePageCount) * DatabaseKind.pageBytes > bytesMax }
+    var isTooLarge: Bool { (pageCount - freePageCount) * DatabaseKind.pageBytes - extraBytes > bytesMax }
 
     /// Whether compacted rows are deleted. Otherwise they stay until new rows are written over them.
     var isLowOnSpace: Bool { isTooLarge || !hasRoom }

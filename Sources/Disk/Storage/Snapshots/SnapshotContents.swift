@@ -13,6 +13,8 @@ struct SnapshotContents: Sendable {
     init(path: String, vfs: String?) throws(StorageError) {
         let connection = try Database.connect(path, .immutable, vfs: vfs)
         guard try Schema.check(connection, path, .table) > 0 else { throw StorageError(.damaged, "\(path) is empty") }
+        // The check looks up each row in the index of keys. Without a cache, each look-up would read pages again.
+        try stored(path) { () throws(SQLiteError) in try connection.limitCache(byteCount: 32 << 20) }
         if let problem = try TableCheck.problems(of: connection, path).first { throw StorageError(.damaged, "\(path): \(problem)") }
         guard let state = try TableState.read(connection, path) else { throw StorageError(.damaged, "\(path) has no state row") }
         guard !state.incarnation.isWitness else { throw StorageError(.foreign, "\(path) is the table of a witness, which has no keys") }

@@ -122,6 +122,11 @@ struct TableFile: ~Copyable {
 
     var committedUpTo: Slot { state.appliedUpTo }
 
+    func usedBytes() throws(StorageError) -> Int {
+        let free = try stored(path) { () throws(SQLiteError) in try connection.integer("PRAGMA freelist_count") }
+        return (try pageCount() - Int(free ?? 0)) * DatabaseKind.pageBytes
+    }
+
     mutating func fitCache(byteCount: Int) throws(StorageError) {
         guard byteCount != cacheBytes else { return }
         cacheBytes = byteCount
@@ -133,8 +138,11 @@ struct TableFile: ~Copyable {
 
     /// Returns the delay of the next step, in multiples of the usual interval. While the table does not change, each pass comes later than the one
     /// before.
-    mutating func scrubSomeRows() throws(StorageError) -> Int64 {
-        let isThrough = try stored(path) { () throws(SQLiteError) in try scrub.step() }
+    mutating func scrubSomeRows(tableBytes: Int) throws(StorageError) -> Int64 {
+        var isThrough = false
+        for _ in 0..<TableScrub.stepsAtOnce(tableBytes: tableBytes) where !isThrough {
+            isThrough = try stored(path) { () throws(SQLiteError) in try scrub.step() }
+        }
         guard isThrough else { return 1 }
         idlePasses = scrubbedUpTo == committedUpTo ? idlePasses + 1 : 0
         if idlePasses > 0 { connection.releaseCache() }

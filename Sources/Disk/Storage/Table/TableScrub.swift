@@ -14,6 +14,9 @@ struct TableScrub: ~Copyable {
     /// A step also ends after this many bytes.
     static let bytesPerStep = 1 << 20
 
+    /// A larger table takes more steps at a time, so that up to 128 GiB a pass takes no longer than one over 8 GiB.
+    static func stepsAtOnce(tableBytes: Int) -> Int { min(1 + tableBytes / (8 << 30), 16) }
+
     init(_ connection: borrowing Connection) throws(SQLiteError) {
         let page = try connection.prepare("SELECT \(StoredRows.checkedColumns) FROM key_values WHERE id > ?1 ORDER BY id LIMIT ?2")
         let elements = try connection.prepare(

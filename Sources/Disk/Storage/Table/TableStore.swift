@@ -185,6 +185,8 @@ package final class TableStore: TablePort, Sendable {
         }
     }
 
+    package var byteCount: Int { writer.usedBytes.load(ordering: .relaxed) }
+
     /// Takes a batch as soon as possible, and reports its slot. Calls `then` on the writer's executor, between that batch and the next.
     func sealSnapshot(then: @escaping @Sendable (Slot) -> Void) {
         executor.enqueue { [self] in

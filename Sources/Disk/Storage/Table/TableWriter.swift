@@ -21,6 +21,7 @@ final class TableWriter: Sendable {
     private let reports = Mutex(StallReports())
     private let isCheckpointPlanned = Atomic(false)
     private let isShrinkingPlanned = Atomic(false)
+    let usedBytes = Atomic(0)
     private let hadLargeBatch = Atomic(false)
     /// How many batches have come since the file was closed after a long idle time. Nil if it was not.
     private let batchesSinceIdle: Mutex<Int?> = Mutex(nil)
@@ -185,6 +186,7 @@ final class TableWriter: Sendable {
     func checkpoint(isWanted: Bool = false) {
         let after: (durable: Slot?, isBehind: Bool)? = file.perform { (file) throws(StorageError) in
             if isWanted { try file.checkNames() }
+            usedBytes.store(try file.usedBytes(), ordering: .relaxed)
             return (try file.checkpoint(isWanted: isWanted), file.durableUpTo < file.committedUpTo)
         }
         guard let after else { return }
@@ -208,7 +210,7 @@ final class TableWriter: Sendable {
             guard let self, !file.isClosing else { return }
             let pause = file.perform { (file) throws(StorageError) in
                 try fitCache(of: &file)
-                return try file.scrubSomeRows()
+                return try file.scrubSomeRows(tableBytes: usedBytes.load(ordering: .relaxed))
             }
             guard let pause else { return }
             // The next pass has to open the file again, so it comes later still.

@@ -83,7 +83,8 @@ final class NodeRuntime {
                     shards.gateway?.scripts.share()
                     shards.gateway?.pubSub?.connected()
                     shards.gateway?.sentinelClients.shareHosts()
-                }, onRemoved: { [requests = parts.requests] in requests.removed(by: $0, epoch: $1) },
+                }, onClosed: { shards.streamClosed(to: $0) },
+                onRemoved: { [requests = parts.requests] in requests.removed(by: $0, epoch: $1) },
                 onUnknownCaller: { [requests = parts.requests] in requests.called(by: $0) },
                 log: { [log = parts.log] in log.notice("\($0)") }))
     }

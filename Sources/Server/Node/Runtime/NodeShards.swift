@@ -83,6 +83,12 @@ final class NodeShards: LoopMember {
         }
     }
 
+    func streamClosed(to node: NodeID) {
+        onEveryLoop { shards in
+            for ordinal in shards.owners.indices where shards.owns(ordinal) { shards.perform(ordinal) { $0.streamClosed(to: node) } }
+        }
+    }
+
     /// Forwards a peer message to another loop. It is dropped if that loop's inbox is full, and the sender retries.
     func pass(to index: Int, _ work: @escaping @Sendable (NodeShards) -> Void) {
         if !loop.all.isFull(index) { on(index, work) }

@@ -7,6 +7,8 @@ final class Cluster {
     var driver: any SystemDriver
     let directory: String
     private let servers: LocalCluster<Int> = LocalCluster()
+    /// The subcommand that `run` has started, and its log.
+    private var subcommand: (process: ChildProcess, log: String)?
     private let syncDelay: SyncDelay?
     /// Nil unless syncs are delayed, or the power is to be cut.
     private var disk: DiskSupervisor?
@@ -88,7 +90,8 @@ final class Cluster {
         let output = "\(directory)/\(words[0]).log"
         let command = try launch { [program = driver.program] in try ChildProcess(Self.guardian + [program] + words, standardError: output)
         }
-        defer { command.killAndWait() }
+        subcommand = (command, output)
+        defer { subcommand.take()?.process.killAndWait() }
         try meanwhile(command)
         if command.wait(seconds: 7200) != .exited(0) { throw BenchFailure("decree \(words[0]) has failed: \(Self.lastLine(output))") }
     }
@@ -115,7 +118,7 @@ final class Cluster {
 
     /// Waits until a node has everything that the leader had a moment ago.
     func waitUntilCurrent(_ node: Int) throws {
-        try wait("node \(node + 1) to be current") {
+        try wait("node \(node + 1) to be current", seconds: subcommand == nil ? 300 : 3600) {
             guard let leader = driver.leader(), let goal = driver.position(leader) else { return false }
             if node == leader { return true }
             Clock.sleep(0.02 + driver.longestRoundTrip)
@@ -136,6 +139,7 @@ final class Cluster {
     func wait(_ what: String, seconds: Double = 300, until condition: () -> Bool) throws {
         var lastLines: String { nodes.map { Self.lastLine(log($0)) }.joined(separator: " | ") }
         let holds = try Deadline(seconds).wait(pollMilliseconds: 5) {
+            if let subcommand, case .exited(1...)? = subcommand.process.poll() { throw BenchFailure(String(Self.lastLine(subcommand.log))) }
             guard let ended = processes.first(where: { $0.value.poll() != nil }) else { return condition() }
             throw BenchFailure("node \(ended.key + 1) of \(driver.name) has ended: \(lastLines)")
         }

@@ -20,14 +20,19 @@ package struct Replacement {
 
     /// Returns once the node's present incarnation votes in every shard.
     package mutating func run() throws(ExitFailure) {
-        let status = try ClusterStatus.gather(from: access).withMap
+        var status = try ClusterStatus.gather(from: access).withMap
+        // A script starts the node and this command at the same moment.
+        let start = Deadline(Double(min(waitSeconds, 5)))
+        while status.nodes.contains(where: { $0.name == node && $0.status == nil }), start.pause(milliseconds: 20) {
+            status = try ClusterStatus.gather(from: access).withMap
+        }
         try check(status)
         printNow("using \(status.title(access))")
         if shards(of: status).allSatisfy({ step($0, in: status) == .votes }) {
             printNow("\(node) votes in every shard already: there is nothing to replace")
             return
         }
-        try Deadline(Double(waitSeconds)).require(pollMilliseconds: 200) { () throws(ExitFailure) in
+        try Deadline(Double(waitSeconds)).require(pollMilliseconds: 200, isEager: true) { () throws(ExitFailure) in
             let status = try ClusterStatus.gather(from: access).withMap
             let steps = shards(of: status).map { ($0, step($0, in: status)) }
             let forgotten = steps.filter { $0.1 == .hasForgotten }.map(\.0)

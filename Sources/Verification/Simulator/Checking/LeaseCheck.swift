@@ -5,11 +5,11 @@ import DecreeVirtualWorld
 /// promise, and when a holder may rely on its lease. A broken lease shows up here at once, whereas a stale read needs much else to go
 /// wrong.
 struct LeaseCheck {
-    /// A granter's newest grant. It promises no other ballot until the holder's clock has advanced by a lease from `askedAt`.
+    /// A granter's newest grant. It promises no other ballot until the holder's clock reaches `endsAt`.
     private struct Grant {
         let ballot: Ballot
         /// On the holder's clock, which here continues over restarts of its machine.
-        let askedAt: Int64
+        let endsAt: Int64
         let granter: Voter
     }
 
@@ -24,8 +24,8 @@ struct LeaseCheck {
     private var elected = Ballot.zero
     /// For each ballot, when its leader's machine had started, on the clock that continues over restarts.
     private var machineBegun: [Ballot: Int64] = [:]
-    /// The nodes whose last heartbeat has asked for no lease.
-    private var unasked: Set<NodeID> = []
+    /// For each node, the lease that its last heartbeat has asked for. A leader relies on no more than `lease`.
+    private var asked: [NodeID: TimeSpan] = [:]
     /// For each node, the highest ballot whose leader has sent it a read lease.
     private var readGrants: [NodeID: Ballot] = [:]
     private var releasedBallots: Set<Ballot> = []
@@ -36,7 +36,7 @@ struct LeaseCheck {
     init(clocks: [NodeClock]) { self.clocks = clocks }
 
     private func isInForce(_ grant: Grant, at now: Instant) -> Bool {
-        clock(of: grant.ballot.node).total(at: now) < grant.askedAt + lease.nanoseconds
+        clock(of: grant.ballot.node).total(at: now) < grant.endsAt
     }
 
     private func clock(of node: NodeID) -> NodeClock { clocks[Int(node.rawValue) - 1] }
@@ -47,7 +47,7 @@ struct LeaseCheck {
         if case .prepare(let message) = message, let released = message.released { releases[node, default: [:]][message.ballot] = released }
         if case .readGrant(let message) = message { readGrants[node] = max(readGrants[node] ?? .zero, message.ballot) }
         guard case .heartbeat(let message) = message else { return }
-        if message.lease == .zero { unasked.insert(node) } else { unasked.remove(node) }
+        asked[node] = min(message.lease, lease)
     }
 
     /// The promise is in force from here on, but no message tells of it before it is synced.
@@ -64,9 +64,9 @@ struct LeaseCheck {
         switch message {
         case .heartbeatReply(let message):
             let known = grants[node]
-            let askedAt: Int64 = unasked.contains(node) ? .min : machineBegun[message.ballot, default: 0] + message.sentAt.nanoseconds
-            let grant = Grant(ballot: message.ballot, askedAt: askedAt, granter: granter)
-            if known.map({ $0.ballot < grant.ballot || ($0.ballot == grant.ballot && $0.askedAt < grant.askedAt) }) ?? true {
+            let endsAt: Int64 = machineBegun[message.ballot, default: 0] + (message.sentAt + asked[node, default: lease]).nanoseconds
+            let grant = Grant(ballot: message.ballot, endsAt: endsAt, granter: granter)
+            if known.map({ $0.ballot < grant.ballot || ($0.ballot == grant.ballot && $0.endsAt < grant.endsAt) }) ?? true {
                 grants[node] = grant
             }
             return nil
@@ -82,8 +82,8 @@ struct LeaseCheck {
     /// A node has answered a heartbeat of another one for this group. That renews the last grant, if that node has got it.
     mutating func renews(at node: NodeID, for holder: NodeID, askedAt: Instant) {
         guard let known = grants[node], known.ballot.node == holder else { return }
-        let askedAt = max(known.askedAt, machineBegun[known.ballot, default: 0] + askedAt.nanoseconds)
-        grants[node] = Grant(ballot: known.ballot, askedAt: askedAt, granter: known.granter)
+        let endsAt = max(known.endsAt, machineBegun[known.ballot, default: 0] + (askedAt + lease).nanoseconds)
+        grants[node] = Grant(ballot: known.ballot, endsAt: endsAt, granter: known.granter)
     }
 
     private mutating func promises(_ ballot: Ballot, releasing released: Ballot?, _ node: NodeID) -> String? {

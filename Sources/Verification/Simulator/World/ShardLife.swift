@@ -296,6 +296,8 @@ extension ShardLife: SnapshotPort {
         stores?.ledger.compact(upTo: slot, durableUpTo: durableUpTo)
     }
 
+    func extendLog(byBytes count: Int) { stores?.ledger.extendLog(byBytes: count) }
+    var byteCount: Int { stores?.table.byteCount ?? 0 }
     func offer(atLeast: Slot, isFresh: Bool) { stores?.snapshots.offer(atLeast: atLeast, isFresh: isFresh) }
     func read(_ request: SnapshotPiece) { stores?.snapshots.read(request) }
     func store(_ chunk: SnapshotChunk) { stores?.snapshots.store(chunk) }

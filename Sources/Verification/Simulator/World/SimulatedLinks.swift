@@ -16,9 +16,11 @@ final class SimulatedLinks {
     private var told: [NodeID: (life: UInt64, nodes: [NodeID])] = [:]
     /// The processes at the two ends of each link, when a probe on its stream was last answered.
     private var ends: [Link: [UInt64?]] = [:]
+    private var random: SeededRandom
 
     init(_ simulation: Simulation) {
         self.simulation = simulation
+        random = SeededRandom(seed: simulation.options.seed &+ 1 << 48, .limits)
         for (index, node) in simulation.nodes.enumerated() {
             // Each transport has its own schedule, so the two ends of a link notice a fault at different times.
             simulation.after(.milliseconds(Int64(index) * 97)) { [unowned self] in tick(node) }
@@ -32,6 +34,15 @@ final class SimulatedLinks {
         health[link]?.passes(.datagramsOut, at: now, within: Self.limits.reachableFor) ?? true
     }
 
+    /// Tells each peer, a little later, that its stream to this node has closed.
+    func closeStreams(to node: SimulatedNode) {
+        for peer in simulation.nodes where peer !== node {
+            simulation.after(random.milliseconds(0...30)) { [weak life = peer.life, id = node.id] in
+                life?.perform { [weak life] in for shard in life?.replicas ?? [] { shard.server.streamClosed(to: id) } }
+            }
+        }
+    }
+
     private func tick(_ node: SimulatedNode) {
         simulation.after(TimeSpan(nanoseconds: Self.limits.probeInterval.nanoseconds)) { [unowned self] in tick(node) }
         guard let life = node.activeLife else { return }
@@ -40,6 +51,9 @@ final class SimulatedLinks {
             for peer in peers { health[link(node, peer)] = LinkHealth(since: now) }
         }
         for peer in peers where peer.activeLife != nil { probe(from: node, to: peer) }
+        // A proxy may reset the streams of a live leader. That matters where its heartbeats are lost as well.
+        let isCut: Bool = peers.contains { simulation.network.isCut(link(node, $0), .datagrams) }
+        if isCut, random.isTrue(perMille: 500) { closeStreams(to: node) }
         let nodes = peers.filter { health[link(node, $0)]?.hasStreams(at: now, within: Self.limits.reachableFor) ?? false }.map(\.id)
         // Each probe has a hello. A link with few messages would otherwise stay at the first version for many seconds.
         for peer in peers where nodes.contains(peer.id) { simulation.transport.sayHello(node, peer, perMille: 1000) }

@@ -175,6 +175,7 @@ final class SimulatedNode {
     /// Ends the process. With `power` the machine stops too, and each write that was not synced is kept, dropped or torn.
     func stop(power: Bool) {
         if power || life != nil { simulation.note("\(id) \(power ? "loses power" : "is killed")") }
+        if !power, life != nil { simulation.links?.closeStreams(to: self) }
         life?.end()
         life = nil
         simulation.network.breakConnections(of: id, drained: !power)

@@ -1,0 +1,50 @@
+/// Chooses how long a lease a leader asks for, and remembers what each heartbeat has asked for (docs/internals/leases.md, "The span").
+/// A short lease shortens the failover after a crash. If it lapses, reads ask a quorum.
+struct LeaseSpans: Hashable, Sendable {
+    private struct Period: Hashable, Sendable {
+        let start: Instant
+        let span: TimeSpan
+    }
+
+    /// The time without a lapse after which the span is halved again.
+    private static let calmTime = TimeSpan.milliseconds(10_000)
+    private static let factorMax: Int64 = 4
+
+    /// All heartbeats of a period have asked for the same span. Ascending.
+    private var periods: [Period] = []
+    /// The longest recent round trip to a quorum. Nil before the first.
+    private var roundTrip: TimeSpan?
+    private var factor: Int64 = 1
+    private var lapsedAt = Instant.zero
+
+    /// The span that lasts until the next heartbeat is answered.
+    func shortest(interval: TimeSpan, _ settings: Settings) -> TimeSpan {
+        roundTrip.map { min((interval + settings.leaseMargin + $0 * 3 / 2) * factor, settings.lease) } ?? settings.lease
+    }
+
+    /// The span that a reply to the heartbeats of this moment grants. Zero if they are so old that it is over anyway.
+    func span(askedAt sentAt: Instant) -> TimeSpan { periods.last { $0.start <= sentAt }?.span ?? .zero }
+
+    /// Returns the span that heartbeats have to ask for now. A reply names only the moment, so all of one moment ask for the same.
+    mutating func ask(for span: TimeSpan, at now: Instant, lastAskedAt: Instant, _ settings: Settings) -> TimeSpan {
+        if let last = periods.last, last.span == span || now <= lastAskedAt { return last.span }
+        while periods.count > 1, periods[1].start + settings.lease <= now { periods.removeFirst() }
+        periods.append(Period(start: now, span: span))
+        return span
+    }
+
+    mutating func noteRenewal(after time: TimeSpan, at now: Instant, _ settings: Settings) {
+        guard settings.leaseMargin < settings.lease else { return }
+        roundTrip = max(min(time, settings.lease), (roundTrip ?? .zero) * 7 / 8)
+        guard factor > 1, now - lapsedAt >= Self.calmTime else { return }
+        factor /= 2
+        lapsedAt = now
+    }
+
+    /// Notes that a read has found the lease over since `end`. Each lapse doubles the span once.
+    mutating func noteLapse(at end: Instant) {
+        guard roundTrip != nil, end > lapsedAt else { return }
+        factor = min(factor * 2, Self.factorMax)
+        lapsedAt = end
+    }
+}

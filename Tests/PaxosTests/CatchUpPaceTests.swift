@@ -1,0 +1,47 @@
+import DecreePaxos
+import Testing
+
+struct CatchUpPaceTests {
+    /// Clients offer ten writes for each heartbeat, and n3's table applies up to `speed`. Returns the writes that were taken each time.
+    private func run(_ fixture: inout Fixture, speed: Int, beats: Int) throws -> [Int] {
+        fixture.stuck = [n3]
+        return try (0..<beats).map { _ in
+            let count = min(10, fixture[n1].proposalRoom)
+            fixture.propose(Array(repeating: "a", count: count), at: n1)
+            fixture.step(n3, .applied(upTo: min(fixture[n3].handedUpTo, fixture[n3].appliedUpTo.advanced(by: speed))))
+            try fixture.beat(n1, times: 1)
+            return count
+        }
+    }
+
+    @Test func writesSlowDownUntilASlowerFollowerHasCaughtUp() throws {
+        var fixture = try Fixture(leader: n1)
+        _ = try run(&fixture, speed: 0, beats: 50)
+        var lags: [Int] = []
+        for _ in 0..<500 {
+            _ = try run(&fixture, speed: 8, beats: 1)
+            lags.append(fixture[n3].appliedUpTo.distance(to: fixture[n1].appliedUpTo))
+        }
+        #expect(try #require(lags.min()) < 50)
+        #expect(try run(&fixture, speed: 1000, beats: 10).last == 10)
+    }
+
+    @Test(arguments: [0, 2, 10, 20]) func aFaultyOrAQuickFollowerSlowsNothing(speed: Int) throws {
+        var fixture = try Fixture(leader: n1)
+        #expect(Set(try run(&fixture, speed: speed, beats: 200)) == [10])
+    }
+
+    @Test func writesSlowDownForAWhileOnceTheyHaveOutrunASnapshot() throws {
+        var fixture = try Fixture(leader: n1)
+        func refuseFetch(from slot: Slot) {
+            let request = LogRequest(peer: n3, from: slot, through: slot)
+            fixture.step(n1, .ledgerRead(request, LogRows(entries: [], compactedUpTo: slot)))
+        }
+        _ = try run(&fixture, speed: 0, beats: 100)
+        refuseFetch(from: Slot(10))
+        #expect(Set(try run(&fixture, speed: 0, beats: 60)) == [10])
+        refuseFetch(from: Slot(20))
+        #expect(try run(&fixture, speed: 0, beats: 60).last == 3)
+        #expect(try run(&fixture, speed: 0, beats: 120).last == 10)
+    }
+}
