@@ -183,7 +183,7 @@ let package = Package(
         tests("Decree", ["Decree", "UnixSignals"]),
         tests("Encryption", ["Randomness", "Encryption"]),
         tests("Explorer", ["Explorer"]),
-        tests("FaultVFS", ["FaultVFS", "StorageFixtures"]),
+        tests("FaultVFS", ["FaultVFS", "CommandFixtures", "StorageFixtures"]),
         tests("Gateway", ["Gateway", "Fuzzing", "NIOEmbedded"]),
         tests("HTTP", ["HTTP"]),
         tests("Linearizability", ["Randomness", "Linearizability"]),
@@ -202,3 +202,13 @@ let package = Package(
     ],
     swiftLanguageModes: [.v6]
 )
+
+// SwiftPM compiles a target again only if a module that it names has changed. It would keep code that has a former layout of a type
+// from further down, and the program would crash. So each target names all that it rests on. Those come earlier in the list.
+var foundations: [String: [String]] = [:]
+for target in package.targets {
+    let direct: [String] = target.dependencies.compactMap { if case .targetItem(let name, _) = $0 { name } else { nil } }
+    let indirect: [String] = Set(direct.flatMap { foundations[$0] ?? [] }).subtracting(direct).sorted()
+    target.dependencies += indirect.map { .target(name: $0) }
+    foundations[target.name] = direct + indirect
+}
