@@ -26,6 +26,26 @@ struct CatchUpPaceTests {
         #expect(try run(&fixture, speed: 1000, beats: 10).last == 10)
     }
 
+    /// Clients that come later must not wait until they time out.
+    @Test func aSlowedLeaderStillTakesAllThatWaitsWithinAMoment() throws {
+        var fixture = try Fixture(leader: n1)
+        _ = try run(&fixture, speed: 0, beats: 50)
+        _ = try run(&fixture, speed: 4, beats: 100)
+        let rooms = try (0..<10).map { _ in
+            _ = try run(&fixture, speed: 4, beats: 1)
+            return fixture[n1].proposalRoom
+        }
+        #expect(rooms.contains(0) && rooms.contains { $0 > fixture.settings.alpha / 2 })
+        #expect(fixture.notices.contains(.slowsWrites(for: n3)))
+    }
+
+    @Test func pausesThatDoNotShortenTheLagEnd() throws {
+        var fixture = try Fixture(leader: n1)
+        var counts = try run(&fixture, speed: 0, beats: 50)
+        for _ in 0..<900 { counts += try run(&fixture, speed: counts[counts.count - 1], beats: 1) }
+        #expect(counts.contains(0) && !counts.suffix(400).contains(0))
+    }
+
     @Test(arguments: [0, 2, 10, 20]) func aFaultyOrAQuickFollowerSlowsNothing(speed: Int) throws {
         var fixture = try Fixture(leader: n1)
         #expect(Set(try run(&fixture, speed: speed, beats: 200)) == [10])
@@ -41,7 +61,7 @@ struct CatchUpPaceTests {
         refuseFetch(from: Slot(10))
         #expect(Set(try run(&fixture, speed: 0, beats: 60)) == [10])
         refuseFetch(from: Slot(20))
-        #expect(try run(&fixture, speed: 0, beats: 60).last == 3)
-        #expect(try run(&fixture, speed: 0, beats: 120).last == 10)
+        #expect(try run(&fixture, speed: 0, beats: 80).suffix(24).reduce(0, +) == 60)
+        #expect(try run(&fixture, speed: 0, beats: 140).suffix(10).allSatisfy { $0 == 10 })
     }
 }

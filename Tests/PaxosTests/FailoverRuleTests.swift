@@ -113,6 +113,15 @@ struct FailoverRuleTests {
         #expect(fixture.notices.count { if case .isCandidate = $0 { true } else { false } } == 1)
     }
 
+    @Test func aFarCandidateDoesNotYield() throws {
+        var fixture = try busyGroup()
+        fixture.pass(.milliseconds(1000))
+        for node in [n2, n3] { fixture.tick(node) }
+        fixture.pass(fixture.settings.electionTimeout)
+        try fixture.settle { if case .preVoteReply = $0.message { true } else { $0.involves(n1) } }
+        #expect(fixture[n2].status.isCandidate && fixture[n3].status.isCandidate)
+    }
+
     @Test func aCandidateThatCannotWinHoldsTheOtherUpOnlyOnce() throws {
         var fixture = try busyGroup()
         let time = try failover(&fixture) { if case .preVoteReply = $0.message { $0.to.node == n3 } else { false } }

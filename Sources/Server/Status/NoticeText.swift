@@ -105,6 +105,7 @@ package enum NoticeText {
         case .isNotMember(let reason): "this replica is not a member of its group and does not vote: \(text(reason))"
         case .isCandidate(let ballot): "stands for election with \(name(ballot))"
         case .leads(let ballot): "leads with \(name(ballot))"
+        case .slowsWrites(let node): node.map { "slows writes down, so that \(name($0)) catches up" } ?? "no longer slows writes down"
         case .steppedDown(let ballot, let reason): "no longer leads with \(name(ballot)): \(text(reason))"
         case .follows(let node, let ballot): "follows \(name(node)), \(name(ballot))"
         case .handsOver(let node): "hands leadership over to \(name(node))"

@@ -118,9 +118,10 @@ extension Scenario {
         timeOutsMax: [0, 1, 0], commandsMax: [0, 1, 0], readsMax: [0, 1, 0], disks: quick, times: 1...2, deaf: [0], losesRefusals: true,
         opening: contested)
 
+    /// The handover sends a heartbeat of its own.
     static let handover = Scenario(
         name: "handover", summary: "n1 leads, has a lease, is read, and gives leadership away",
-        settings: .leased, timeOutsMax: nobody, commandsMax: nobody, heartbeatsMax: [1, 0, 0], readsMax: [1, 0, 0],
+        settings: .leased, timeOutsMax: nobody, commandsMax: nobody, readsMax: [1, 0, 0],
         handoversMax: [1, 0, 0], disks: quick, times: 2...3, losesRefusals: true, opening: leading)
 
     // MARK: Leases between nodes

@@ -90,7 +90,9 @@ extension Group {
         send(.preVoteReply(PreVoteReply(ballot: message.ballot, isGranted: isGranted, promised: promised)), to: candidate, &output)
         if isPossible, !isGranted, grantsPreVotesAt < now + settings.voteRetryInterval { election.earlyPreVote = message }
         // Of two replicas whose pre-votes have crossed, only one goes on.
-        guard isGranted, candidacy == nil || candidacy?.isPreVoting == true && rank(of: candidate) > rank(of: identity.node) else { return }
+        // A far one has to wait for its answers, since they tell it how long an election takes.
+        let isYoung: Bool = candidacy.map { $0.isPreVoting && now < $0.progressAt + settings.electionTimeout } ?? false
+        guard isGranted, candidacy == nil || isYoung && rank(of: candidate) > rank(of: identity.node) else { return }
         if settings.yieldsToCandidates, election.yield(at: now, settings) { candidacy = nil }
     }
 

@@ -47,7 +47,7 @@ extension Group {
         let isIdle = !hasOpenProposals && current.isReady && current.hasSentNoEntries(for: settings.idleAfter, at: now)
         let interval = settings.heartbeatInterval * (isCrowded ? 3 : isIdle ? 2 : 1)
         let next = settings.nextHeartbeat(of: identity.incarnation, after: now, interval)
-        leadership?.pace(at: now, settings)
+        if let notice = leadership?.pace(at: now, settings) { output.notices.append(notice) }
         leadership?.heartbeatSent(at: now, next: next)
         let offer = offerQuiescence(now)
         let holdsLease = leaseHolds(at: now)

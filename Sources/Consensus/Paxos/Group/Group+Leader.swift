@@ -20,8 +20,7 @@ extension Group {
         guard let leadership, leadership.handover == nil, leadership.ownEntry != nil, proposalByteRoom > 0 else { return 0 }
         let open = chosenUpTo.distance(to: leadership.last)
         let unapplied = appliedUpTo.distance(to: leadership.last)
-        let paced: Int = leadership.pacedUpTo.map { leadership.last.distance(to: $0) } ?? .max
-        return max(0, min(paced, min(settings.alpha - open, settings.alpha + settings.applyingEntriesMax - unapplied)))
+        return leadership.pauses.isPaused ? 0 : max(0, min(settings.alpha - open, settings.alpha + settings.applyingEntriesMax - unapplied))
     }
 
     /// How many bytes of commands this leader can take now. The last command may exceed it.

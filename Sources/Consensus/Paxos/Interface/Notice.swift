@@ -26,6 +26,8 @@ package enum Notice: Hashable, Sendable {
     case snapshotInstalled(Slot)
     /// This log kept what a peer needs from a slot on, and has become too large to keep it any longer.
     case logTooLarge(for: NodeID, needs: Slot)
+    /// Writes pause now and then, so that this follower catches up. Nil once they no longer do.
+    case slowsWrites(for: NodeID?)
     /// The group has added this life as a learner.
     case joined
     /// This first member began with another backup, or with none.

@@ -1,6 +1,7 @@
-/// Decides how many slots a second a leader may propose, so that a follower catches up (docs/internals/snapshots.md, "Under load").
+/// Decides for what share of the time a leader takes writes, so that a follower catches up (docs/internals/snapshots.md, "Under load").
+/// A limit on slots a second would let clients' waits grow with their number, and slots differ in size.
 ///
-/// Writes are never slowed to less than a quarter of their rate. A follower that needs more is faulty, and must not hold up its group.
+/// The share is at least a quarter. A follower that needs less is faulty, and must not hold up its group.
 struct CatchUpPace: Hashable, Sendable {
     private struct Sample: Hashable, Sendable {
         let takenAt: Instant
@@ -18,10 +19,13 @@ struct CatchUpPace: Hashable, Sendable {
     private static let interval = TimeSpan.milliseconds(2000)
     /// A lower rate is no load, and says little about what a follower manages.
     private static let rateMin = 20
+    private static let shareMin = 0.25
+    private static let restTime = TimeSpan.milliseconds(60_000)
 
-    /// Nil while this follower slows nothing.
-    private(set) var rateMax: Int?
-    private var unslowedRate = 0
+    private(set) var share: Double = 1
+    private var appliedRate = 0
+    /// Pauses have not helped this follower, so it causes none until then.
+    private var restsUntil = Instant.zero
     private var sample: Sample?
     private var overtaking: Overtaking?
 
@@ -30,21 +34,40 @@ struct CatchUpPace: Hashable, Sendable {
         let next = Sample(takenAt: now, leader: leader, follower: follower)
         guard let last = sample else { return sample = follower < leader ? next : nil }
         let lag: Int = follower.distance(to: leader)
-        if let rate = rateMax, lag <= min(rate / 4, lagMax / 2) { rateMax = nil }
+        if lag <= min(appliedRate / 5, lagMax / 2) { share = 1 }
         guard now - last.takenAt >= Self.interval else { return }
         sample = next
         func rate(from first: Slot, to end: Slot) -> Int { Int(Double(first.distance(to: end)) * 1000 / (now - last.takenAt).milliseconds) }
-        let (written, applied) = (rate(from: last.leader, to: leader), rate(from: last.follower, to: follower))
-        guard rateMax != nil || follower < last.leader || lag > lagMax else { return overtaking = nil }
-        if rateMax == nil { unslowedRate = written }
-        let awaitsSnapshot: Bool = overtaking.map { follower < $0.slot && now < $0.slowsUntil } ?? false
-        let wanted: Int = awaitsSnapshot ? unslowedRate / 4 : applied * 3 / 4
-        rateMax = wanted >= max(unslowedRate / 4, Self.rateMin) && wanted < unslowedRate ? wanted : nil
+        let written: Int = rate(from: last.leader, to: leader)
+        appliedRate = rate(from: last.follower, to: follower)
+        guard share < 1 || follower < last.leader || lag > lagMax else { return overtaking = nil }
+        guard written >= Self.rateMin else { return share = 1 }
+        if let overtaking, follower < overtaking.slot { return share = now < overtaking.slowsUntil ? Self.shareMin : 1 }
+        let wanted: Double = share * 0.75 * Double(appliedRate) / Double(written)
+        if share < 1, wanted < Self.shareMin {
+            guard share == Self.shareMin, appliedRate <= written else { return share = Self.shareMin }
+            restsUntil = now + Self.restTime
+        }
+        share = wanted >= Self.shareMin && now >= restsUntil ? min(wanted, 1) : 1
     }
 
     /// Notes that the follower needs a snapshot. If its last one was outrun, writes are slowed for up to twice as long as that has taken.
     mutating func noteOvertaken(at slot: Slot, _ now: Instant) {
         guard slot != overtaking?.slot else { return }
         overtaking = Overtaking(slot: slot, noticedAt: now, slowsUntil: now + (now - (overtaking?.noticedAt ?? now)) * 2)
+    }
+}
+
+/// Turns a share of the time into pauses of at most 300 ms.
+struct WritePauses: Hashable, Sendable {
+    private static let debtMax = 75.0
+
+    private(set) var isPaused = false
+    /// The milliseconds that writes have had beyond their share.
+    private var debt = 0.0
+
+    mutating func advance(by span: TimeSpan, share: Double) {
+        debt = share == 1 ? 0 : min(debt + span.milliseconds * ((isPaused ? 0 : 1) - share), Self.debtMax)
+        isPaused = debt > (isPaused ? 0 : Self.debtMax / 2)
     }
 }

@@ -65,7 +65,7 @@ struct ElectionTimer: Hashable, Sendable {
     /// to win.
     mutating func yield(at now: Instant, _ settings: Settings) -> Bool {
         guard !exchange(&hasYielded, with: true) else { return false }
-        backsOffUntil = max(backsOffUntil, now + settings.electionTimeout)
+        backsOffUntil = max(backsOffUntil, now + settings.electionTimeout + allowance)
         return true
     }
 

@@ -16,8 +16,8 @@ struct Leadership: Hashable, Sendable {
     private(set) var markedUpTo: Slot = .none
     var followers: [Follower]
     var leaseSpans = LeaseSpans()
-    /// While a follower catches up, no later slot is proposed before the next heartbeat.
-    private(set) var pacedUpTo: Slot?
+    private(set) var pauses = WritePauses()
+    private var pacedFor: NodeID?
     private(set) var nextHeartbeat: Instant
     private(set) var lastHeartbeat: Instant
     /// Since when heartbeats offer quiescence. Nothing has been proposed since.
@@ -100,14 +100,14 @@ struct Leadership: Hashable, Sendable {
 
     mutating func hastenHeartbeat(to moment: Instant) { nextHeartbeat = min(nextHeartbeat, moment) }
 
-    /// Allows the slots of the time since the last heartbeat. A follower with a slow disk or without room slows nothing.
-    mutating func pace(at now: Instant, _ settings: Settings) {
+    /// Decides whether writes pause until the next heartbeat. A follower with a slow disk or without room slows nothing.
+    mutating func pace(at now: Instant, _ settings: Settings) -> Notice? {
         let sound = followers.lazy.filter {
             !$0.hasGoneSilent(at: now, settings) && $0.hasRoom && $0.syncTime ?? .zero < DiskHealth.slowSync
         }
-        guard let rate = sound.compactMap(\.pace.rateMax).min() else { return pacedUpTo = nil }
-        let count = Int((Double(rate) * (now - lastHeartbeat).milliseconds / 1000).rounded(.up))
-        pacedUpTo = min((pacedUpTo ?? last).advanced(by: count), last.advanced(by: rate))
+        let slowest: Follower? = sound.filter { $0.pace.share < 1 }.min { $0.pace.share < $1.pace.share }
+        pauses.advance(by: now - lastHeartbeat, share: slowest?.pace.share ?? 1)
+        return exchange(&pacedFor, with: slowest?.node) == slowest?.node ? nil : .slowsWrites(for: slowest?.node)
     }
 
     /// Gives up the lease until a quorum answers a heartbeat sent from `moment` on.

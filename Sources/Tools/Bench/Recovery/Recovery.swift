@@ -82,9 +82,11 @@ package struct Recovery: ParsableArguments {
         var report = RecoveryReport(options: self, scenarios: scenarios, drivers: drivers, testbed: testbed)
         for (index, trial) in trials.enumerated() {
             testbed.say("\(index + 1) of \(trials.count): \(trial.scenario), \(trial.driver.name), \(Text.number(trial.size ?? keys)) keys")
-            let cluster = try testbed.start(trial.driver, mayLosePower: trial.scenario == .power)
+            let cluster = Result { try testbed.start(trial.driver, mayLosePower: trial.scenario == .power) }
+            // A later start that fails must not cost the results so far.
+            if index == 0 { _ = try cluster.get() }
             let result = Result {
-                try RecoveryRun(options: self, cluster: cluster, keys: trial.size ?? keys) { testbed.say("    " + $0) }
+                try RecoveryRun(options: self, cluster: cluster.get(), keys: trial.size ?? keys) { testbed.say("    " + $0) }
                     .measure(trial.scenario, round: trial.round)
             }
             testbed.say("    " + report.add(result, trial.scenario, trial.driver.name, size: trial.size, round: trial.round))
@@ -93,6 +95,7 @@ package struct Recovery: ParsableArguments {
     }
 
     private func checkOptions() throws(BenchFailure) {
+        try systems.checkPort()
         try require((sizes + [keys, missed]).allSatisfy((1...100_000_000).contains), "sizes, keys and missed: 1 to 100000000")
         try require([rounds, clients].allSatisfy((1...10_000).contains), "rounds and clients: 1 to 10000")
         try require((1...1e7).contains(rate), "rate: 1 to ten million a second")

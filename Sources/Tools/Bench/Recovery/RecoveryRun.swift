@@ -5,6 +5,7 @@ import DecreeRandomness
 final class RecoveryRun {
     private let options: Recovery
     private let cluster: Cluster
+    private let say: (String) -> Void
     /// The clients' load. It continues with the keys that the fill has written.
     private var load: LoadSettings
     /// The runs of all loads, for the check at the end. No two have the same keys.
@@ -18,6 +19,7 @@ final class RecoveryRun {
     init(options: Recovery, cluster: Cluster, keys: Int, say: @escaping (String) -> Void) throws {
         self.options = options
         self.cluster = cluster
+        self.say = say
         load = cluster.driver.load(try KeySpace(count: keys))
         load.clients = min(options.clients, keys)
         load.valueSize = options.valueSize
@@ -151,7 +153,17 @@ final class RecoveryRun {
         control.completedMax = before + options.missed
         if isWiped { try cluster.wipe(node) }
         Clock.sleep(options.away)
-        try cluster.wait("the writes that the follower misses") { control.completedCount >= control.completedMax }
+        while case let count = control.completedCount, count < control.completedMax {
+            let reportAt: UInt64 = Clock.now() + Clock.nanoseconds(10)
+            try cluster.wait("the writes that the follower misses") {
+                control.completedCount >= (Clock.now() < reportAt ? control.completedMax : count + 1)
+            }
+            if Clock.now() >= reportAt {
+                say(
+                    "the follower has missed \(Text.number(control.completedCount - before)) writes of \(Text.number(options.missed)) (--missed)"
+                )
+            }
+        }
         let paused: Int = control.completedCount
         control.completedMax = .max
         try cluster.wait("the load to continue") { control.completedCount > paused }

@@ -15,8 +15,11 @@ struct Systems: ParsableArguments {
 
     var areDefault: Bool { systems == Self.names }
 
+    func checkPort() throws(BenchFailure) { try require((1...65_000).contains(port), "port: 1 to 65000") }
+
     /// Returns a driver for each system that is installed, and reports the others.
     func drivers(on testbed: Testbed) throws -> [any SystemDriver] {
+        try checkPort()
         let drivers = try systems.map { name -> any SystemDriver in
             switch name {
             case "decree": DecreeDriver(program: testbed.program, port: port)
