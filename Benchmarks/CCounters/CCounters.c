@@ -8,6 +8,7 @@
 #include <malloc.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 _Static_assert(sizeof(off_t) == sizeof(long), "an offset is one argument of a system call");
@@ -83,6 +84,11 @@ ssize_t pread(int file, void *bytes, size_t count, off_t offset) {
 
 ssize_t pread64(int file, void *bytes, size_t count, off64_t offset) {
     return counted_read(syscall(SYS_pread64, file, bytes, count, offset));
+}
+
+// It drops the flags, so that the counts don't depend on what the kernel has cached.
+ssize_t preadv2(int file, const struct iovec *pieces, int count, off_t offset, int flags) {
+    return counted_read(syscall(SYS_preadv, file, pieces, (long)count, offset, 0L));
 }
 
 ssize_t write(int file, const void *bytes, size_t count) { return counted_write(syscall(SYS_write, file, bytes, count)); }

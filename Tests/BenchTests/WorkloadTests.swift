@@ -9,12 +9,15 @@ struct WorkloadTests {
     func names() throws {
         let names: [String] = try Workload.named(["hgetall", "all"]).map(\.name)
         #expect(names.prefix(3) == ["hgetall", "set", "set-pipelined"])
-        #expect(names.count == 10)
+        #expect(names.count == 13)
     }
 
     @Test(
         "Bad options are refused before a server starts",
-        arguments: ["--workloads hget", "--workloads all --mixes get", "--workloads hgetall --keys 0", "--workloads get --clients 1 0"])
+        arguments: [
+            "--workloads hget", "--port 65530", "--workloads all --mixes get", "--workloads hgetall --keys 0",
+            "--workloads get --clients 1 0",
+        ])
     func usage(options: String) throws {
         let comparison: Comparison = try Comparison.parse(["--systems", "decree"] + options.split(separator: " ").map(String.init))
         let testbed: Testbed = Testbed(program: "/bin/false", directory: "/dev/null", say: { _ in })

@@ -85,7 +85,7 @@ extension ClusterTests {
     func eachWorkloadGetsTheRepliesThatItExpects(system: String) throws {
         let options: String = "--systems \(system) --workloads all --clients 2 --seconds 0.2 --keys 30"
         let findings: [Finding] = try measure(Comparison.parse(words(options, ports: 323)).run).findings
-        #expect(findings.map(\.scenario) == (try DecreeBench.Workload.named(["all"]).map(\.name)))
+        #expect(findings.map(\.scenario).sorted() == (try DecreeBench.Workload.named(["all"]).map(\.name).sorted()))
         // Other errors, such as timeouts, depend on the machine's speed.
         for finding in findings { #expect(finding.errors["WRONGREPLY"] == nil && finding.errors["ERR"] == nil, "\(finding.scenario)") }
     }

@@ -1,6 +1,7 @@
 import DecreeFaultVFS
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 import DecreeStorageFixtures

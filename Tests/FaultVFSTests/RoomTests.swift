@@ -3,6 +3,7 @@ import DecreeFaultVFS
 import DecreePaxos
 import DecreeReplica
 import DecreeRows
+import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 import DecreeStorageFixtures

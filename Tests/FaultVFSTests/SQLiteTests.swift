@@ -46,11 +46,11 @@ import Testing
                         FaultVFS.seedSQLite(task)
                         guard round.isMultiple(of: 100) else { continue }
                         // The file exists but is no database.
-                        let error = #expect(throws: SQLiteError.self) {
+                        let error = #expect(throws: StorageError.self) {
                             let connection = try Connection(path: "/proc/self/exe", access: .readOnly, busyTimeout: 0)
                             _ = try connection.text("SELECT * FROM sqlite_schema")
                         }
-                        #expect(error?.code == 26)
+                        #expect(error?.description.hasSuffix("(SQLite code 26)") == true)
                     }
                 }
             }
@@ -71,7 +71,7 @@ import Testing
         try reader.execute("COMMIT")
         #expect(try reader.integer("SELECT count(*) FROM t") == 2)
         let transaction = try writer.begin()
-        let error = #expect(throws: SQLiteError.self) { _ = try reader.begin() }
+        let error = #expect(throws: StorageError.self) { _ = try reader.begin() }
         #expect(error?.kind == .busy)
         try transaction.commit()
         #expect(try reader.checkpoint(.truncate).isComplete)
@@ -92,7 +92,7 @@ import Testing
             let alive = try connect()
             try alive.execute("INSERT INTO t VALUES (2)")
             let before = [machine.disk.contents(of: "/node/a.sqlite"), machine.disk.contents(of: "/node/a.sqlite-wal")]
-            #expect(throws: SQLiteError.self) { try dead.execute("INSERT INTO t VALUES (3)") }
+            #expect(throws: StorageError.self) { try dead.execute("INSERT INTO t VALUES (3)") }
             _ = consume dead
             #expect([machine.disk.contents(of: "/node/a.sqlite"), machine.disk.contents(of: "/node/a.sqlite-wal")] == before)
             #expect(try alive.integer("SELECT sum(n) FROM t") == 3)

@@ -6,7 +6,7 @@ import DecreeRows
 import DecreeShardState
 
 /// A service with keys and values in memory. It answers at once, or when the test tells it to, in the order that the test chooses.
-final class ScriptedService: CommandService, BriefTable {
+final class ScriptedService: CommandService, InlineTable {
     /// All requests, in the order in which they arrived.
     private(set) var requests: [ServiceRequest] = []
     var answersAtOnce = true
@@ -44,7 +44,7 @@ final class ScriptedService: CommandService, BriefTable {
         checked = CheckedLease(lane: 0, shard: 0, table: hasLease ? LeasedTable(table: self, point: ReadPoint(), level: .newest) : nil)
     }
 
-    func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? { outcome(of: query) }
+    func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? { outcome(of: query) }
 
     func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
         guard case .value(let value) = outcome(of: .get(key: key)), value?.count ?? 0 <= ReadPoint.lentBytesMax else { return false }

@@ -120,6 +120,21 @@ extension Message {
         #expect(sent() == 1)
     }
 
+    @Test(arguments: [(1, 1), (8, 7), (1000, 20)] as [(Int, Int64)])
+    func theChosenIndexWaitsLongerAmongManyLedgers(count: Int, factor: Int64) throws {
+        var fixture = try Fixture(leader: n1)
+        fixture.propose(["a"], at: n1)
+        try fixture.settle()
+        let start = fixture.now
+        for _ in 0..<300 where fixture[n1].status.owesChosenIndex {
+            fixture.now = fixture.now + .milliseconds(10)
+            fixture.groups[0].stretchChosenDelay(waitingLedgers: count)
+            fixture.tick(n1)
+            try fixture.settle()
+        }
+        #expect(fixture.now - start == fixture.settings.chosenPersistDelay * factor)
+    }
+
     @Test func aChosenIndexCoversOnlyWhatWasAcceptedAtItsBallot() throws {
         var fixture = try Fixture()
         fixture.handle(

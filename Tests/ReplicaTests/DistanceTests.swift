@@ -185,6 +185,19 @@ struct DistanceTests {
         #expect(reads.map { cluster.wait($0).text } == [nil, "new", "old"])
     }
 
+    @Test func aLongReadGetsTheLogsTimeThoughWritesCarryIt() {
+        let cluster = Datacenters(.lease)
+        cluster.wait(cluster.write("SET brief 1 PX 200", at: 1))
+        cluster.pass(300)
+        cluster.world[1].longKey = Array("brief".utf8)
+        let read = cluster.read("MGET k brief", at: 1)
+        for _ in 0..<600 {
+            cluster.write("SET other 1 EX 1000", at: 1)
+            cluster.world.run(for: TimeSpan(nanoseconds: 200_000))
+        }
+        #expect(cluster.wait(read).roundTrips < 5)
+    }
+
     @Test func aPipelineOfLongReadsWaitsOnceForTheLogsTime() {
         let cluster = Datacenters(.lease)
         for number in 0..<10 { cluster.write("SET brief\(number) 1 PX \(200 + 250 * number)", at: 1) }

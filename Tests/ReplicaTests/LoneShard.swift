@@ -236,9 +236,9 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         }
     }
 
-    func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? { try? machine.answer(query, from: rows, at: point.time.time) }
+    func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? { try? machine.answer(query, from: rows, at: point.time.time) }
 
-    func readAtOnce(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { read(rows, machine) }
+    func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { read(rows, machine) }
 
     func run(_ job: any TableJob) {
         pending.append { [unowned self] in

@@ -24,6 +24,17 @@ import Testing
         #expect(reply == .outcome(.value([2])))
     }
 
+    @Test func onlyOtherConnectionsPassAReadThatTheTableOwes() {
+        var answered: [UInt64] = []
+        for connection: UInt64 in [1, 1, 2] {
+            shard.server.execute(.query(.get(key: [1])), isLocal: false, connection: ConnectionID(rawValue: connection)) { _ in
+                answered.append(connection)
+            }
+            shard.run(for: .milliseconds(10))
+        }
+        #expect(answered == [2])
+    }
+
     @Test func aTableIsReportedWhileItAnswersNothing() {
         shard.run(for: .milliseconds(6000))
         for _ in 0..<2 { shard.server.execute(.query(.get(key: [1])), isLocal: false) { _ in } }

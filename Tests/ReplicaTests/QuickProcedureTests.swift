@@ -140,7 +140,7 @@ private final class Leader {
 
     @Test func aScriptThatWasAReadRunsAtOnceUntilItWrites() throws {
         let leader = try Leader()
-        func atOnce(_ key: String) -> Outcome? { leader.shard.server.answerAtOnce(script("take", key)) }
+        func atOnce(_ key: String) -> Outcome? { leader.shard.server.answerInline(script("take", key)) }
         #expect(atOnce("none") == nil)
         leader.send(.procedure(script("take", "none")))
         #expect([atOnce("none"), atOnce("first"), atOnce("none")] == [.value(bytes("-")), nil, nil])
@@ -149,7 +149,7 @@ private final class Leader {
 
     @Test func onlySlowRunsInARowTakeAScriptFromTheEventLoop() throws {
         let leader = try Leader()
-        func isAtOnce(_ key: String) -> Bool { leader.shard.server.answerAtOnce(script("read", key)) != nil }
+        func isAtOnce(_ key: String) -> Bool { leader.shard.server.answerInline(script("read", key)) != nil }
         leader.send(.procedure(script("read", "first")))
         #expect((0..<20).allSatisfy { _ in isAtOnce("first") && isAtOnce("late") })
         #expect((0..<20).count { _ in isAtOnce("late") } == 1)

@@ -7,10 +7,10 @@ import Testing
 
 /// What another event loop would read under a leader's published lease. It may look between any two events of the leader's loop.
 @Suite struct ReadLeaseTests {
-    private final class PointRecorder: BriefTable {
+    private final class PointRecorder: InlineTable {
         var point: ReadPoint?
 
-        func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? {
+        func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? {
             self.point = point
             return nil
         }

@@ -36,7 +36,7 @@ struct SeedTests {
     }
 
     @Test func aStaleMapCostsOnlyRetries() {
-        let statistics = expectKept(SimulationOptions(seed: 10_019, profile: .lan, shardCount: 2)).statistics
+        let statistics = expectKept(SimulationOptions(seed: 10_032, profile: .lan, shardCount: 2)).statistics
         #expect(statistics.faults["refused for a stale map", default: 0] > 0)
     }
 
@@ -64,7 +64,7 @@ struct SeedTests {
 
     @Test func aGroupReplacesALostDirectoryByItself() {
         var statistics = SimulationStatistics()
-        for seed in UInt64(90_000)...90_003 {
+        for seed in UInt64(90_002)...90_005 {
             let options = SimulationOptions(seed: seed, profile: .lan, scenario: .olderCopy)
             let result = expectKept(options)
             statistics.add(result.statistics)

@@ -1,6 +1,7 @@
 import DecreeCommands
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 import DecreeStorageFixtures

@@ -1,4 +1,5 @@
 import DecreePaxos
+import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 import DecreeStorageFixtures

@@ -63,6 +63,11 @@ import Testing
         var replicas = Replicas()
         replicas.limits.readWorkMax = 10
         let recorder = Recorder()
+        // A table that never had rows needs no file.
+        let first = try replicas.open()
+        first.ledger.commit(LedgerWrite(number: 1, entries: log(through: 2), chosenUpTo: Slot(2)))
+        first.table.apply(log(through: 2))
+        first.close()
         let replica = try replicas.open(recorder)
         replica.table.read([.request(command + " a b c")])
         #expect(recorder.lastAnswer != .failed(.takesLong))

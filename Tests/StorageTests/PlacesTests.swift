@@ -1,5 +1,6 @@
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 import DecreeStorage
 import DecreeStorageFixtures
 import Testing

@@ -3,6 +3,7 @@ import DecreeCommands
 import DecreePaxos
 import DecreeReplica
 import DecreeRows
+import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 import DecreeStorageFixtures

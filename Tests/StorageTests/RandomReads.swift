@@ -39,7 +39,7 @@ struct RandomReads {
             let later = ReadTime(time: slot * 10 + UInt64(random.number(below: 500)), followsLog: random.number(below: 2) == 0)
             for time in [later, ReadTime()] {
                 executor.allowsReads.store(true, ordering: .relaxed)
-                let brief = table.answerAtOnce(query, at: ReadPoint(time: time))
+                let brief = table.answerInline(query, at: ReadPoint(time: time))
                 var lent: Outcome?
                 if case .get(let key) = query {
                     _ = table.lendString(of: key, at: ReadPoint(time: time)) { lent = .value($0.map { Array($0) }) }

@@ -9,10 +9,10 @@ import Testing
         arguments: [
             ("SELECT a ->>> 1 FROM t", .other), ("SELECT newer_function(a) FROM t", .other), ("BEGIN; BEGIN", .other),
             ("CREATE TABLE t (b)", .other), ("CREATE VIEW own AS SELECT a FROM gone; ALTER TABLE t RENAME TO u", .other),
-            ("SELECT b FROM t", .corrupt), ("SELECT a FROM u", .corrupt), ("INSERT INTO t (b) VALUES (1)", .corrupt),
-        ] as [(String, SQLiteError.Kind)])
-    func onlyAChangedSchemaIsDamage(sql: String, kind: SQLiteError.Kind) {
-        let error = #expect(throws: SQLiteError.self) {
+            ("SELECT b FROM t", .damaged), ("SELECT a FROM u", .damaged), ("INSERT INTO t (b) VALUES (1)", .damaged),
+        ] as [(String, StorageError.Kind)])
+    func onlyAChangedSchemaIsDamage(sql: String, kind: StorageError.Kind) {
+        let error = #expect(throws: StorageError.self) {
             try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0).execute("CREATE TABLE t (a); " + sql)
         }
         #expect(error?.kind == kind)

@@ -1,4 +1,5 @@
 import DecreePaxos
+import DecreeSQLite
 import DecreeStorage
 import DecreeStorageFixtures
 import Foundation

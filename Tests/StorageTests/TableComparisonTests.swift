@@ -1,5 +1,6 @@
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 import DecreeStorageFixtures

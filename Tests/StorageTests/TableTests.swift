@@ -110,16 +110,25 @@ import Testing
         replica.close()
     }
 
+    @Test func changesOfALongStringShareABatchAlsoWithSmallCaches() throws {
+        var replicas = replicas
+        replicas.limits.fit(CacheBudget(byteCount: 16 << 20))
+        let replica = try replicas.open()
+        replica.table.apply(log(through: 1) + [set(2, "bits", String(repeating: "x", count: 3 << 20))])
+        replica.table.apply((3...9).map { entry($0, .request("SETBIT bits \($0) 1")) })
+        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to < 3 FROM state") == "1")
+    }
+
     @Test func aLargeTableIsWrittenInSmallerBatches() throws {
         var replicas = replicas
-        replicas.limits.unwrittenEntriesMax = 20
+        replicas.limits.unwrittenEntriesMax = 25
         let replica = try replicas.open()
-        replica.table.apply(log(through: 140))
-        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "140")
-        for slot in 141...144 as ClosedRange<UInt64> { replica.table.apply([set(slot, "key\(slot)", "value")]) }
-        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "140")
-        replica.table.apply([set(145, "key145", "value")])
-        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "145")
+        replica.table.apply(log(through: 175))
+        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "175")
+        for slot in 176...179 as ClosedRange<UInt64> { replica.table.apply([set(slot, "key\(slot)", "value")]) }
+        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "175")
+        replica.table.apply([set(180, "key180", "value")])
+        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "180")
     }
 
     /// A shell holds the file's lock. Applied entries stay in memory up to the limit; further ones wait.

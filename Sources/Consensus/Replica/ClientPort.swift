@@ -17,7 +17,7 @@ package protocol CommandExecutor: AnyObject {
     /// Nil unless this node's replica holds a lease. The result serves only requests that have arrived before the call.
     func leasedTable() -> LeasedTable?
     /// A linearizable answer to a script that is a short read, if this thread can give it at once. Nothing has happened otherwise.
-    func answerAtOnce(_ procedure: Procedure) -> Outcome?
+    func answerInline(_ procedure: Procedure) -> Outcome?
     func reportChanges(_ isWanted: Bool)
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void)
 }
@@ -32,7 +32,7 @@ extension CommandExecutor {
     }
 
     package func leasedTable() -> LeasedTable? { nil }
-    package func answerAtOnce(_ procedure: Procedure) -> Outcome? { nil }
+    package func answerInline(_ procedure: Procedure) -> Outcome? { nil }
 }
 
 /// This node's client of a shard: it sends commands to the leader, retries, and answers each one once. `Routing` implements it.

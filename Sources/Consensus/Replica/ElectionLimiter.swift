@@ -9,6 +9,8 @@ package final class ElectionLimiter {
     fileprivate var awakeLeaderCount: Int = 0
     /// The groups that this node leads from their first election until they are quiescent.
     fileprivate var foundingCount: Int = 0
+    /// The replicas whose ledgers lack their chosen index.
+    fileprivate(set) var owingLedgerCount: Int = 0
     /// When each other node was last elected by any group.
     private var electedAt: [NodeID: Instant] = [:]
 
@@ -63,6 +65,7 @@ struct ElectionGate {
     private var lastLedAt: Instant
     /// Set while the group counts as being founded. One that has writes never becomes quiescent.
     private var foundingEndsAt: Instant?
+    private var owedCount = 0
 
     private static let foundingTimeMax: TimeSpan = .milliseconds(1000)
 
@@ -79,6 +82,7 @@ struct ElectionGate {
     mutating func changed(from old: GroupStatus, to new: GroupStatus, _ clocks: any TimingPort) {
         limiter.changed(from: old.isCandidate, to: new.isCandidate)
         limiter.awakeLeaderCount += (new.leads != nil && !new.isQuiescent ? 1 : 0) - (old.leads != nil && !old.isQuiescent ? 1 : 0)
+        note(owedCount: new.owesChosenIndex ? 1 : 0)
         if let end = foundingEndsAt, new.leads == nil || new.isQuiescent || clocks.now >= end { endFounding() }
         if old.leads == nil, new.leads != nil, old.chosenUpTo == .none {
             foundingEndsAt = clocks.now + Self.foundingTimeMax
@@ -89,6 +93,12 @@ struct ElectionGate {
         if leader != old.leader { limiter.elected(leader, at: lastLedAt) }
     }
 
-    /// Call it also when the replica is removed.
-    mutating func endFounding() { if foundingEndsAt.take() != nil { limiter.foundingCount -= 1 } }
+    mutating func remove() {
+        endFounding()
+        note(owedCount: 0)
+    }
+
+    private mutating func note(owedCount count: Int) { limiter.owingLedgerCount += count - exchange(&owedCount, with: count) }
+
+    private mutating func endFounding() { if foundingEndsAt.take() != nil { limiter.foundingCount -= 1 } }
 }

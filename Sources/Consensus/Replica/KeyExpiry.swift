@@ -243,8 +243,8 @@ final class KeyExpiry {
         return clock.isKnown
     }
 
-    /// A read waits until the log has reached the group's time.
-    func logTimeForRead() { if let time, term.loggedTime < time { log(time) } }
+    /// A read waits until the log has reached the group's time. Only the leader's own entry wakes it, even if a write has that time.
+    func logTimeForRead() { if let time { log(time) } }
 
     /// Returns false until the leader knows the log's time, and has recent readings of the wall clocks.
     private func addWallTime(to command: inout [UInt8]) -> Bool {

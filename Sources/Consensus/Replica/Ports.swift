@@ -38,22 +38,22 @@ package struct LedgerRead: Hashable, Sendable {
     }
 }
 
-/// Short reads of a table on the caller's thread. The table refuses if it is busy or has not reached the point, if the read needs the file or more
+/// Short reads of a table on the caller's thread. The table refuses if it is busy or has not reached the point, if the read would wait for the disk or take more
 /// than some microseconds, or if the answer would be `expiryPending`. Nothing has happened then.
-package protocol BriefTable: AnyObject {
+package protocol InlineTable: AnyObject {
     /// Nil for a refusal.
-    func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome?
+    func answerInline(_ query: Query, at point: ReadPoint) -> Outcome?
     /// Calls `body` with a string of at most `ReadPoint.lentBytesMax`, or with nil if the key does not exist. The bytes are valid only during the
     /// call. False for a refusal, for a longer string, and for a collection.
     func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool
     /// For any work that only reads. The rows throw where the work is not short, and are valid only during the call.
-    func readAtOnce(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome?
+    func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome?
 }
 
-extension BriefTable {
-    package func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? { nil }
+extension InlineTable {
+    package func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? { nil }
     package func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool { false }
-    package func readAtOnce(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { nil }
+    package func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { nil }
 }
 
 /// What a read at once has to see.
@@ -72,7 +72,7 @@ package struct ReadPoint: Hashable, Sendable {
 }
 
 /// The table: keys and values. It applies entries in slot order. A read sees everything that was applied before the read was handed over.
-package protocol TablePort: BriefTable {
+package protocol TablePort: InlineTable {
     /// The bytes that the table's file used at its last checkpoint, and so about those of a snapshot. 0 before the first.
     var byteCount: Int { get }
     /// Answered by `applied`.

@@ -42,7 +42,7 @@ package final class ReadLease: Sendable {
     }
 
     /// Nil unless the lease holds. The result covers the requests that have arrived before this call, and no others.
-    package func check(for table: any BriefTable, _ clocks: any Clocks) -> LeasedTable? {
+    package func check(for table: any InlineTable, _ clocks: any Clocks) -> LeasedTable? {
         let pauseCount: Int = leases.pauseCount(clocks)
         var guarded: GuardedTable?
         // The clock is read under the lock, so that the terms were in force at that moment.
@@ -60,20 +60,20 @@ package final class ReadLease: Sendable {
 
 /// A table that gives linearizable answers to the requests that one check of a `ReadLease` covers.
 package struct LeasedTable {
-    private let table: any BriefTable
+    private let table: any InlineTable
     let point: ReadPoint
     private let level: FeatureLevel
 
-    package init(table: any BriefTable, point: ReadPoint, level: FeatureLevel) {
+    package init(table: any InlineTable, point: ReadPoint, level: FeatureLevel) {
         self.table = table
         self.point = point
         self.level = level
     }
 
     /// Nil if the read has to take the way through the replica's queue. Nothing has happened then.
-    package func answer(_ query: Query) -> Outcome? { isKnownToGroup(query) ? table.answerAtOnce(query, at: point) : nil }
+    package func answer(_ query: Query) -> Outcome? { isKnownToGroup(query) ? table.answerInline(query, at: point) : nil }
 
-    /// `BriefTable.lendString`.
+    /// `InlineTable.lendString`.
     package func lendString(of key: Key, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
         (level >= .newest || isKnownToGroup(.get(key: key))) && table.lendString(of: key, at: point, to: body)
     }

@@ -67,6 +67,16 @@ struct ReadQueue {
     /// Whether the table has this read, or is about to get it.
     func contains(_ id: QueryID) -> Bool { readingIDs.contains(id) }
 
+    /// Whether a client's read may pass those that the table owes. If those are many and recent, the search does not pay.
+    /// One connection's reads keep their order.
+    func mayPass(_ read: Read) -> Bool {
+        guard tableBusySince != nil, reading.count <= Self.batchSize || read.arrivedAt - reading[0].read.arrivedAt >= .milliseconds(2),
+            let line = read.line, line.connection != nil,
+            postponed.count == 0, confirming.isEmpty, reading.count <= 1024
+        else { return false }
+        return !reading.contains { $0.read.line == line || $0.read.line == ReadLines.Line(node: line.node, connection: nil) }
+    }
+
     // MARK: Waiting for slots
 
     /// The first waiting read whose slots have been handed to the table; nil while there is none.
@@ -83,11 +93,16 @@ struct ReadQueue {
 
     // MARK: Reading the table
 
-    /// True once there are enough queries for a call of the table.
-    mutating func start(_ query: Query, _ read: Read) -> Bool {
+    mutating func number(_ read: Read) -> Read {
         var read: Read = read
         lastNumber += 1
         read.number = lastNumber
+        return read
+    }
+
+    /// True once there are enough queries for a call of the table.
+    mutating func start(_ query: Query, _ read: Read) -> Bool {
+        let read: Read = number(read)
         if postponed.keepsBack(query, read) { return false }
         reading.append((query, read))
         if case .client(let id) = read.reader { readingIDs.insert(id) }

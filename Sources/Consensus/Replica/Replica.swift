@@ -77,7 +77,7 @@ final class Replica {
         }
     }
 
-    deinit { elections.endFounding() }
+    deinit { elections.remove() }
 
     /// The requests since the last call, in order. The owner calls this after each call that may step the group.
     func takeRequests() -> [ReplicaRequest] { requests.isEmpty ? [] : exchange(&requests, with: []) }
@@ -232,9 +232,19 @@ final class Replica {
         let read = ReadQueue.Read(reader: .client(id), arrivedAt: timing.now, ballot: ballot, leastTime: horizon.time, line: line)
         expiry.clientRequested(at: read.arrivedAt)
         let needs: Slot = continuesOwnScan(query) ? horizon.slot(for: EmptyCollection()) : horizon.slot(for: query)
-        if needs <= feed.handedUpTo, reads.waiting.slot(of: line) == nil { return start(query, read) }
+        if needs <= feed.handedUpTo, reads.waiting.slot(of: line) == nil { return pass(query, read) ? () : start(query, read) }
         reads.waiting.add(query, read, for: needs)
         timing.requestIteration()
+    }
+
+    /// Answers a read inline while earlier ones wait for the disk. Returns false if it has to queue behind them.
+    private func pass(_ query: Query, _ read: ReadQueue.Read) -> Bool {
+        guard reads.mayPass(read), query.isOfClient, status.level >= .v4 else { return false }
+        let time = ReadTime(time: max(expiry.time(at: read.arrivedAt) ?? 0, read.leastTime), followsLog: true)
+        guard let outcome = table.answerInline(query, at: ReadPoint(slot: feed.handedUpTo, time: time)) else { return false }
+        finishReads { answered(query, reads.number(read), outcome) }
+        timing.requestIteration()
+        return true
     }
 
     /// `SCAN` has to show only the writes from before its first page. This table has those, unless a holder may have read that page.
@@ -446,8 +456,9 @@ final class Replica {
 
     private func applied(_ commands: [AppliedCommand], upTo slot: Slot) {
         steps.tableApplied(commands, hasMore: slot < feed.handedUpTo, timing)
-        step(.applied(upTo: slot))
+        // The step may complete a handover.
         let isLeader = status.leads != nil
+        step(.applied(upTo: slot))
         for command in commands {
             if let changes = command.changes { requests.append(.keysChanged(changes)) }
             switch command.kind {
@@ -494,6 +505,7 @@ final class Replica {
         if !log.isCommitting { proposeGathered() }
         if timing.now >= status.deadline {
             watchClocks()
+            if status.owesChosenIndex { group.stretchChosenDelay(waitingLedgers: elections.limiter.owingLedgerCount) }
             step(.ticked(random: timing.random(), mayCampaign: mayStand, isCrowded: elections.limiter.isCrowded))
         }
         while let next = reads.nextReady(handedUpTo: feed.handedUpTo, under: status.readsUnder) { act(on: next) }

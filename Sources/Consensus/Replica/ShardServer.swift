@@ -354,9 +354,9 @@ package final class ShardServer: CommandExecutor {
 
     package func leasedTable() -> LeasedTable? { replica.leasedTable }
 
-    package func answerAtOnce(_ procedure: Procedure) -> Outcome? {
+    package func answerInline(_ procedure: Procedure) -> Outcome? {
         guard replica.status.leads != nil, !levelGate.holds(.mutation(.procedure(procedure)), replica.status) else { return nil }
-        return proposals.procedures?.answerAtOnce(procedure)
+        return proposals.procedures?.answerInline(procedure)
     }
 
     private func answer(_ answer: ReplicaAnswer) {

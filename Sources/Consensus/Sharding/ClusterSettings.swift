@@ -36,8 +36,8 @@ package struct ClusterSettings: Hashable, Sendable {
     package var snapshotsMax = 2
     /// Kept free on the disk of each node: with less, writes that need space are refused.
     package var diskReserveBytes = 64 << 20
-    /// The memory that the caches of all tables of a node share.
-    package var cacheBytes = 256 << 20
+    /// The memory that the caches of all tables of a node share. Nil lets each node choose by its memory limit.
+    package var cacheBytes: Int?
 
     package init() {}
 

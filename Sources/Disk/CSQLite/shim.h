@@ -1,6 +1,7 @@
 // For malloc_trim, which Swift's Glibc lacks.
 #include <malloc.h>
 #include <sqlite3.h>
+#include <sys/uio.h>
 
 // Swift does not import C functions with variable arguments: those that are needed, with their arguments fixed.
 static inline int decree_sqlite3_db_config(sqlite3 *database, int option, int value) {
@@ -17,4 +18,11 @@ static inline int decree_sqlite3_reserve_no_pages(void) {
 
 static inline int decree_sqlite3_seed_randomness(int seed) {
     return sqlite3_test_control(SQLITE_TESTCTRL_PRNG_SEED, seed, (sqlite3 *)0);
+}
+
+// preadv2 with RWF_NOWAIT, which the C library declares only with _GNU_SOURCE.
+static inline long decree_read_without_waiting(int descriptor, void *bytes, size_t count, long offset) {
+    extern ssize_t preadv2(int, const struct iovec *, int, off_t, int);
+    struct iovec piece = {bytes, count};
+    return preadv2(descriptor, &piece, 1, offset, 8);
 }

@@ -13,9 +13,9 @@ package struct Backup: ~Copyable {
     private let destination: DatabaseHandle
 
     /// The thread that steps uses both connections, and uses `destination` for nothing else.
-    package init(from source: borrowing Connection, to destination: borrowing Connection) throws(SQLiteError) {
+    package init(from source: borrowing Connection, to destination: borrowing Connection) throws(StorageError) {
         guard let pointer = sqlite3_backup_init(destination.database.pointer, "main", source.database.pointer, "main") else {
-            throw SQLiteError(code: sqlite3_extended_errcode(destination.database.pointer), database: destination.database.pointer)
+            throw destination.database.failure(sqlite3_extended_errcode(destination.database.pointer))
         }
         self.pointer = pointer
         self.source = source.database
@@ -29,12 +29,14 @@ package struct Backup: ~Copyable {
     package var copiedPages: Int { Int(sqlite3_backup_pagecount(pointer) - sqlite3_backup_remaining(pointer)) }
 
     /// Copies at most `pages` more pages. Returns true once all are copied. Throws `busy` if the source's connection is in a write transaction.
-    package borrowing func step(pages: Int) throws(SQLiteError) -> Bool {
+    package borrowing func step(pages: Int) throws(StorageError) -> Bool {
         switch sqlite3_backup_step(pointer, Int32(pages)) {
         case SQLITE_OK: return false
         case SQLITE_DONE: return true
         // SQLite reports the error to neither connection before the backup has ended.
-        case let code: throw SQLiteError(code: code, systemError: errno, message: String(cString: sqlite3_errstr(code)))
+        case let code:
+            throw StorageError(
+                SQLiteError(code: code, systemError: errno, message: String(cString: sqlite3_errstr(code))), path: destination.path)
         }
     }
 }

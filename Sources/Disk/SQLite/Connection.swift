@@ -15,17 +15,17 @@ package struct Connection: ~Copyable {
 
     /// `busyTimeout` is how long one call waits for another connection's lock, in milliseconds. `vfs` names the SQLite virtual file system that holds
     /// the file. Nil is the operating system's.
-    package init(path: String, access: Access, busyTimeout: Int32, vfs: String? = nil) throws(SQLiteError) {
-        if let problem = SQLiteLibrary.problem { throw .unusableLibrary(problem) }
+    package init(path: String, access: Access, busyTimeout: Int32, vfs: String? = nil) throws(StorageError) {
+        if let problem = SQLiteLibrary.problem { throw StorageError(.other, "\(path): \(problem)") }
         _ = SQLiteLibrary.prepare
         var pointer: OpaquePointer?
         let code = sqlite3_open_v2(Self.locator(path, access), &pointer, Self.flags(access), vfs)
         guard code == SQLITE_OK, let pointer else {
             let error = SQLiteError(code: code, database: pointer)
             sqlite3_close_v2(pointer)
-            throw error
+            throw StorageError(error, path: path)
         }
-        let database = DatabaseHandle(pointer: pointer)
+        let database = DatabaseHandle(pointer: pointer, path: path)
         // A damaged or hostile schema must not make this process run or overwrite anything.
         for (option, value) in [
             (SQLITE_DBCONFIG_DEFENSIVE, 1), (SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0), (SQLITE_DBCONFIG_ENABLE_TRIGGER, 0),
@@ -38,30 +38,33 @@ package struct Connection: ~Copyable {
         self.database = database
     }
 
+    package var path: String { database.path }
+    package var isInTransaction: Bool { sqlite3_get_autocommit(database.pointer) == 0 }
+
     /// Runs one or several statements, and ignores the rows that they return.
-    package borrowing func execute(_ sql: String) throws(SQLiteError) {
+    package borrowing func execute(_ sql: String) throws(StorageError) {
         try database.check(sqlite3_exec(database.pointer, sql, nil, nil, nil))
     }
 
     /// Parses a statement that the caller keeps and runs many times.
-    package borrowing func prepare(_ sql: String) throws(SQLiteError) -> Statement {
-        Statement(try database.prepare(sql))
+    package borrowing func prepare(_ sql: String) throws(StorageError) -> Statement {
+        Statement(try database.prepare(sql), path: path)
     }
 
     /// Begins a write transaction. Throws `busy` if another connection holds the lock for longer than the busy timeout.
-    package borrowing func begin() throws(SQLiteError) -> Transaction {
+    package borrowing func begin() throws(StorageError) -> Transaction {
         try Transaction(database)
     }
 
     /// The first column of the first row; nil if there is none.
-    package borrowing func integer(_ sql: String) throws(SQLiteError) -> Int64? {
+    package borrowing func integer(_ sql: String) throws(StorageError) -> Int64? {
         let statement = try prepare(sql)
         return try statement.step() ? statement.integer(0) : nil
     }
 
     /// The first column of the first row; nil if there is none. The statement runs to its end, because a pragma that writes commits only then, and
     /// reports a failure only then.
-    package borrowing func text(_ sql: String) throws(SQLiteError) -> String? {
+    package borrowing func text(_ sql: String) throws(StorageError) -> String? {
         let statement = try prepare(sql)
         guard try statement.step() else { return nil }
         let text = statement.text(0)
@@ -69,12 +72,12 @@ package struct Connection: ~Copyable {
         return text
     }
 
-    package borrowing func rows<Row>(_ sql: String, _ read: (borrowing Statement) -> Row) throws(SQLiteError) -> [Row] {
+    package borrowing func rows<Row>(_ sql: String, _ read: (borrowing Statement) -> Row) throws(StorageError) -> [Row] {
         try checkedRows(sql) { .some(read($0)) } ?? []
     }
 
     /// Nil as soon as `read` refuses a row.
-    package borrowing func checkedRows<Row>(_ sql: String, _ read: (borrowing Statement) -> Row?) throws(SQLiteError) -> [Row]? {
+    package borrowing func checkedRows<Row>(_ sql: String, _ read: (borrowing Statement) -> Row?) throws(StorageError) -> [Row]? {
         let statement = try prepare(sql)
         var rows: [Row] = []
         while try statement.step() {
@@ -85,15 +88,15 @@ package struct Connection: ~Copyable {
     }
 
     /// A file of an older release lacks the newer tables, and may be read before it is migrated.
-    package borrowing func hasTable(_ name: String) throws(SQLiteError) -> Bool {
+    package borrowing func hasTable(_ name: String) throws(StorageError) -> Bool {
         try integer("SELECT count(*) FROM sqlite_schema WHERE name = '\(name)'") == 1
     }
 
     /// The bytes that a file of this database would have.
-    package borrowing func serialized() throws(SQLiteError) -> [UInt8] {
+    package borrowing func serialized() throws(StorageError) -> [UInt8] {
         var byteCount: Int64 = 0
         guard let start = sqlite3_serialize(database.pointer, "main", &byteCount, 0) else {
-            throw SQLiteError(code: SQLITE_NOMEM, database: nil)
+            throw StorageError(SQLiteError(code: SQLITE_NOMEM, database: nil), path: path)
         }
         defer { sqlite3_free(start) }
         return [UInt8](UnsafeBufferPointer(start: start, count: Int(byteCount)))
@@ -107,16 +110,16 @@ package struct Connection: ~Copyable {
     package borrowing func releaseCache() { sqlite3_db_release_memory(database.pointer) }
 
     /// Pages beyond the limit are freed at once.
-    package borrowing func limitCache(byteCount: Int) throws(SQLiteError) { try execute("PRAGMA cache_size = -\(byteCount >> 10)") }
+    package borrowing func limitCache(byteCount: Int) throws(StorageError) { try execute("PRAGMA cache_size = -\(byteCount >> 10)") }
 
     /// The last connection empties the `-wal` when it closes. After this call it leaves that file and the `-shm` in place.
-    package borrowing func keepWALFiles() throws(SQLiteError) {
+    package borrowing func keepWALFiles() throws(StorageError) {
         var isOn: Int32 = 1
         try database.check(sqlite3_file_control(database.pointer, "main", SQLITE_FCNTL_PERSIST_WAL, &isOn))
     }
 
     /// The write-ahead log stays as it is when this connection closes, even if it is the last one.
-    package borrowing func skipCheckpointAtClosing() throws(SQLiteError) {
+    package borrowing func skipCheckpointAtClosing() throws(StorageError) {
         try database.check(decree_sqlite3_db_config(database.pointer, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1))
     }
 
@@ -126,7 +129,7 @@ package struct Connection: ~Copyable {
     package var commitCount: Int { database.commitCount }
 
     /// Copies pages from the write-ahead log into the database file and syncs both.
-    package borrowing func checkpoint(_ mode: Checkpoint.Mode) throws(SQLiteError) -> Checkpoint {
+    package borrowing func checkpoint(_ mode: Checkpoint.Mode) throws(StorageError) -> Checkpoint {
         var frames: Int32 = 0
         var copied: Int32 = 0
         let code = sqlite3_wal_checkpoint_v2(database.pointer, nil, mode.rawValue, &frames, &copied)

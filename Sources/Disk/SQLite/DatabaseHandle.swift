@@ -3,6 +3,7 @@ import DecreeCSQLite
 /// Owns SQLite's connection. A transaction holds the handle too, so that neither outlives the other.
 final class DatabaseHandle {
     let pointer: OpaquePointer
+    let path: String
     /// Frames in the write-ahead log after the last commit, as SQLite has reported them.
     private(set) var framesInLog = 0
     /// Commits that wrote something.
@@ -11,8 +12,9 @@ final class DatabaseHandle {
     private var beginStatement: OpaquePointer?
     private var commitStatement: OpaquePointer?
 
-    init(pointer: OpaquePointer) {
+    init(pointer: OpaquePointer, path: String) {
         self.pointer = pointer
+        self.path = path
     }
 
     deinit {
@@ -36,12 +38,12 @@ final class DatabaseHandle {
             }, Unmanaged.passUnretained(self).toOpaque())
     }
 
-    func begin() throws(SQLiteError) {
+    func begin() throws(StorageError) {
         if beginStatement == nil { beginStatement = try prepare("BEGIN IMMEDIATE") }
         try run(beginStatement)
     }
 
-    func commit() throws(SQLiteError) {
+    func commit() throws(StorageError) {
         if commitStatement == nil { commitStatement = try prepare("COMMIT") }
         try run(commitStatement)
     }
@@ -51,20 +53,22 @@ final class DatabaseHandle {
         if sqlite3_get_autocommit(pointer) == 0 { sqlite3_exec(pointer, "ROLLBACK", nil, nil, nil) }
     }
 
-    func prepare(_ sql: String) throws(SQLiteError) -> OpaquePointer {
+    func prepare(_ sql: String) throws(StorageError) -> OpaquePointer {
         var statement: OpaquePointer?
         let code = sqlite3_prepare_v3(pointer, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &statement, nil)
-        guard code == SQLITE_OK, let statement else { throw SQLiteError(code: code, database: pointer) }
+        guard code == SQLITE_OK, let statement else { throw failure(code) }
         return statement
     }
 
-    func check(_ code: Int32) throws(SQLiteError) {
-        if code != SQLITE_OK { throw SQLiteError(code: code, database: pointer) }
+    func check(_ code: Int32) throws(StorageError) {
+        if code != SQLITE_OK { throw failure(code) }
     }
 
-    private func run(_ statement: OpaquePointer?) throws(SQLiteError) {
+    func failure(_ code: Int32) -> StorageError { StorageError(SQLiteError(code: code, database: pointer), path: path) }
+
+    private func run(_ statement: OpaquePointer?) throws(StorageError) {
         defer { sqlite3_reset(statement) }
         let code = sqlite3_step(statement)
-        guard code == SQLITE_DONE else { throw SQLiteError(code: code, database: pointer) }
+        guard code == SQLITE_DONE else { throw failure(code) }
     }
 }

@@ -77,7 +77,9 @@ package final class FileLayer {
 
     private func read(into bytes: UnsafeMutableRawPointer?, count: Int32, at offset: Int64) -> Int32 {
         let code: Int32 = frames?.willRead(count: count, at: offset, writeThrough) ?? SQLITE_OK
-        return code == SQLITE_OK ? base.pointee.xRead(file, bytes, count, offset) : code
+        guard code == SQLITE_OK else { return code }
+        func read() -> Int32 { base.pointee.xRead(file, bytes, count, offset) }
+        return NonblockingReads.current?.perform(read) ?? read()
     }
 
     private func flushed(_ next: (FileLayer) -> Int32) -> Int32 {

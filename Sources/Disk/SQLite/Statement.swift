@@ -3,49 +3,53 @@ import DecreeCSQLite
 /// A prepared statement, which is finalized at the end of its lifetime. Parameters count from 1 and columns from 0, as in SQLite.
 package struct Statement: ~Copyable {
     private let pointer: OpaquePointer
+    /// The file that errors name.
+    package let path: String
 
-    init(_ pointer: OpaquePointer) {
+    private static var transient: sqlite3_destructor_type { unsafeBitCast(-1, to: sqlite3_destructor_type.self) }
+
+    init(_ pointer: OpaquePointer, path: String) {
         self.pointer = pointer
+        self.path = path
     }
 
     deinit {
         sqlite3_finalize(pointer)
     }
 
-    package borrowing func bind(_ value: Int64, at index: Int32) throws(SQLiteError) {
+    package borrowing func bind(_ value: Int64, at index: Int32) throws(StorageError) {
         try check(sqlite3_bind_int64(pointer, index, value))
     }
 
     /// Binds the same 64 bits as a signed number, since SQLite's integers are signed.
-    package borrowing func bind(_ value: UInt64, at index: Int32) throws(SQLiteError) {
+    package borrowing func bind(_ value: UInt64, at index: Int32) throws(StorageError) {
         try bind(Int64(bitPattern: value), at: index)
     }
 
     /// Binds NULL for nil.
-    package borrowing func bind(_ value: UInt64?, at index: Int32) throws(SQLiteError) {
+    package borrowing func bind(_ value: UInt64?, at index: Int32) throws(StorageError) {
         if let value { try bind(value, at: index) } else { try check(sqlite3_bind_null(pointer, index)) }
     }
 
     /// Binds a copy of the text.
-    package borrowing func bind(_ text: String, at index: Int32) throws(SQLiteError) {
-        let isTransient = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
-        try check(sqlite3_bind_text(pointer, index, text, -1, isTransient))
+    package borrowing func bind(_ text: String, at index: Int32) throws(StorageError) {
+        try check(sqlite3_bind_text(pointer, index, text, -1, Self.transient))
     }
 
-    /// Binds the bytes without a copy. They must stay where they are until the statement has been reset.
-    package borrowing func bind(_ bytes: UnsafeRawBufferPointer, at index: Int32) throws(SQLiteError) {
+    /// Unless SQLite copies the bytes, they must stay where they are until the statement has been reset.
+    package borrowing func bind(_ bytes: UnsafeRawBufferPointer, at index: Int32, isCopied: Bool = false) throws(StorageError) {
         // SQLite would bind a null pointer as NULL, which is not the empty blob.
         guard let start = bytes.baseAddress, bytes.count > 0 else {
             return try check(sqlite3_bind_zeroblob(pointer, index, 0))
         }
-        try check(sqlite3_bind_blob64(pointer, index, start, UInt64(bytes.count), nil))
+        try check(sqlite3_bind_blob64(pointer, index, start, UInt64(bytes.count), isCopied ? Self.transient : nil))
     }
 
     /// Binds bytes without a copy, for as long as `body` runs. Then it resets the statement.
     package borrowing func binding<Result>(
-        _ bytes: [UInt8], at index: Int32, _ body: () throws(SQLiteError) -> Result
-    ) throws(SQLiteError) -> Result {
-        try bytes.span.withUnsafeBytes { (buffer) throws(SQLiteError) in
+        _ bytes: [UInt8], at index: Int32, _ body: () throws(StorageError) -> Result
+    ) throws(StorageError) -> Result {
+        try bytes.span.withUnsafeBytes { (buffer) throws(StorageError) in
             defer { reset() }
             try bind(buffer, at: index)
             return try body()
@@ -53,37 +57,37 @@ package struct Statement: ~Copyable {
     }
 
     /// Moves to the next row. Returns false at the end. Reset the statement before it runs again.
-    package borrowing func step() throws(SQLiteError) -> Bool {
+    package borrowing func step() throws(StorageError) -> Bool {
         switch sqlite3_step(pointer) {
         case SQLITE_ROW: return true
         case SQLITE_DONE: return false
         case let code:
-            let error = SQLiteError(code: code, database: sqlite3_db_handle(pointer))
+            let error = failure(code)
             reset()
             throw error
         }
     }
 
     /// Runs the statement to its end, and makes it ready to run again.
-    package borrowing func run() throws(SQLiteError) {
+    package borrowing func run() throws(StorageError) {
         while try step() {}
         reset()
     }
 
     /// Runs the statement with these values for its parameters, from the parameter `first` on. The list costs an allocation.
-    package borrowing func run(with values: any Parameter..., from first: Int32 = 1) throws(SQLiteError) {
+    package borrowing func run(with values: any Parameter..., from first: Int32 = 1) throws(StorageError) {
         for (offset, value) in values.enumerated() { try value.bind(to: self, at: first + Int32(offset)) }
         try run()
     }
 
     /// Like `run`. Returns the number of rows that the statement has changed.
-    package borrowing func runCounting() throws(SQLiteError) -> Int {
+    package borrowing func runCounting() throws(StorageError) -> Int {
         try run()
         return Int(sqlite3_changes64(sqlite3_db_handle(pointer)))
     }
 
     /// Like `run`. Returns the rowid of the row that the statement has inserted.
-    package borrowing func runInserting() throws(SQLiteError) -> Int64 {
+    package borrowing func runInserting() throws(StorageError) -> Int64 {
         try run()
         return sqlite3_last_insert_rowid(sqlite3_db_handle(pointer))
     }
@@ -97,6 +101,8 @@ package struct Statement: ~Copyable {
     package borrowing func isNull(_ column: Int32) -> Bool {
         sqlite3_column_type(pointer, column) == SQLITE_NULL
     }
+
+    package borrowing func isInteger(_ column: Int32) -> Bool { sqlite3_column_type(pointer, column) == SQLITE_INTEGER }
 
     /// The 64 bits that `bind(_: UInt64)` stored; nil for NULL.
     package borrowing func optional(_ column: Int32) -> UInt64? { isNull(column) ? nil : unsigned(column) }
@@ -132,24 +138,35 @@ package struct Statement: ~Copyable {
         return try body(UnsafeRawBufferPointer(start: start, count: Int(sqlite3_column_bytes(pointer, column))))
     }
 
-    private borrowing func check(_ code: Int32) throws(SQLiteError) {
-        if code != SQLITE_OK { throw SQLiteError(code: code, database: sqlite3_db_handle(pointer)) }
+    private borrowing func failure(_ code: Int32) -> StorageError {
+        StorageError(SQLiteError(code: code, database: sqlite3_db_handle(pointer)), path: path)
+    }
+
+    private borrowing func check(_ code: Int32) throws(StorageError) {
+        if code != SQLITE_OK { throw failure(code) }
     }
 }
 
 /// A value that `Statement.run(with:)` can bind.
 package protocol Parameter {
-    func bind(to statement: borrowing Statement, at index: Int32) throws(SQLiteError)
+    func bind(to statement: borrowing Statement, at index: Int32) throws(StorageError)
 }
 
 extension Int64: Parameter {
-    package func bind(to statement: borrowing Statement, at index: Int32) throws(SQLiteError) { try statement.bind(self, at: index) }
+    package func bind(to statement: borrowing Statement, at index: Int32) throws(StorageError) { try statement.bind(self, at: index) }
 }
 
 extension UInt64: Parameter {
-    package func bind(to statement: borrowing Statement, at index: Int32) throws(SQLiteError) { try statement.bind(self, at: index) }
+    package func bind(to statement: borrowing Statement, at index: Int32) throws(StorageError) { try statement.bind(self, at: index) }
+}
+
+extension [UInt8]: Parameter {
+    /// SQLite keeps a copy.
+    package func bind(to statement: borrowing Statement, at index: Int32) throws(StorageError) {
+        try span.withUnsafeBytes { (bytes) throws(StorageError) in try statement.bind(bytes, at: index, isCopied: true) }
+    }
 }
 
 extension String: Parameter {
-    package func bind(to statement: borrowing Statement, at index: Int32) throws(SQLiteError) { try statement.bind(self, at: index) }
+    package func bind(to statement: borrowing Statement, at index: Int32) throws(StorageError) { try statement.bind(self, at: index) }
 }

@@ -2,14 +2,14 @@
 package struct Transaction: ~Copyable {
     private let database: DatabaseHandle
 
-    init(_ database: DatabaseHandle) throws(SQLiteError) {
+    init(_ database: DatabaseHandle) throws(StorageError) {
         try database.begin()
         self.database = database
     }
 
     /// On return the transaction is in the write-ahead log, and synced if the connection's `synchronous` is `FULL`. If this throws, the transaction
     /// is rolled back.
-    package consuming func commit() throws(SQLiteError) {
+    package consuming func commit() throws(StorageError) {
         try database.commit()
     }
 

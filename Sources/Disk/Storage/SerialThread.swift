@@ -1,5 +1,6 @@
 import DecreeInvariants
 package import DecreePaxos
+package import DecreeSQLite
 import Dispatch
 import Glibc
 import HeapModule

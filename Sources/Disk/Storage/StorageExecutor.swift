@@ -10,6 +10,8 @@ package protocol StorageExecutor: Sendable {
     func runIfIdle(_ work: () -> Bool) -> Bool
     /// The same for work that changes nothing and takes its own locks. Work that is enqueued meanwhile may run beside it.
     func readIfIdle(_ work: () -> Bool) -> Bool
+    /// Runs such work even if other work waits, since it needs no order.
+    func readBeside(_ work: () -> Bool) -> Bool
     /// Returns how long `work` takes. Call it from enqueued work.
     func measure(_ work: () -> Void) -> TimeSpan
 }
@@ -17,6 +19,7 @@ package protocol StorageExecutor: Sendable {
 extension StorageExecutor {
     package func runIfIdle(_ work: () -> Bool) -> Bool { false }
     package func readIfIdle(_ work: () -> Bool) -> Bool { runIfIdle(work) }
+    package func readBeside(_ work: () -> Bool) -> Bool { readIfIdle(work) }
 
     package func measure(_ work: () -> Void) -> TimeSpan {
         let start: UInt64 = DispatchTime.now().uptimeNanoseconds

@@ -1,4 +1,5 @@
 package import DecreeReplica
+package import DecreeSQLite
 
 /// The callbacks to which a replica's stores report. The stores call them on their executors.
 package struct StorageHandlers: Sendable {

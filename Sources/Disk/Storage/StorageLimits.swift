@@ -14,6 +14,10 @@ package struct StorageLimits: Hashable, Sendable {
     /// Rows that were used lately stay in memory, up to this many bytes. So do as many bytes of the elements that were written lately. The
     /// table's share of a `CacheBudget` replaces this limit.
     package var cachedBytesMax = 64 << 20
+    /// While a batch is written, its pages may take this much, whatever the table's share is.
+    var batchPageBytes = DatabaseKind.table.cacheBytes
+    /// An inline read takes at most so many pages from the kernel, in about 50 µs. With 0 it leaves the file alone.
+    package var inlinePagesMax = 16
     /// Once reads have looked at this many elements, the table's other work comes before the next read. They take a few milliseconds.
     package var readWorkMax: Int = 4096
     /// Recovery reads at most this many bytes and rows of the log at a time and applies them again. A start leaves the last such piece to the
@@ -48,6 +52,12 @@ package struct StorageLimits: Hashable, Sendable {
     private static let checkpointFramesMin = 256
 
     package init() {}
+
+    /// Smaller caches come with batches of fewer entries. The bound on bytes stays, or each change of a long string would fill a batch.
+    package mutating func fit(_ budget: CacheBudget) {
+        batchPageBytes = min(batchPageBytes, budget.byteCount)
+        unwrittenEntriesMax = min(unwrittenEntriesMax, budget.byteCount / 1024)
+    }
 
     package mutating func fit(replicaCount: Int) {
         if replicaCount > Self.openReplicasMax {

@@ -59,11 +59,11 @@ package struct StorageStall: Hashable, Sendable, CustomStringConvertible {
 
 extension StorageObstacle {
     /// Nil if the error ends the use of the file. Otherwise SQLite can be asked again later.
-    init?(_ error: SQLiteError) {
+    init?(_ error: StorageError) {
         switch error.kind {
         case .busy: self = .lock([])
         case .full: self = .noRoom
-        case .corrupt, .inputOutput, .other: return nil
+        case .damaged, .inputOutput, .other, .foreign, .inUse, .newerVersion: return nil
         }
     }
 

@@ -1,4 +1,5 @@
 package import DecreePaxos
+package import DecreeSQLite
 import DequeModule
 import Dispatch
 import Synchronization
@@ -105,6 +106,7 @@ package final class SerialQueue: StorageExecutor {
     }
 
     package func readIfIdle(_ work: () -> Bool) -> Bool { isIdle.load(ordering: .acquiring) && work() }
+    package func readBeside(_ work: () -> Bool) -> Bool { work() }
 
     /// Returns once all work enqueued so far is done. What comes later is dropped, and so is delayed work that is not due yet. Don't call it on
     /// a thread of the pool.

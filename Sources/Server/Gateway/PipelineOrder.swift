@@ -124,7 +124,7 @@ final class PipelineOrder {
         }
         if handler.flow.kind == .mutation {
             send(procedure, at: .amongCommands, sequence)
-        } else if handler.flow.underway == 1, let (outcome, shard) = service.answerAtOnce(procedure) {
+        } else if handler.flow.underway == 1, let (outcome, shard) = service.answerInline(procedure) {
             handler.routed(sequence, to: shard)
             Self.finish(.outcome(outcome), of: procedure, sequence, handler)
         } else {

@@ -1,5 +1,6 @@
 package import DecreeClusterFile
-package import DecreeStorage
+package import DecreeSQLite
+import DecreeStorage
 
 extension ExitFailure {
     package init(_ error: StorageError) {

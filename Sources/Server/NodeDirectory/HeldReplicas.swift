@@ -1,6 +1,7 @@
 import DecreeClusterFile
+package import DecreeSQLite
 package import DecreeSharding
-package import DecreeStorage
+import DecreeStorage
 import Foundation
 
 /// The folder `DIR/cluster.map/held`. It has an empty file for each shard whose replica here has been a member of its group. So a replica

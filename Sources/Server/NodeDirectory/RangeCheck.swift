@@ -1,6 +1,7 @@
 package import DecreePaxos
 import DecreeReplica
 import DecreeRows
+package import DecreeSQLite
 import DecreeShardState
 package import DecreeSharding
 package import DecreeStorage

@@ -72,7 +72,7 @@ final class ArrivingShard: CommandExecutor {
     }
 
     func leasedTable() -> LeasedTable? { route.isDirect ? own().leasedTable() : nil }
-    func answerAtOnce(_ procedure: Procedure) -> Outcome? { route.isDirect ? own().answerAtOnce(procedure) : nil }
+    func answerInline(_ procedure: Procedure) -> Outcome? { route.isDirect ? own().answerInline(procedure) : nil }
 
     func reportChanges(_ isWanted: Bool) { own().reportChanges(isWanted) }
 

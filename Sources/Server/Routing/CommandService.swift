@@ -14,8 +14,8 @@ package protocol CommandService: AnyObject {
     func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID)
     /// Checks the lease of the key's shard, unless `checked` is of that shard already. It becomes nil if no shard owns the key.
     func checkLease(of key: Key, _ checked: inout CheckedLease?)
-    /// What `CommandExecutor.answerAtOnce` gives for the procedure's shard, and that shard's ordinal.
-    func answerAtOnce(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)?
+    /// What `CommandExecutor.answerInline` gives for the procedure's shard, and that shard's ordinal.
+    func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)?
     /// `completion` is called exactly once, on the same thread, perhaps before this returns.
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void)
     /// Nil unless the cluster has a node of this name.
@@ -43,7 +43,7 @@ package protocol CommandService: AnyObject {
 
 extension CommandService {
     package func checkLease(of key: Key, _ checked: inout CheckedLease?) {}
-    package func answerAtOnce(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? { nil }
+    package func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? { nil }
     package var transactionCounts: TransactionCounts { TransactionCounts() }
     package var waits: [Wait] { [] }
     package func resetStatistics() {}

@@ -187,11 +187,11 @@ package final class Router: CommandService {
         if checked?.lane != lane { checked = CheckedLease(lane: lane, shard: ordinal, table: lanes[lane].leasedTable()) }
     }
 
-    package func answerAtOnce(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? {
+    package func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)? {
         guard let key = procedure.keys.first, procedure.keys.count == 1 || placement(of: procedure.keys) == .oneShard,
             let ordinal = owners.ordinal(of: key)
         else { return nil }
-        return lanes[routes.lane(of: key, ordinal: ordinal)].answerAtOnce(procedure).map { ($0, ordinal) }
+        return lanes[routes.lane(of: key, ordinal: ordinal)].answerInline(procedure).map { ($0, ordinal) }
     }
 
     /// Commands from now on go to this executor. The earlier one still answers those that it has.

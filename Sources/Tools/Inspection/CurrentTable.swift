@@ -1,8 +1,9 @@
-import DecreeSharding
 import DecreePaxos
 import DecreeProcesses
 import DecreeRows
+import DecreeSQLite
 import DecreeShardState
+import DecreeSharding
 import DecreeStorage
 import Foundation
 

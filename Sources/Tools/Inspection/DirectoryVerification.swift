@@ -1,6 +1,7 @@
 import DecreeBackup
 package import DecreeClusterFile
 import DecreeNodeDirectory
+import DecreeSQLite
 import DecreeSharding
 import DecreeStorage
 import Foundation

@@ -1,10 +1,11 @@
-import DecreeSharding
 import DecreeClient
 package import DecreeClusterFile
 import DecreeNodeDirectory
 import DecreePaxos
 import DecreeRows
+import DecreeSQLite
 import DecreeShardState
+import DecreeSharding
 import DecreeStorage
 
 /// Describes the contents of a replica's files as text. This is safe while the node runs.

@@ -1,6 +1,7 @@
 import DecreeCommands
 import DecreePaxos
 import DecreeRows
+import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 
@@ -48,7 +49,9 @@ struct LoggedWrites {
         return []
     }
 
-    private func rows(of transaction: Transaction, _ entry: SlottedEntry, _ node: String?, note: String = "") -> [PlacedRow] {
+    private func rows(of transaction: DecreeShardState.Transaction, _ entry: SlottedEntry, _ node: String?, note: String = "")
+        -> [PlacedRow]
+    {
         transaction.commands.enumerated().flatMap { position, command -> [PlacedRow] in
             guard case .mutation(.write(let write)) = command, refusals[entry.slot]?.covers(position) != true else { return [] }
             return rows(of: write.operation, entry, node, note: note).map { (position, $0) }

@@ -1,3 +1,4 @@
+import DecreeSQLite
 import DecreeStorage
 import Foundation
 

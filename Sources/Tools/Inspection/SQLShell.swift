@@ -3,6 +3,7 @@ import DecreeClient
 package import DecreeClusterFile
 import DecreePaxos
 import DecreeProcesses
+import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 import Foundation

@@ -4,6 +4,7 @@ import DecreeClusterFile
 import DecreeNodeDirectory
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 import DecreeShardState
 import DecreeSharding
 import DecreeStorage

@@ -1,6 +1,7 @@
 import DecreeCommands
 import DecreePaxos
 import DecreeRows
+import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 

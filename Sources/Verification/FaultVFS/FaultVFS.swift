@@ -1,5 +1,6 @@
 import DecreeCSQLite
 import DecreeRandomness
+package import DecreeSQLite
 
 /// Virtual time, for SQLite's clock and waits.
 package struct VirtualClock {
@@ -29,6 +30,8 @@ package final class FaultVFS {
     package var hasQuota = false
     /// Files have the `FileLayer` of a node's own VFS. Without it the disk sees each call of SQLite.
     let isLayered: Bool
+    /// Decides whether a read at this offset is refused, if it may not wait.
+    package var refusal: (Int64) -> NonblockingReads.Refusal? = { _ in nil }
     private let clock: VirtualClock
     private var random: SplitMix64
     private let methods: UnsafeMutablePointer<sqlite3_io_methods>

@@ -1,4 +1,5 @@
 import DecreeCSQLite
+import DecreeSQLite
 
 /// What SQLite sees of an open file: its method table, followed by our handle.
 struct FaultFile {
@@ -61,6 +62,10 @@ extension sqlite3_io_methods {
         }
         xRead = { file, bytes, count, offset in
             call(file, .read) { (handle) throws(DiskError) in
+                if let reads = NonblockingReads.current, let refusal = handle.vfs.refusal(offset) {
+                    reads.refuse(refusal)
+                    return IOError.read.code
+                }
                 let buffer = UnsafeMutableRawBufferPointer(start: bytes, count: Int(count))
                 return try handle.read(into: buffer, at: Int(offset)) ? SQLITE_OK : IOError.shortRead.code
             }

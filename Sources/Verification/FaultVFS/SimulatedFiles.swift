@@ -1,3 +1,4 @@
+package import DecreeSQLite
 package import DecreeStorage
 
 /// A simulated disk, as `Storage` uses it for everything that does not go through SQLite.

@@ -1,5 +1,6 @@
 package import DecreePaxos
-package import DecreeStorage
+package import DecreeSQLite
+import DecreeStorage
 package import Synchronization
 
 /// An executor that runs work at once. During `hold` it collects work, and runs it in order afterwards. Delayed work runs on request.

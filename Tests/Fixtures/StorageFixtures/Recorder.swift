@@ -1,6 +1,7 @@
 package import DecreeCommands
 package import DecreePaxos
 package import DecreeReplica
+package import DecreeSQLite
 package import DecreeShardState
 package import DecreeStorage
 import Dispatch

@@ -1,4 +1,5 @@
 import DecreePaxos
+package import DecreeSQLite
 package import DecreeStorage
 import Foundation
 

@@ -145,7 +145,7 @@ final class SimulatedTable: TablePort {
         }
     }
 
-    func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? {
+    func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? {
         life.machine.disk.table.appliedUpTo < point.slot ? nil : try? life.machine.disk.table.reference.answer(query)
     }
 

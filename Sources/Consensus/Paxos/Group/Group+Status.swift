@@ -47,6 +47,7 @@ extension Group {
             chosenUpTo: chosenUpTo, horizon: horizon, readsUnder: readsUnder, isTableAwaited: isTableAwaited,
             hasOpenProposals: hasOpenProposals,
             awaitsOwnWrite: choosesWithOwnWrite || leadership?.owesMarks == true, hasApplyBacklog: hasApplyBacklog,
+            owesChosenIndex: durability.chosenLagsSince != nil,
             proposalRoom: proposalRoom,
             proposalByteRoom: proposalByteRoom, deadline: deadline)
     }

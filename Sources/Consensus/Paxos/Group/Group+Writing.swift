@@ -32,7 +32,15 @@ extension Group {
             && chosen.configurations(above: written).isEmpty && !chosen.settings.contains { $0.slot > written }
     }
 
-    var chosenIndexDueAt: Instant { durability.chosenLagsSince.map { $0 + settings.chosenPersistDelay } ?? .distantFuture }
+    var chosenIndexDueAt: Instant {
+        durability.chosenLagsSince.map { $0 + settings.chosenPersistDelay * durability.chosenDelayFactor } ?? .distantFuture
+    }
+
+    /// Lets the chosen index wait longer for another write, since many ledgers would each spend a sync on theirs. A change of members
+    /// is done only once the index is stored.
+    package mutating func stretchChosenDelay(waitingLedgers count: Int) {
+        durability.chosenDelayFactor = isConfigurationInForce(after: durability.chosenWritten) ? Int64(min(max(count - 1, 1), 20)) : 1
+    }
 
     /// Writes the chosen index if no other write has carried it for a while, so that a restart has less to fetch.
     mutating func tickChosenIndex(_ now: Instant, _ output: inout Output) {

@@ -31,6 +31,8 @@ package struct GroupStatus: Hashable, Sendable {
     package internal(set) var awaitsOwnWrite: Bool = false
     /// The table's queue is full, and more entries wait for it.
     package internal(set) var hasApplyBacklog = false
+    /// The ledger lacks the chosen index.
+    package internal(set) var owesChosenIndex = false
     package internal(set) var proposalRoom = 0
     package internal(set) var proposalByteRoom = 0
     /// When the next tick is due.

@@ -27,6 +27,8 @@ struct Durability: Hashable, Sendable {
     private(set) var chosenWritten: Slot
     /// Since when `chosenWritten` lags behind the chosen index. Nil while it does not.
     private(set) var chosenLagsSince: Instant?
+    /// How many times longer than usual that index may wait for another write.
+    var chosenDelayFactor: Int64 = 1
     /// The ledger's durable chosen index, or a lower one. Only a group with witnesses tracks it.
     private(set) var chosenSynced: Slot
 
@@ -58,6 +60,7 @@ struct Durability: Hashable, Sendable {
         if let chosenUpTo {
             chosenWritten = chosenUpTo
             chosenLagsSince = nil
+            chosenDelayFactor = 1
         }
         unsyncedSince = unsyncedSince ?? now
         lastWrite += 1

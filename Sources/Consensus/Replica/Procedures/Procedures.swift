@@ -80,11 +80,11 @@ final class Procedures {
 
     /// Runs a procedure of this node on the event loop, if it will probably be a short read. Nil if it is none; nothing has happened then.
     /// It has no session, and no retry.
-    func answerAtOnce(_ procedure: Procedure) -> Outcome? {
+    func answerInline(_ procedure: Procedure) -> Outcome? {
         guard let name = procedure.name, let slowRuns = readers[name], let quick = port.quick, let point = replica.leasedTable?.point,
             point.time.time > 0
         else { return nil }
-        return table.readAtOnce(at: point) { applied, machine in
+        return table.readInline(at: point) { applied, machine in
             let now: UInt64 = max(machine.clockOffset.shardTime(of: max(point.time.time, replica.horizon.time)), applied.time)
             let rows = QuickRows(over: applied, machine, at: now, stepsMax: min(stepsMax, Self.stepsAtOnceMax))
             rows.horizon = replica.horizon

@@ -4,17 +4,17 @@ import DecreeRows
 import DecreeShardState
 
 /// Refuses the reads at once that open writes concern, unless the table has applied those meanwhile.
-final class GuardedTable: BriefTable {
-    private let table: any BriefTable
+final class GuardedTable: InlineTable {
+    private let table: any InlineTable
     private let horizon: ReadHorizon
 
-    init(_ table: any BriefTable, below horizon: ReadHorizon) {
+    init(_ table: any InlineTable, below horizon: ReadHorizon) {
         self.table = table
         self.horizon = horizon
     }
 
-    func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? {
-        table.answerAtOnce(query, at: raise(point, to: horizon.slot(for: query)))
+    func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? {
+        table.answerInline(query, at: raise(point, to: horizon.slot(for: query)))
     }
 
     func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {

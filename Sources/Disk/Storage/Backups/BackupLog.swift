@@ -1,7 +1,7 @@
 package import DecreePaxos
 import DecreeReplica
 import DecreeRows
-import DecreeSQLite
+package import DecreeSQLite
 
 /// Chosen entries of one shard without a gap, in a plain SQLite file or in `LogSegments`. A file is open only during a call, and only a
 /// page of entries is in memory.
@@ -61,14 +61,12 @@ package final class BackupLog {
 
     private func insert(_ entries: [SlottedEntry]) throws(StorageError) {
         let connection: Connection = try connect()
-        try stored(path) { () throws(SQLiteError) in
-            try connection.execute(isDurable ? "PRAGMA synchronous = FULL" : "PRAGMA synchronous = OFF; PRAGMA journal_mode = MEMORY")
-            let transaction: DecreeSQLite.Transaction = try connection.begin()
-            try connection.execute(Self.schema)
-            let statement: Statement = try connection.prepare(LogRow.write)
-            for row in entries { try LogRow.write(row, at: Int64(clamping: row.slot.rawValue), with: statement) }
-            try transaction.commit()
-        }
+        try connection.execute(isDurable ? "PRAGMA synchronous = FULL" : "PRAGMA synchronous = OFF; PRAGMA journal_mode = MEMORY")
+        let transaction: DecreeSQLite.Transaction = try connection.begin()
+        try connection.execute(Self.schema)
+        let statement: Statement = try connection.prepare(LogRow.write)
+        for row in entries { try LogRow.write(row, at: Int64(clamping: row.slot.rawValue), with: statement) }
+        try transaction.commit()
     }
 
     /// It replaces those that begin at the same slot or later.
@@ -77,28 +75,24 @@ package final class BackupLog {
         let connection: Connection = try connect()
         let first: UInt64 = correction.slots.lowerBound.rawValue
         let last: UInt64 = correction.slots.upperBound.rawValue
-        try stored(path) { () throws(SQLiteError) in
-            try connection.execute(
-                """
-                PRAGMA synchronous = FULL; BEGIN;
-                CREATE TABLE IF NOT EXISTS corrected_times (first_slot INTEGER PRIMARY KEY, last_slot INTEGER NOT NULL, time INTEGER NOT NULL);
-                DELETE FROM corrected_times WHERE first_slot >= \(first);
-                INSERT INTO corrected_times VALUES (\(first), \(last), \(correction.time)); COMMIT
-                """)
-        }
+        try connection.execute(
+            """
+            PRAGMA synchronous = FULL; BEGIN;
+            CREATE TABLE IF NOT EXISTS corrected_times (first_slot INTEGER PRIMARY KEY, last_slot INTEGER NOT NULL, time INTEGER NOT NULL);
+            DELETE FROM corrected_times WHERE first_slot >= \(first);
+            INSERT INTO corrected_times VALUES (\(first), \(last), \(correction.time)); COMMIT
+            """)
     }
 
     package func times() throws(StorageError) -> EntryTimes {
         if let segments { return EntryTimes(corrections: try segments.corrections(through: last)) }
         guard try medium.fileSystem.byteCount(of: path) != nil else { return EntryTimes(corrections: []) }
         let connection: Connection = try connect()
-        return try stored(path) { () throws(SQLiteError) in
-            guard try connection.hasTable("corrected_times") else { return EntryTimes(corrections: []) }
-            return EntryTimes(
-                corrections: try connection.rows("SELECT first_slot, last_slot, time FROM corrected_times ORDER BY first_slot") {
-                    EntryTimes.Correction(slots: Slot($0.unsigned(0))...Slot(max($0.unsigned(0), $0.unsigned(1))), time: $0.unsigned(2))
-                })
-        }
+        guard try connection.hasTable("corrected_times") else { return EntryTimes(corrections: []) }
+        return EntryTimes(
+            corrections: try connection.rows("SELECT first_slot, last_slot, time FROM corrected_times ORDER BY first_slot") {
+                EntryTimes.Correction(slots: Slot($0.unsigned(0))...Slot(max($0.unsigned(0), $0.unsigned(1))), time: $0.unsigned(2))
+            })
     }
 
     /// Passes the entries behind `first` and up to `end` to `body`, in their order.
@@ -136,19 +130,17 @@ package final class BackupLog {
         if let segments { return try segments.page(after: first, through: end) }
         guard try medium.fileSystem.byteCount(of: path) != nil else { return [] }
         let connection: Connection = try connect()
-        return try stored(path) { () throws(SQLiteError) in
-            let statement: Statement = try connection.prepare(LogRow.read)
-            try statement.bind(first.next.rawValue, at: 1)
-            var page: [SlottedEntry] = []
-            var byteCount: Int = 0
-            while byteCount < Self.pageBytesMax, try statement.step(), let row = LogRow.entry(statement),
-                row.slot == first.next.advanced(by: page.count), row.slot <= end
-            {
-                page.append(row)
-                byteCount += row.entry.byteCount
-            }
-            return page
+        let statement: Statement = try connection.prepare(LogRow.read)
+        try statement.bind(first.next.rawValue, at: 1)
+        var page: [SlottedEntry] = []
+        var byteCount: Int = 0
+        while byteCount < Self.pageBytesMax, try statement.step(), let row = LogRow.entry(statement),
+            row.slot == first.next.advanced(by: page.count), row.slot <= end
+        {
+            page.append(row)
+            byteCount += row.entry.byteCount
         }
+        return page
     }
 
     /// A reader too has to roll back what a killed follower has left. SQLite opens a protected file for reading only.

@@ -1,6 +1,6 @@
 package import DecreePaxos
 import DecreeRows
-import DecreeSQLite
+package import DecreeSQLite
 package import DecreeShardState
 
 /// A backup's copy of a table, which no other program has open. It goes on through the state machine, as a replica's table does. The file is
@@ -25,11 +25,9 @@ package struct BackupTable {
     package func copy(from source: String) throws(StorageError) {
         try medium.fileSystem.delete(path)
         let group: GroupRecord? = try Reading.file(source, .table) { (connection) throws(StorageError) in
-            try stored(path) { () throws(SQLiteError) in
-                let backup: TableBackup = try TableBackup(of: connection, to: path, vfs: medium.vfs)
-                while try !backup.step() {}
-            }
-            return try GroupRecord.read(connection, source)
+            let backup: TableBackup = try TableBackup(of: connection, to: path, vfs: medium.vfs)
+            while try !backup.step() {}
+            return try GroupRecord.read(connection)
         }
         guard let group else { throw .damaged(source, "it is missing or empty") }
         try SnapshotFile.upgrade(path, medium.vfs)
@@ -38,20 +36,20 @@ package struct BackupTable {
 
     /// The last entry that it has applied, and how many keys it has.
     package func position() throws(StorageError) -> (slot: Slot, stamp: Stamp, keyCount: UInt64) {
-        guard let state = try TableState.read(reader(), path) else { throw StorageError(.damaged, "\(path) has no state row") }
+        guard let state = try TableState.read(reader()) else { throw StorageError(.damaged, "\(path) has no state row") }
         return (state.appliedUpTo, state.stamp, state.keyCount)
     }
 
     /// Replaces the record of which keys the shard serves.
     package func record(_ transfers: KeyTransfers) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: medium.vfs)
-        try stored(path) { () throws(SQLiteError) in try TransferRows.write(transfers.all, connection) }
+        try TransferTable.write(transfers.all, connection)
     }
 
-    package func transfers() throws(StorageError) -> KeyTransfers { try TransferRows.read(reader(), path) }
+    package func transfers() throws(StorageError) -> KeyTransfers { try KeyTransfers(TransferTable.read(reader())) }
 
     /// The transactions across shards that have a part in it.
-    package func parts() throws(StorageError) -> [OpenTransaction] { try PartRows.read(reader(), path).all.map(\.open) }
+    package func parts() throws(StorageError) -> [OpenTransaction] { try PartTable.read(reader()).all.map(\.open) }
 
     /// Applies the entries of `log` up to `end`. The table is at one of its slots, or at its start.
     package func rollForward(_ log: BackupLog, through end: Slot) throws(StorageError) {
@@ -70,7 +68,7 @@ package struct BackupTable {
     /// Finishes the long commands, cancels the writes that wait for locks, commits the parts that `commits` names, and drops all other parts.
     /// That takes entries which no log of the cluster has. Returns them.
     package func settle(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) -> [SlottedEntry] {
-        guard !Self.nextMutations(try TableFile.machine(reader(), path).deferred, commits).isEmpty else { return [] }
+        guard !Self.nextMutations(try TableFile.machine(reader()).deferred, commits).isEmpty else { return [] }
         var added: [SlottedEntry] = []
         try change { (table, _) throws(StorageError) in
             // A decision may let a waiting prepare or lock through, which then needs a decision too.
@@ -120,14 +118,14 @@ package struct BackupTable {
 
     private func reader() throws(StorageError) -> Connection {
         let connection: Connection = try Database.connect(path, .immutable, vfs: medium.vfs)
-        try Schema.check(connection, path, .table)
+        try Schema.check(connection, .table)
         return connection
     }
 
     /// Afterwards the file is like a snapshot again. The caller syncs it.
     private func change(_ body: (inout OpenTable, inout GroupRecord) throws(StorageError) -> Void) throws(StorageError) {
-        guard let state = try TableState.read(reader(), path) else { throw StorageError(.damaged, "\(path) has no state row") }
-        var group: GroupRecord = try GroupRecord.read(reader(), path)
+        guard let state = try TableState.read(reader()) else { throw StorageError(.damaged, "\(path) has no state row") }
+        var group: GroupRecord = try GroupRecord.read(reader())
         // The table has to be closed before its write-ahead log can go.
         func apply() throws(StorageError) {
             var table: OpenTable = try OpenTable(path: path, medium: medium, expected: state, hashEvery: .max)

@@ -3,6 +3,7 @@ import DecreeInvariants
 import DecreePaxos
 import DecreeReplica
 import DecreeRows
+import DecreeSQLite
 
 /// The files `PREFIX.SLOT.log` of a followed log. They only grow, so a copy has a valid beginning of each, whenever it was taken.
 ///

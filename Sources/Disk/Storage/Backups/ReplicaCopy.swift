@@ -1,5 +1,6 @@
 import DecreeInvariants
 import DecreePaxos
+package import DecreeSQLite
 
 /// What a restore takes from a stopped replica: the sound end of its log, and the oldest sound table that this log continues.
 package struct ReplicaCopy {

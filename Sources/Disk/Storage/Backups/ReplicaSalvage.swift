@@ -1,5 +1,5 @@
 package import DecreePaxos
-import DecreeSQLite
+package import DecreeSQLite
 
 /// What `decree restore --salvage` takes from a damaged replica: the sound rows of its newest table, and the sound entries that follow.
 /// It needs no ledger. The replica's files stay as they are.
@@ -37,7 +37,7 @@ package struct ReplicaSalvage {
 
     private static func state(at path: String) throws(StorageError) -> TableState? {
         try Reading.file(path, .table) { (connection) throws(StorageError) in
-            try stored(path) { () throws(SQLiteError) in try TableState.unchecked(connection)?.state }
+            try TableState.unchecked(connection)?.state
         } ?? nil
     }
 

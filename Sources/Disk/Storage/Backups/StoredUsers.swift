@@ -1,7 +1,7 @@
 import DecreeCommands
 package import DecreePaxos
 import DecreeRows
-import DecreeSQLite
+package import DecreeSQLite
 import DecreeShardState
 
 /// The text that `ACL SETUSER` has made, where a table's file holds it.
@@ -29,24 +29,20 @@ package enum StoredUsers {
 
     package static func text(inBackup path: String) throws(StorageError) -> String? {
         try Reading.file(path, .table) { (connection) throws(StorageError) in
-            try stored(path) { () throws(SQLiteError) in
-                try connection.hasTable("saved_users") ? connection.text("SELECT json FROM saved_users") : nil
-            }
+            try connection.hasTable("saved_users") ? connection.text("SELECT json FROM saved_users") : nil
         } ?? nil
     }
 
     /// A backup in one file has no other place for them.
     package static func add(_ text: String, toBackup path: String) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: nil)
-        try stored(path) { () throws(SQLiteError) in
-            try connection.execute("CREATE TABLE saved_users (json TEXT NOT NULL)")
-            try connection.prepare("INSERT INTO saved_users VALUES (?1)").run(with: text)
-        }
+        try connection.execute("CREATE TABLE saved_users (json TEXT NOT NULL)")
+        try connection.prepare("INSERT INTO saved_users VALUES (?1)").run(with: text)
     }
 
     /// A replica would pass them on to each of its snapshots.
     static func remove(fromCopy path: String, vfs: String?) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: vfs)
-        try stored(path) { () throws(SQLiteError) in try connection.execute("PRAGMA secure_delete = ON; DROP TABLE IF EXISTS saved_users") }
+        try connection.execute("PRAGMA secure_delete = ON; DROP TABLE IF EXISTS saved_users")
     }
 }

@@ -6,23 +6,22 @@ enum TableRepair {
     /// Returns a line for each loss. Throws `damaged` if the copy is not sound afterwards.
     static func run(on path: String, as owner: ReplicaOwner) throws(StorageError) -> [String] {
         let connection = try Database.connect(path, .readWrite, vfs: nil)
-        let losses = try stored(path) { () throws(SQLiteError) -> [String] in
-            guard let (found, isSound) = try TableState.unchecked(connection) else { throw .missingRow(id: 1, of: "state") }
-            try connection.execute("PRAGMA synchronous = OFF; REINDEX")
-            var losses = isSound ? [] : ["its state row is damaged, so its slot or its time MAY BE WRONG"]
-            losses += try deleteKeys(connection, found) + deleteOthers(connection)
-            let state = try TableCheck.count(connection, found).state
-            try state.update(with: try connection.prepare(TableState.update))
-            try TableState(owner: owner, incarnation: found.incarnation, generation: found.generation).writeOwner(connection)
-            if state.keyCount < found.keyCount { losses.append("keys that are left: \(state.keyCount) of \(found.keyCount)") }
-            return losses
+        guard let (found, isSound) = try TableState.unchecked(connection) else {
+            throw .missingRow(id: 1, of: "state", in: connection.path)
         }
-        if let problem = try TableCheck.problems(of: connection, path).first { throw StorageError(.damaged, problem) }
+        try connection.execute("PRAGMA synchronous = OFF; REINDEX")
+        var losses = isSound ? [] : ["its state row is damaged, so its slot or its time MAY BE WRONG"]
+        losses += try deleteKeys(connection, found) + deleteOthers(connection)
+        let state = try TableCheck.count(connection, found).state
+        try state.update(with: try connection.prepare(TableState.update))
+        try TableState(owner: owner, incarnation: found.incarnation, generation: found.generation).writeOwner(connection)
+        if state.keyCount < found.keyCount { losses.append("keys that are left: \(state.keyCount) of \(found.keyCount)") }
+        if let problem = try TableCheck.problems(of: connection).first { throw StorageError(.damaged, problem) }
         return losses
     }
 
     /// A collection with a damaged element goes as a whole.
-    private static func deleteKeys(_ connection: borrowing Connection, _ state: TableState) throws(SQLiteError) -> [String] {
+    private static func deleteKeys(_ connection: borrowing Connection, _ state: TableState) throws(StorageError) -> [String] {
         var keys: [String] = []
         let returning = "RETURNING json_quote(CAST(key AS TEXT))"
         for id in try TableCheck.count(connection, state).damagedIDs {
@@ -41,17 +40,17 @@ enum TableRepair {
         return keys.map { "the key \($0) IS LOST" }
     }
 
-    private static func deleteOthers(_ connection: borrowing Connection) throws(SQLiteError) -> [String] {
+    private static func deleteOthers(_ connection: borrowing Connection) throws(StorageError) -> [String] {
         var losses: [String] = []
-        if try SessionRows.rows(connection).contains(where: { RowChecksum.of($0) != $1 }) {
+        if try SessionTable.rows(connection).contains(where: { RowChecksum.of($0) != $1 }) {
             try connection.execute("DELETE FROM sessions")
             losses.append("its sessions are damaged, so the writes that only the log has ARE LOST")
         }
-        if try AbsentKeyRows.rows(connection) == nil {
+        if try AbsentKeyTable.rows(connection) == nil {
             try connection.execute("DELETE FROM absent_keys")
             losses.append("its watched keys are damaged, so the transactions with WATCH that only the log has MAY BE WRONG")
         }
-        if try LibraryRows.rows(connection) == nil {
+        if try LibraryTable.rows(connection) == nil {
             try connection.execute("DELETE FROM function_libraries")
             losses.append("its function libraries ARE LOST: load them again")
         }

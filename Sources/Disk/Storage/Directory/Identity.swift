@@ -10,16 +10,16 @@ struct Identity: Hashable {
     let origin: Origin
 
     /// Nil if the ledger has no identity yet.
-    static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> Identity? {
-        guard let found = try stored(path, { () throws(SQLiteError) in try row(connection) }) else { return nil }
+    static func read(_ connection: borrowing Connection) throws(StorageError) -> Identity? {
+        guard let found = try row(connection) else { return nil }
         guard let identity = found.identity, LedgerChecksum.of(identity) == found.checksum else {
-            throw .ledgerDamaged(path, "the identity row is not what this program wrote")
+            throw .ledgerDamaged(connection.path, "the identity row is not what this program wrote")
         }
         return identity
     }
 
     /// The row as stored, and its checksum. The identity is nil if the row holds values that no version writes.
-    static func row(_ connection: borrowing Connection) throws(SQLiteError) -> (identity: Identity?, checksum: UInt64)? {
+    static func row(_ connection: borrowing Connection) throws(StorageError) -> (identity: Identity?, checksum: UInt64)? {
         let row = try connection.prepare(
             "SELECT cluster, node, node_id, shard, shard_id, incarnation, boot, origin_slot, origin_hash, checksum FROM identity")
         guard try row.step() else { return nil }
@@ -32,7 +32,7 @@ struct Identity: Hashable {
     }
 
     /// Call it inside a transaction.
-    func insert(_ connection: borrowing Connection) throws(SQLiteError) {
+    func insert(_ connection: borrowing Connection) throws(StorageError) {
         let statement = try connection.prepare(
             """
             INSERT INTO identity
@@ -46,7 +46,7 @@ struct Identity: Hashable {
     }
 
     /// Call it inside a transaction. `number` is random, drawn for this start.
-    func nextBoot(number: UInt32, _ connection: borrowing Connection) throws(SQLiteError) -> Identity {
+    func nextBoot(number: UInt32, _ connection: borrowing Connection) throws(StorageError) -> Identity {
         let boot = Boot(count: replica.boot.count + 1, number: number)
         let next = Identity(
             owner: owner, replica: ReplicaIdentity(node: replica.node, incarnation: replica.incarnation, boot: boot), origin: origin)
@@ -64,7 +64,7 @@ extension ReplicaOwner {
     }
 
     /// Binds the owner to the parameters 1 to 5.
-    func bind(to statement: borrowing Statement) throws(SQLiteError) {
+    func bind(to statement: borrowing Statement) throws(StorageError) {
         try statement.bind(cluster, at: 1)
         try statement.bind(nodeName, at: 2)
         try statement.bind(Int64(node.rawValue), at: 3)

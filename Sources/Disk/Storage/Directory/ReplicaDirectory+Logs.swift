@@ -1,3 +1,5 @@
+import DecreeSQLite
+
 /// Checks write-ahead logs, and rewrites them in place, before SQLite opens their databases. Only the sync of a table's log comes later. SQLite
 /// holds its locks on other files, so opening and closing a `-wal` file without SQLite drops none.
 extension ReplicaDirectory {

@@ -1,5 +1,6 @@
 package import DecreePaxos
-import DecreeSQLite
+package import DecreeSQLite
+import DecreeShardState
 
 extension ReplicaDirectory {
     /// How often, in slots, a replica reports the hash of its table. The hash needs a read of every session.
@@ -41,11 +42,11 @@ extension ReplicaDirectory {
         if ledger.acceptor.stage == .bootstrapped, recovered.leastSlot == nil {
             try files.delete { [current = ledger.acceptor.tableGeneration] in $0 != current }
         }
-        let memory = recovered.memory
+        let memory = recovered.replayed.memory
         let rest = recovered.rest
-        let applied = AppliedTable(path: recovered.file.path, memory, rest: rest, medium: medium, hashEvery: hashEvery)
-        let appliedUpTo = rest.last?.slot ?? memory.appliedUpTo
-        let state = try startState(ledger, memory, appliedUpTo: appliedUpTo, leastSlot: recovered.leastSlot)
+        let applied = AppliedTable(path: recovered.file.path, recovered.replayed, rest: rest, medium: medium, hashEvery: hashEvery)
+        let appliedUpTo = rest.last?.slot ?? memory.state.appliedUpTo
+        let state = try startState(ledger, memory.state, appliedUpTo: appliedUpTo, leastSlot: recovered.leastSlot)
         let file = recovered.file
         let tableState = file.state
         ledger.connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
@@ -58,12 +59,13 @@ extension ReplicaDirectory {
         let tableStore = TableStore(
             applied, file: file, ledger: ledgerStore, nodeDirectory: nodeDirectory, medium: medium, executor: tableExecutor,
             writerExecutor: writerExecutor, readerExecutor: readerExecutor ?? snapshotExecutor, handlers: handlers)
-        ledgerStore.serves(tableStore)
+        ledgerStore.attach(tableStore)
         let snapshots = SnapshotStore(
             SnapshotStoreState(folder: recovery.folder, receiver: receiver), directory: path, expected: tableState, table: tableStore,
             ledger: ledgerStore, medium: medium, executor: snapshotExecutor, handlers: handlers)
         return OpenReplica(
-            state: state, appliedUpTo: appliedUpTo, rolledUpTo: memory.appliedUpTo, transfers: memory.transfers, ledger: ledgerStore,
+            state: state, appliedUpTo: appliedUpTo, rolledUpTo: memory.state.appliedUpTo, transfers: memory.machine.transfers,
+            ledger: ledgerStore,
             table: tableStore, snapshots: snapshots)
     }
 
@@ -71,7 +73,7 @@ extension ReplicaDirectory {
 
     /// The state that the Paxos core starts from.
     private func startState(
-        _ ledger: borrowing LedgerFile, _ table: AppliedTable.Memory, appliedUpTo: Slot, leastSlot: Slot?
+        _ ledger: borrowing LedgerFile, _ table: TableState, appliedUpTo: Slot, leastSlot: Slot?
     ) throws(StorageError) -> LedgerState {
         var state = try ledger.state(appliedUpTo: appliedUpTo)
         if let leastSlot { state.compactedUpTo = max(state.compactedUpTo, leastSlot) }

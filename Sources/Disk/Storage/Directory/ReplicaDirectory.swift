@@ -1,4 +1,5 @@
 package import DecreePaxos
+package import DecreeSQLite
 package import DecreeShardState
 
 /// The directory of one replica, `DIR/shard/`. It holds a ledger, and a table whose file name contains its generation.

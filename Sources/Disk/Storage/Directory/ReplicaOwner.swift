@@ -1,4 +1,5 @@
 package import DecreePaxos
+package import DecreeSQLite
 
 /// The cluster, node and shard that a replica's directory belongs to.
 package struct ReplicaOwner: Hashable, Sendable {

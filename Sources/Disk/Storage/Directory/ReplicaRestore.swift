@@ -1,4 +1,5 @@
 package import DecreePaxos
+package import DecreeSQLite
 import DecreeShardState
 
 /// Creates a replica's directory from a backup, while the node is stopped.

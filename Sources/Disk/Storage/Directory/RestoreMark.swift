@@ -1,3 +1,4 @@
+package import DecreeSQLite
 import Glibc
 
 /// The file `DIR/RESTORING`. It is in a node's directory from before a restore begins until everything restored is durable, and no node starts there

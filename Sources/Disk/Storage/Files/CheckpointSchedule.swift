@@ -15,7 +15,7 @@ struct CheckpointSchedule {
 
     /// Call it after each commit, outside of any transaction. Returns nil if no checkpoint is due.
     @discardableResult
-    mutating func run(_ connection: borrowing Connection) throws(SQLiteError) -> Checkpoint? {
+    mutating func run(_ connection: borrowing Connection) throws(StorageError) -> Checkpoint? {
         let frames = connection.framesInLog
         // The log has restarted since, so count from its beginning again.
         if frames < due - interval { due = interval }
@@ -23,7 +23,7 @@ struct CheckpointSchedule {
         return try runNow(connection)
     }
 
-    mutating func runNow(_ connection: borrowing Connection) throws(SQLiteError) -> Checkpoint {
+    mutating func runNow(_ connection: borrowing Connection) throws(StorageError) -> Checkpoint {
         let frames = connection.framesInLog
         let checkpoint = try connection.checkpoint(.passive)
         due = checkpoint.isComplete ? interval : frames + interval

@@ -12,8 +12,8 @@ struct DatabaseTemplate: Sendable {
     /// The two version numbers in SQLite's header, which are 2 for a file with a write-ahead log (<https://www.sqlite.org/fileformat2.html>).
     private static let formatVersionOffsets: [Int] = [18, 19]
 
-    private static let ledger: Result<DatabaseTemplate, SQLiteError> = Result { () throws(SQLiteError) in try DatabaseTemplate(.ledger) }
-    private static let table: Result<DatabaseTemplate, SQLiteError> = Result { () throws(SQLiteError) in try DatabaseTemplate(.table) }
+    private static let ledger: Result<DatabaseTemplate, StorageError> = Result { () throws(StorageError) in try DatabaseTemplate(.ledger) }
+    private static let table: Result<DatabaseTemplate, StorageError> = Result { () throws(StorageError) in try DatabaseTemplate(.table) }
 
     /// Makes the file at `path` if there is none. A crash leaves the whole file or none. Its name is durable with its first commit, for which
     /// SQLite syncs the directory.
@@ -24,7 +24,7 @@ struct DatabaseTemplate: Sendable {
         try files.delete(part)
         // SQLite would apply the log of a lost file to the copy. Beside a file that it makes itself, it discards the log.
         for log in ["-wal", "-journal"] where try files.byteCount(of: path + log) != nil { return }
-        var bytes: [UInt8] = try bytes(kind, for: path, vfs: medium.vfs)
+        var bytes: [UInt8] = try bytes(kind, vfs: medium.vfs)
         for offset in formatVersionOffsets { bytes[offset] = 2 }
         do throws(StorageError) {
             try files.write(bytes, to: part, at: 0)
@@ -36,20 +36,20 @@ struct DatabaseTemplate: Sendable {
         }
     }
 
-    /// A new file without a write-ahead log. `path` is only for errors.
-    static func bytes(_ kind: DatabaseKind, for path: String, vfs: String?) throws(StorageError) -> [UInt8] {
-        try stored(path) { () throws(SQLiteError) in try template(kind).dated(vfs: vfs) }
+    /// A new file without a write-ahead log.
+    static func bytes(_ kind: DatabaseKind, vfs: String?) throws(StorageError) -> [UInt8] {
+        try template(kind).dated(vfs: vfs)
     }
 
-    private static func template(_ kind: DatabaseKind) throws(SQLiteError) -> DatabaseTemplate {
-        do throws(SQLiteError) {
+    private static func template(_ kind: DatabaseKind) throws(StorageError) -> DatabaseTemplate {
+        do throws(StorageError) {
             return try (kind == .ledger ? ledger : table).get()
         } catch {
-            throw .unusableLibrary("this system's SQLite can't make a \(kind.name), even in memory: \(error.message)")
+            throw StorageError(.other, "this system's SQLite can't make a \(kind.name), even in memory: \(error.cause)")
         }
     }
 
-    private init(_ kind: DatabaseKind) throws(SQLiteError) {
+    private init(_ kind: DatabaseKind) throws(StorageError) {
         let connection: Connection = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
         try connection.execute(kind.creationPragmas)
         try connection.execute(try Self.script(kind))
@@ -60,11 +60,11 @@ struct DatabaseTemplate: Sendable {
     }
 
     /// The result of all migrations as one script. The migrations themselves would leave free pages, and the time of day in them.
-    private static func script(_ kind: DatabaseKind) throws(SQLiteError) -> String {
+    private static func script(_ kind: DatabaseKind) throws(StorageError) -> String {
         let model: Connection = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
         try Schema.migrate(model, kind, from: 0)
         try model.execute("UPDATE migrations SET applied_at = '\(timePlaceholder)'")
-        func texts(_ sql: String) throws(SQLiteError) -> [String] { try model.rows(sql) { $0.text(0) } }
+        func texts(_ sql: String) throws(StorageError) -> [String] { try model.rows(sql) { $0.text(0) } }
         var statements: [String] = try texts("SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL ORDER BY rowid")
         for table in try texts("SELECT name FROM sqlite_schema WHERE type = 'table'") {
             let row: [String] = try texts("SELECT name FROM pragma_table_info('\(table)')").map { "quote(\"\($0)\")" }
@@ -76,7 +76,7 @@ struct DatabaseTemplate: Sendable {
     }
 
     /// The time is that of the VFS, so that a simulation repeats byte for byte.
-    private func dated(vfs: String?) throws(SQLiteError) -> [UInt8] {
+    private func dated(vfs: String?) throws(StorageError) -> [UInt8] {
         let clock: Connection = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0, vfs: vfs)
         let time: String = try clock.text("SELECT \(Schema.now)") ?? ""
         var dated: [UInt8] = bytes

@@ -1,3 +1,4 @@
+import DecreeSQLite
 import Glibc
 
 /// Access to files that no SQLite connection has open, or on which SQLite has no locks. Each call opens and closes the file. For pieces of 256 KiB

@@ -1,3 +1,4 @@
+import DecreeSQLite
 import Glibc
 
 /// Metadata that is available without opening a file, and the file that reserves disk space.

@@ -1,3 +1,4 @@
+import DecreeSQLite
 import Glibc
 
 /// The operating system's directories and names. Never use it on an open database file: see rules 2 and 3 of docs/internals/files.md.

@@ -28,7 +28,7 @@ struct FileWatch {
         let found = fileSystem.fileNumber(of: path + "-wal")
         if log == nil { log = found }
         guard found != log else { return }
-        let checkpoint = try stored(path) { () throws(SQLiteError) in try connection.checkpoint(.truncate) }
+        let checkpoint = try connection.checkpoint(.truncate)
         let outcome =
             checkpoint.frames == checkpoint.copied
             ? "all of it has been saved; start again" : "\(checkpoint.copied) of \(checkpoint.frames) pages could be saved"

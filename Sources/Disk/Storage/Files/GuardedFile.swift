@@ -1,3 +1,5 @@
+import DecreeSQLite
+import Glibc
 import Synchronization
 
 /// A store's open file. Its use ends when it is closed, or at the first failure.
@@ -9,7 +11,7 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     /// Set while the file is closed only until its next use.
     private let opening = Mutex<Opening?>(nil)
     /// Callers of `ifAvailable` take turns, so that none finds the file in use only because of another one.
-    private let briefUse: Mutex<Void> = Mutex(())
+    private let inlineUse: Mutex<Void> = Mutex(())
     private let closing = Atomic(false)
     /// After the first failure nothing is done or answered any more. A sync that succeeds after one that failed proves nothing.
     private let hasFailed = Atomic(false)
@@ -45,10 +47,19 @@ final class GuardedFile<File: ~Copyable>: Sendable {
         }
     }
 
-    /// For brief work. It waits only for other such work, and opens nothing. Nil also when the file is in use, is closed or has failed.
-    func ifAvailable<Result: Sendable>(_ body: (inout File) -> Result?) -> Result? {
+    /// For inline work. It waits only for other such work, and opens nothing. Nil also when the file is in use, is closed or has failed.
+    func ifAvailable<Result: Sendable>(attempts: Int, _ body: (inout File) -> Result?) -> Result? {
         if hasFailed.load(ordering: .relaxed) { return nil }
-        return briefUse.withLock { _ in file.withLockIfAvailable { file -> Result? in file == nil ? nil : body(&file!) } ?? nil }
+        // A table that closes may drop a batch from memory that its file lacks.
+        return inlineUse.withLock { _ in
+            for attempt in 0..<attempts {
+                if attempt > 0 { sched_yield() }
+                if let result = file.withLockIfAvailable({ file -> Result? in file == nil || isClosing ? nil : body(&file!) }) {
+                    return result
+                }
+            }
+            return nil
+        }
     }
 
     /// Nil when the file is closed or has failed.

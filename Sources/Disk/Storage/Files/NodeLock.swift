@@ -1,4 +1,4 @@
-import DecreeSQLite
+package import DecreeSQLite
 import Glibc
 
 /// Keeps other processes out of a node's directory. It holds a lock on the file `LOCK` there for as long as this value lives, or until

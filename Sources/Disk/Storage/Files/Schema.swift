@@ -8,10 +8,10 @@ import DecreeSQLite
 enum Schema {
     /// Refuses a file that is not ours, or that this version must not touch. Returns the file's schema version, or 0 if it has none yet.
     @discardableResult
-    static func check(_ connection: borrowing Connection, _ path: String, _ kind: DatabaseKind) throws(StorageError) -> Int {
-        let (application, version) = try stored(path) { () throws(SQLiteError) in
-            (try connection.integer("PRAGMA application_id") ?? 0, try connection.integer("PRAGMA user_version") ?? 0)
-        }
+    static func check(_ connection: borrowing Connection, _ kind: DatabaseKind) throws(StorageError) -> Int {
+        let (application, version) = (
+            try connection.integer("PRAGMA application_id") ?? 0, try connection.integer("PRAGMA user_version") ?? 0
+        )
         // The version comes before the schema is read. A newer schema may have syntax that this system's SQLite calls malformed.
         let newest: Int = kind.migrations.count
         if application == kind.applicationID, version > newest {
@@ -19,34 +19,31 @@ enum Schema {
             let needed: String? = try? connection.text("SELECT release FROM migrations ORDER BY number DESC LIMIT 1")
             throw StorageError(
                 .newerVersion,
-                "\(path) has schema version \(version), this decree knows versions up to \(newest): "
+                "\(connection.path) has schema version \(version), this decree knows versions up to \(newest): "
                     + (needed.map { "start decree \($0) or newer on it" } ?? "start the decree that made it"))
         }
-        let objects: Int64 = try stored(path) { () throws(SQLiteError) in try connection.integer("SELECT count(*) FROM sqlite_schema") ?? 0
-        }
+        let objects: Int64 = try connection.integer("SELECT count(*) FROM sqlite_schema") ?? 0
         // SQLite has just made an empty file, or its process ended before the first migration.
         if application == 0, version == 0, objects == 0 { return 0 }
         guard application == kind.applicationID else {
-            throw StorageError(.foreign, "\(path) is an SQLite file, but not a \(kind.name) of Decree: move it away")
+            throw StorageError(.foreign, "\(connection.path) is an SQLite file, but not a \(kind.name) of Decree: move it away")
         }
-        try checkApplied(connection, path, kind, version: Int(version))
+        try checkApplied(connection, kind, version: Int(version))
         return Int(version)
     }
 
     /// Applies the missing scripts, all in one transaction.
-    static func upgrade(_ connection: borrowing Connection, _ path: String, _ kind: DatabaseKind) throws(StorageError) {
-        try stored(path) { () throws(SQLiteError) in
-            guard try connection.integer("PRAGMA user_version") ?? 0 < Int64(kind.migrations.count) else { return }
-            let transaction = try connection.begin()
-            // Read the version again: another process may have been faster.
-            let version = try connection.integer("PRAGMA user_version") ?? 0
-            try migrate(connection, kind, from: Int(version))
-            try connection.execute("PRAGMA application_id = \(kind.applicationID)")
-            try transaction.commit()
-        }
+    static func upgrade(_ connection: borrowing Connection, _ kind: DatabaseKind) throws(StorageError) {
+        guard try connection.integer("PRAGMA user_version") ?? 0 < Int64(kind.migrations.count) else { return }
+        let transaction = try connection.begin()
+        // Read the version again: another process may have been faster.
+        let version = try connection.integer("PRAGMA user_version") ?? 0
+        try migrate(connection, kind, from: Int(version))
+        try connection.execute("PRAGMA application_id = \(kind.applicationID)")
+        try transaction.commit()
     }
 
-    static func migrate(_ connection: borrowing Connection, _ kind: DatabaseKind, from version: Int) throws(SQLiteError) {
+    static func migrate(_ connection: borrowing Connection, _ kind: DatabaseKind, from version: Int) throws(StorageError) {
         for migration in kind.migrations where migration.number > version {
             try connection.execute(String(decoding: migration.sql, as: UTF8.self))
             try fill(connection, kind, after: migration)
@@ -57,7 +54,7 @@ enum Schema {
     }
 
     /// Tells the ledger's views of the operations that no script names, so that a new command needs no migration of its own.
-    private static func nameOperations(_ connection: borrowing Connection) throws(SQLiteError) {
+    private static func nameOperations(_ connection: borrowing Connection) throws(StorageError) {
         for operation in Catalog.variants where operation is any WriteOperation {
             let insert = try connection.prepare("INSERT OR IGNORE INTO operations (number, name, steps) VALUES (?1, ?2, ?3)")
             let number = Int64(operation.code.number) + (operation.code.isCollection ? 256 : 0)
@@ -68,7 +65,7 @@ enum Schema {
     static let now = "strftime('%Y-%m-%d %H:%M:%S', 'now')"
 
     /// Records a script that was applied. The column `release` exists since the fourth script of each kind.
-    private static func record(_ migration: Migration, _ connection: borrowing Connection) throws(SQLiteError) {
+    private static func record(_ migration: Migration, _ connection: borrowing Connection) throws(StorageError) {
         let hasRelease = migration.number >= 4
         let record = try connection.prepare(
             """
@@ -85,7 +82,7 @@ enum Schema {
     /// Fills the columns that the script has added, since SQL can't compute them.
     private static func fill(
         _ connection: borrowing Connection, _ kind: DatabaseKind, after migration: Migration
-    ) throws(SQLiteError) {
+    ) throws(StorageError) {
         switch (kind, migration.number) {
         case (.ledger, 2): try LedgerChecksum.fill(connection)
         case (.ledger, 3): try SegmentMap.fill(connection)
@@ -98,18 +95,16 @@ enum Schema {
     }
 
     private static func checkApplied(
-        _ connection: borrowing Connection, _ path: String, _ kind: DatabaseKind, version: Int
+        _ connection: borrowing Connection, _ kind: DatabaseKind, version: Int
     ) throws(StorageError) {
-        let recorded = try stored(path) { () throws(SQLiteError) in
-            try connection.rows("SELECT checksum FROM migrations ORDER BY number") { $0.text(0) }
-        }
+        let recorded = try connection.rows("SELECT checksum FROM migrations ORDER BY number") { $0.text(0) }
         guard recorded.count == max(version, 1) else {
-            throw StorageError(.damaged, "\(path) has schema version \(version), but not the migrations that lead to it")
+            throw StorageError(.damaged, "\(connection.path) has schema version \(version), but not the migrations that lead to it")
         }
         for (migration, found) in zip(kind.migrations, recorded) where !migration.isRecorded(in: recorded) {
             throw StorageError(
                 .newerVersion,
-                "\(path) was made with another \(migration.name) (\(found)) than this decree has (\(migration.checksum)): "
+                "\(connection.path) was made with another \(migration.name) (\(found)) than this decree has (\(migration.checksum)): "
                     + "start the decree that made it")
         }
     }

@@ -1,4 +1,4 @@
-import DecreeSQLite
+package import DecreeSQLite
 
 /// Where the databases are stored: in the operating system's files, or in a simulation of them.
 package struct StorageMedium: Sendable {
@@ -10,8 +10,6 @@ package struct StorageMedium: Sendable {
     package let limits: StorageLimits
     /// Without it each table keeps to `limits.cachedBytesMax` alone.
     let cacheBudget: CacheBudget?
-    /// The threads of `RowPrefetch`. Without them nothing is fetched ahead.
-    package var prefetchPool: ThreadPool?
     /// The tables of a node share one.
     package var batchPace: BatchPace = BatchPace()
     package var expiredTotals: ExpiredTotals = ExpiredTotals()

@@ -29,14 +29,14 @@ struct Acceptor: Hashable {
     static func missing(_ path: String) -> StorageError { .ledgerDamaged(path, "the acceptor row, with the promise, is missing") }
 
     /// Nil if the ledger has no such row. Throws if the row is damaged: a value that the disk has changed must not be mistaken for a promise.
-    static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> Acceptor? {
-        guard let found = try stored(path, { () throws(SQLiteError) in try checked(connection) }) else { return nil }
-        guard let acceptor = found else { throw .ledgerDamaged(path, "the acceptor row is not what this program wrote") }
+    static func read(_ connection: borrowing Connection) throws(StorageError) -> Acceptor? {
+        guard let found = try checked(connection) else { return nil }
+        guard let acceptor = found else { throw .ledgerDamaged(connection.path, "the acceptor row is not what this program wrote") }
         return acceptor
     }
 
     /// Nil if there is no row. The inner value is nil if the row holds values that no version writes, or does not match its checksum.
-    private static func checked(_ connection: borrowing Connection) throws(SQLiteError) -> Acceptor?? {
+    private static func checked(_ connection: borrowing Connection) throws(StorageError) -> Acceptor?? {
         let statement = try connection.prepare(Acceptor.select)
         guard try statement.step() else { return nil }
         guard let (acceptor, checksum) = row(statement), LedgerChecksum.of(acceptor) == checksum else { return .some(nil) }
@@ -54,7 +54,7 @@ struct Acceptor: Hashable {
         return (acceptor, row.unsigned(8))
     }
 
-    func write(with statement: borrowing Statement) throws(SQLiteError) {
+    func write(with statement: borrowing Statement) throws(StorageError) {
         try statement.bind(promise.round, at: 1)
         try statement.bind(Int64(promise.node.rawValue), at: 2)
         try statement.bind(chosenUpTo.rawValue, at: 3)

@@ -11,17 +11,17 @@ struct GroupRecord: Hashable, Sendable {
     /// Whether the group has a single member, which no peer can repair.
     var isAlone: Bool { configurations.last?.configuration.members.count == 1 }
 
-    static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> GroupRecord {
+    static func read(_ connection: borrowing Connection) throws(StorageError) -> GroupRecord {
         GroupRecord(
-            configurations: try Members.configurations(connection, path), settings: try StoredSettings.checked(connection, path))
+            configurations: try Members.configurations(connection), settings: try StoredSettings.checked(connection))
     }
 
-    func write(_ connection: borrowing Connection) throws(SQLiteError) {
+    func write(_ connection: borrowing Connection) throws(StorageError) {
         for configuration in configurations { try Members.write(configuration, connection) }
         for chosen in settings { try StoredSettings.write(chosen, connection) }
     }
 
-    static func clear(_ connection: borrowing Connection) throws(SQLiteError) {
+    static func clear(_ connection: borrowing Connection) throws(StorageError) {
         try connection.execute("DELETE FROM configurations; DELETE FROM replicated_settings")
     }
 
@@ -49,7 +49,7 @@ enum StoredSettings {
         let release: String
     }
 
-    static func write(_ chosen: ChosenSettings, _ connection: borrowing Connection) throws(SQLiteError) {
+    static func write(_ chosen: ChosenSettings, _ connection: borrowing Connection) throws(StorageError) {
         let statement = try connection.prepare(
             "INSERT OR REPLACE INTO replicated_settings (slot, feature_level, alpha, release) VALUES (?1, ?2, ?3, ?4)")
         let level = chosen.settings.level
@@ -57,14 +57,14 @@ enum StoredSettings {
     }
 
     /// Throws if the group uses a feature level that this program does not support. Nothing has been written by then.
-    static func checked(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> [ChosenSettings] {
-        guard let rows = try stored(path, { () throws(SQLiteError) in try rows(connection) }) else { throw Members.damage(path) }
+    static func checked(_ connection: borrowing Connection) throws(StorageError) -> [ChosenSettings] {
+        guard let rows = try rows(connection) else { throw Members.damage(connection.path) }
         if let newer = rows.last(where: { FeatureLevel(rawValue: $0.level) > .newest }) {
             let known = (1...FeatureLevel.newest.rawValue).map { FeatureLevel(rawValue: $0).release }
-            guard !known.contains(newer.release) else { throw Members.damage(path) }
+            guard !known.contains(newer.release) else { throw Members.damage(connection.path) }
             throw StorageError(
                 .newerVersion,
-                "\(path): its group uses feature level \(newer.level), and this decree supports levels up to \(FeatureLevel.newest): "
+                "\(connection.path): its group uses feature level \(newer.level), and this decree supports levels up to \(FeatureLevel.newest): "
                     + "start decree \(newer.release) or newer on it")
         }
         return rows.map {
@@ -74,7 +74,7 @@ enum StoredSettings {
 
     /// Ascending by slot. Empty for a file of release 0.1.0, which lacks the table and may be read without an upgrade. Nil if a row holds values that
     /// no version writes.
-    static func rows(_ connection: borrowing Connection) throws(SQLiteError) -> [Row]? {
+    static func rows(_ connection: borrowing Connection) throws(StorageError) -> [Row]? {
         guard try connection.hasTable("replicated_settings") else { return [] }
         return try connection.checkedRows("SELECT slot, feature_level, alpha, release FROM replicated_settings ORDER BY slot") { row in
             guard let slot = row.count(0), let level = UInt16(exactly: row.integer(1)), let alpha = row.count(2),

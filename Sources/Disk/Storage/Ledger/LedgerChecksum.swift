@@ -48,7 +48,7 @@ enum LedgerChecksum {
     }
 
     /// Adds checksums to a ledger that was made before there were any. A row that can't be read gets none, and is refused when the ledger is opened.
-    static func fill(_ connection: borrowing Connection) throws(SQLiteError) {
+    static func fill(_ connection: borrowing Connection) throws(StorageError) {
         if let identity = try Identity.row(connection)?.identity {
             try connection.prepare("UPDATE identity SET checksum = ?1").run(with: of(identity))
         }

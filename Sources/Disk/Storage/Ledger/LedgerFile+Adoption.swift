@@ -17,7 +17,7 @@ struct Adoption: Sendable {
 extension LedgerFile {
     /// Makes the snapshot the current table, and lets the log begin after it. The promise stays, and so does everything accepted above the snapshot.
     /// If this replica is not a member yet, and the newest configuration in a peer's snapshot names it as a learner, it becomes a member.
-    mutating func adopt(_ adoption: Adoption) throws(SQLiteError) {
+    mutating func adopt(_ adoption: Adoption) throws(StorageError) {
         let transaction = try connection.begin()
         try adoption.group.write(connection)
         var next = acceptor
@@ -41,7 +41,7 @@ extension LedgerFile {
     /// What was chosen about the group up to `slot`. The table may be ahead of what the ledger knows to be chosen. The log's rows in between are then
     /// chosen too, and may hold configurations and settings.
     borrowing func group(upTo slot: Slot) throws(StorageError) -> GroupRecord {
-        var known = try GroupRecord.read(connection, path)
+        var known = try GroupRecord.read(connection)
         known.configurations.removeAll { $0.slot > slot }
         known.settings.removeAll { $0.slot > slot }
         guard acceptor.chosenUpTo < slot else { return known }
@@ -51,7 +51,7 @@ extension LedgerFile {
 
     borrowing func membership() throws(StorageError) -> Membership {
         Membership(
-            stage: acceptor.stage, genesis: try Members.genesis(connection, path), reporter: try StoredReporter.read(connection, path))
+            stage: acceptor.stage, genesis: try Members.genesis(connection), reporter: try StoredReporter.read(connection))
     }
 }
 
@@ -67,7 +67,7 @@ extension LedgerStore {
                 // The new generation must not be that of an existing file: a snapshot that is about to be adopted may have the next name already.
                 let directory = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
                 let generation = try TableFiles(directory, fileSystem).nextGeneration(above: file.acceptor.tableGeneration)
-                _ = try file.attempt { (file) throws(SQLiteError) in try file.setTable(generation: generation) }
+                _ = try file.attempt { (file) throws(StorageError) in try file.setTable(generation: generation) }
             },
             then: { [handlers] _ in
                 handlers.failed(

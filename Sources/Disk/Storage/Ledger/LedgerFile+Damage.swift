@@ -47,9 +47,7 @@ extension LedgerFile {
 
     /// Makes the log begin after `slot`. The rows up to there are not needed any more. The change is synced.
     mutating func compact(upTo slot: Slot) throws(StorageError) {
-        try stored(path) { () throws(SQLiteError) in
-            let step = try step(through: slot)
-            try change { $0.compact(step) }
-        }
+        let step = try step(through: slot)
+        try change { $0.compact(step) }
     }
 }

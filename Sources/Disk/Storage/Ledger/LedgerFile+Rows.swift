@@ -21,34 +21,32 @@ extension LedgerFile {
         guard from > acceptor.compactedUpTo else { return piece }
         var byteCount = 0
         var misplaced: Slot?
-        try stored(path) { () throws(SQLiteError) in
-            var expected = from
-            var isFull = from > through
-            for segment in segmentMap.segments(from: from) {
-                let start = max(from, segmentMap.firstSlot(of: segment))
-                if isFull || piece.damaged != nil || start > through || stopsAtGap && start != expected { break }
-                try segmentMap.scan(segment, from: start, compactedUpTo: acceptor.compactedUpTo, with: readRows) {
-                    (slot, finding) throws(SQLiteError) in
-                    guard slot <= through, !stopsAtGap || slot == expected else { return false }
-                    switch finding {
-                    case .leftover: return !stopsAtGap
-                    case .damaged(let slotOfRow):
-                        piece.damaged = slot
-                        misplaced = slotOfRow
-                        return false
-                    case .row(let slotted):
-                        byteCount += slotted.entry.byteCount
-                        isFull = byteCount > byteLimit && !piece.entries.isEmpty
-                        if isFull { return false }
-                        piece.entries.append(slotted)
-                        expected = slot.next
-                        isFull = expected > through || piece.entries.count >= countLimit
-                        return !isFull
-                    }
+        var expected = from
+        var isFull = from > through
+        for segment in segmentMap.segments(from: from) {
+            let start = max(from, segmentMap.firstSlot(of: segment))
+            if isFull || piece.damaged != nil || start > through || stopsAtGap && start != expected { break }
+            try segmentMap.scan(segment, from: start, compactedUpTo: acceptor.compactedUpTo, with: readRows) {
+                (slot, finding) throws(StorageError) in
+                guard slot <= through, !stopsAtGap || slot == expected else { return false }
+                switch finding {
+                case .leftover: return !stopsAtGap
+                case .damaged(let slotOfRow):
+                    piece.damaged = slot
+                    misplaced = slotOfRow
+                    return false
+                case .row(let slotted):
+                    byteCount += slotted.entry.byteCount
+                    isFull = byteCount > byteLimit && !piece.entries.isEmpty
+                    if isFull { return false }
+                    piece.entries.append(slotted)
+                    expected = slot.next
+                    isFull = expected > through || piece.entries.count >= countLimit
+                    return !isFull
                 }
             }
-            piece.endsAtGap = !isFull && piece.damaged == nil
         }
+        piece.endsAtGap = !isFull && piece.damaged == nil
         // The row is the only record of what this replica accepted there.
         if let misplaced, misplaced > acceptor.chosenUpTo { throw damage(at: misplaced) }
         return piece
@@ -71,7 +69,7 @@ extension LedgerFile {
             membership: try membership(), configurations: group.configurations, settings: group.settings,
             rows: try entries(from: acceptor.chosenUpTo.next, through: Slot(UInt64(Int64.max)), stopsAtGap: false),
             compactedUpTo: acceptor.compactedUpTo, stamp: try stamp(at: acceptor.chosenUpTo), origin: origin,
-            starts: try StoredStarts.read(connection, path), peers: try StoredPeers.read(connection, path))
+            starts: try StoredStarts.read(connection), peers: try StoredPeers.read(connection))
     }
 
     /// The stamp of the entry at `slot`, or else the newest known stamp below it. Stamps never decrease along the log.

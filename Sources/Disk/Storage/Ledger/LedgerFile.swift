@@ -17,7 +17,7 @@ struct LedgerFile: ~Copyable {
     private let writeRow: Statement
     private let writeAcceptor: Statement
     private var checkpoints: CheckpointSchedule
-    private var gate: LogGate
+    private var gate: WALLimit
     /// The number of commits when the write-ahead log was last emptied.
     private var emptiedAt = 0
 
@@ -40,29 +40,26 @@ struct LedgerFile: ~Copyable {
     ) throws(StorageError) {
         try DatabaseTemplate.copy(.ledger, to: path, medium)
         let connection = try Database.open(path, .ledger, vfs: medium.vfs)
-        let found = try LedgerHeader(connection, path)
+        let found = try LedgerHeader(connection)
         try found?.identity.owner.check(owner, path: path)
-        if hasTornTail { try Self.settle(connection, path) }
-        let (identity, acceptor) = try stored(path, else: .lostLedger(path)) { () throws(SQLiteError) -> (Identity, Acceptor)? in
-            let transaction = try connection.begin()
-            let rows: (Identity, Acceptor)
-            if let found {
-                rows = (try found.identity.nextBoot(number: startNumber, connection), found.acceptor)
-            } else if let fresh {
-                rows = try Self.create(fresh, for: owner, startNumber: startNumber, medium.limits, connection)
-            } else {
-                return nil
-            }
-            try Self.write(nodeNames: nodeNames, connection)
-            try transaction.commit()
-            return rows
+        if hasTornTail { try Self.settle(connection) }
+        let transaction = try connection.begin()
+        let (identity, acceptor): (Identity, Acceptor)
+        if let found {
+            (identity, acceptor) = (try found.identity.nextBoot(number: startNumber, connection), found.acceptor)
+        } else if let fresh {
+            (identity, acceptor) = try Self.create(fresh, for: owner, startNumber: startNumber, medium.limits, connection)
+        } else {
+            throw .lostLedger(path)
         }
-        var segmentMap = try SegmentMap.read(connection, path)
-        try stored(path) { () throws(SQLiteError) in try segmentMap.findStale(connection) }
-        let writeRow = try stored(path) { () throws(SQLiteError) in try connection.prepare(LogRow.write) }
-        let writeAcceptor = try stored(path) { () throws(SQLiteError) in try connection.prepare(Acceptor.write) }
-        let readRows = try stored(path) { () throws(SQLiteError) in try connection.prepare(LogRow.read) }
-        let compaction = try stored(path) { () throws(SQLiteError) in try LogCompaction(connection, medium.limits) }
+        try Self.write(nodeNames: nodeNames, connection)
+        try transaction.commit()
+        var segmentMap = try SegmentMap.read(connection)
+        try segmentMap.findStale(connection)
+        let writeRow = try connection.prepare(LogRow.write)
+        let writeAcceptor = try connection.prepare(Acceptor.write)
+        let readRows = try connection.prepare(LogRow.read)
+        let compaction = try LogCompaction(connection, medium.limits)
         self.acceptor = acceptor
         self.segmentMap = segmentMap
         self.writeRow = writeRow
@@ -71,21 +68,21 @@ struct LedgerFile: ~Copyable {
         self.compaction = compaction
         self.connection = connection
         checkpoints = CheckpointSchedule(every: medium.limits.ledgerCheckpointFrames)
-        gate = LogGate(framesMax: medium.limits.ledgerFramesMax)
+        gate = WALLimit(framesMax: medium.limits.ledgerFramesMax)
         self.path = path
         self.identity = identity.replica
         self.origin = identity.origin
     }
 
     /// Only for people who read the log: a ballot names its leader by number.
-    private static func write(nodeNames: [NodeID: String], _ connection: borrowing Connection) throws(SQLiteError) {
+    private static func write(nodeNames: [NodeID: String], _ connection: borrowing Connection) throws(StorageError) {
         let statement = try connection.prepare("INSERT OR REPLACE INTO nodes (node_id, name) VALUES (?1, ?2)")
         for (node, name) in nodeNames { try statement.run(with: Int64(node.rawValue), name) }
     }
 
     private static func create(
         _ fresh: Fresh, for owner: ReplicaOwner, startNumber: UInt32, _ limits: StorageLimits, _ connection: borrowing Connection
-    ) throws(SQLiteError) -> (Identity, Acceptor) {
+    ) throws(StorageError) -> (Identity, Acceptor) {
         invariant(fresh.incarnation != .unknown, "an incarnation is not 0")
         let replica = ReplicaIdentity(node: owner.node, incarnation: fresh.incarnation, boot: Boot(count: 1, number: startNumber))
         let identity = Identity(owner: owner, replica: replica, origin: fresh.origin)
@@ -101,15 +98,15 @@ struct LedgerFile: ~Copyable {
 
     /// Copies what SQLite recovered into the database file, and restarts the write-ahead log. This removes the frames after a torn tail, so that they
     /// never mix with frames of this process.
-    private static func settle(_ connection: borrowing Connection, _ path: String) throws(StorageError) {
-        let checkpoint = try stored(path) { () throws(SQLiteError) in try connection.checkpoint(.truncate) }
-        guard checkpoint.isComplete else { throw .locked(path) }
+    private static func settle(_ connection: borrowing Connection) throws(StorageError) {
+        let checkpoint = try connection.checkpoint(.truncate)
+        guard checkpoint.isComplete else { throw .locked(connection.path) }
     }
 
     /// Commits everything in the write in one transaction, and so with one sync. The same transaction compacts obsolete rows. If
     /// something prevents the write, returns the obstacle; nothing was written then.
     mutating func commit(_ write: LedgerWrite) throws(StorageError) -> StorageObstacle? {
-        try attempt { (file) throws(SQLiteError) in
+        try attempt { (file) throws(StorageError) in
             let step = try file.compactionStep(atLeast: file.compaction.stepSlots.lowerBound, alongside: write.entries)
             let transaction = try file.connection.begin()
             var next = file.acceptor.taking(write)
@@ -117,7 +114,8 @@ struct LedgerFile: ~Copyable {
             var segmentMap = file.segmentMap
             segmentMap.compact(through: next.compactedUpTo)
             for slotted in write.entries where slotted.slot > next.compactedUpTo {
-                let place: Int64 = try segmentMap.take(slotted.slot) { (places) throws(SQLiteError) in try file.deleteLongRows(at: places) }
+                let place: Int64 = try segmentMap.take(slotted.slot) { (places) throws(StorageError) in try file.deleteLongRows(at: places)
+                }
                 try LogRow.write(slotted, at: place, with: file.writeRow)
             }
             if let membership = write.membership {
@@ -143,19 +141,19 @@ struct LedgerFile: ~Copyable {
     }
 
     /// Runs `body` if the write-ahead log may grow. Returns nil if `body` has run, else the obstacle.
-    mutating func attempt(_ body: (inout LedgerFile) throws(SQLiteError) -> Void) throws(StorageError) -> StorageObstacle? {
-        do throws(SQLiteError) {
+    mutating func attempt(_ body: (inout LedgerFile) throws(StorageError) -> Void) throws(StorageError) -> StorageObstacle? {
+        do throws(StorageError) {
             guard try gate.isOpen(connection) else { return .reader([]) }
             try body(&self)
             return nil
         } catch {
-            guard let obstacle = StorageObstacle(error) else { throw StorageError(error, path: path) }
+            guard let obstacle = StorageObstacle(error) else { throw error }
             return obstacle
         }
     }
 
     /// Changes the acceptor's row in a synced transaction.
-    mutating func change(_ change: (inout Acceptor) -> Void) throws(SQLiteError) {
+    mutating func change(_ change: (inout Acceptor) -> Void) throws(StorageError) {
         let transaction = try connection.begin()
         var next = acceptor
         change(&next)
@@ -163,14 +161,14 @@ struct LedgerFile: ~Copyable {
     }
 
     /// Names the table that belongs to this ledger. The name is durable before that table's file is made.
-    mutating func setTable(generation: UInt64) throws(SQLiteError) {
+    mutating func setTable(generation: UInt64) throws(StorageError) {
         try change { $0.tableGeneration = generation }
     }
 
     /// Writes the acceptor and the segment map where they have changed, and commits. If it throws, the file is unchanged.
     mutating func finish(
         _ transaction: consuming Transaction, _ next: Acceptor, _ segmentMap: SegmentMap? = nil
-    ) throws(SQLiteError) {
+    ) throws(StorageError) {
         invariant(next.promise >= acceptor.promise, "a promise never moves back")
         invariant(next.chosenUpTo >= acceptor.chosenUpTo, "what is chosen stays chosen")
         invariant(next.compactedUpTo >= acceptor.compactedUpTo, "what was given up does not come back")
@@ -184,20 +182,20 @@ struct LedgerFile: ~Copyable {
     }
 
     /// A start reads and writes the whole write-ahead log, and SQLite reads it again. For a few frames that is cheaper than this.
-    mutating func emptyLog() throws(StorageError) {
-        guard connection.commitCount > emptiedAt, connection.framesInLog >= 16, try Database.emptyLog(connection, path) else { return }
+    mutating func truncateWAL() throws(StorageError) {
+        guard connection.commitCount > emptiedAt, connection.framesInLog >= 16, try Database.truncateWAL(connection) else { return }
         emptiedAt = connection.commitCount
     }
 
     /// On a full disk the checkpoint comes later, and nothing is lost by that.
     mutating func checkpointIfDue(isWanted: Bool = false) throws(StorageError) {
-        do throws(SQLiteError) {
+        do throws(StorageError) {
             let done = try isWanted ? checkpoints.runNow(connection) : checkpoints.run(connection)
             guard done != nil else { return }
             try compaction.measure(connection)
             compaction.hasReleasedPages = false
         } catch {
-            if error.kind != .full { throw StorageError(error, path: path) }
+            if error.kind != .full { throw error }
         }
     }
 }

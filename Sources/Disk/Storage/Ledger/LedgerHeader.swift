@@ -8,21 +8,21 @@ struct LedgerHeader: Sendable {
     let segmentMap: SegmentMap
 
     /// Nil if the ledger is new.
-    init?(_ connection: borrowing Connection, _ path: String) throws(StorageError) {
-        let identity = try Identity.read(connection, path)
-        let acceptor = try Acceptor.read(connection, path)
+    init?(_ connection: borrowing Connection) throws(StorageError) {
+        let identity = try Identity.read(connection)
+        let acceptor = try Acceptor.read(connection)
         if identity == nil, acceptor == nil { return nil }
-        guard let identity else { throw .ledgerDamaged(path, "it has no identity") }
-        guard let acceptor else { throw Acceptor.missing(path) }
+        guard let identity else { throw .ledgerDamaged(connection.path, "it has no identity") }
+        guard let acceptor else { throw Acceptor.missing(connection.path) }
         self.identity = identity
         self.acceptor = acceptor
-        group = try GroupRecord.read(connection, path)
-        let members = try stored(path) { () throws(SQLiteError) in try Members.checksum(connection) }
-        guard acceptor.membersChecksum == members else { throw Members.damage(path) }
-        segmentMap = try SegmentMap.read(connection, path)
+        group = try GroupRecord.read(connection)
+        let members = try Members.checksum(connection)
+        guard acceptor.membersChecksum == members else { throw Members.damage(connection.path) }
+        segmentMap = try SegmentMap.read(connection)
         // A tool reads a file of release 0.1.0 without an upgrade.
-        guard try stored(path, { () throws(SQLiteError) in try connection.hasTable("starts") }) else { return }
-        _ = try StoredStarts.read(connection, path)
-        _ = try StoredPeers.read(connection, path)
+        guard try connection.hasTable("starts") else { return }
+        _ = try StoredStarts.read(connection)
+        _ = try StoredPeers.read(connection)
     }
 }

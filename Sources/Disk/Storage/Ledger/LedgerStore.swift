@@ -34,7 +34,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     let handlers: StorageHandlers
     let fileSystem: any StorageFileSystem
     private let file: GuardedFile<LedgerFile>
-    private let emptiesLog: Bool
+    private let truncatesWAL: Bool
     private let watch: Mutex<FileWatch>
     private let state: Mutex<State>
     private let times = Mutex(DurationHistogram())
@@ -58,14 +58,14 @@ package final class LedgerStore: LedgerPort, Sendable {
         self.executor = executor
         self.handlers = handlers
         fileSystem = medium.fileSystem
-        emptiesLog = medium.limits.idlePassesMax != nil
+        truncatesWAL = medium.limits.idlePassesMax != nil
         watch = Mutex(FileWatch(path: file.path, medium.fileSystem))
         state = Mutex(State(room: DiskSpace(directory: nodeDirectory, medium)))
         self.file = GuardedFile(file, failed: handlers.failed)
         scheduleMaintenance(Self.interval)
     }
 
-    func serves(_ table: TableStore) { state.withLock { $0.table = table } }
+    func attach(_ table: TableStore) { state.withLock { $0.table = table } }
 
     package func commit(_ write: LedgerWrite) { executor.enqueue { [self] in take(.commit(write)) } }
 
@@ -114,7 +114,7 @@ package final class LedgerStore: LedgerPort, Sendable {
             if !state.waiting.isEmpty { state.waiting.append(request) }
             return !state.waiting.isEmpty
         }
-        if !mustWait, !isDone(request) {
+        if !mustWait, !tryPerform(request) {
             state.withLock { state in
                 state.waiting.append(request)
                 state.reports = StallReports()
@@ -127,7 +127,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         executor.enqueue(after: Self.retryInterval) { [weak self] in
             guard let self, !file.isClosing else { return }
             while let request = state.withLock({ $0.waiting.first }) {
-                guard isDone(request) else { return tryAgainLater() }
+                guard tryPerform(request) else { return tryAgainLater() }
                 state.withLock { state in
                     state.waiting.removeFirst()
                     state.reports = StallReports()
@@ -137,9 +137,9 @@ package final class LedgerStore: LedgerPort, Sendable {
     }
 
     /// False if an obstacle prevents the request.
-    private func isDone(_ request: Request) -> Bool {
+    private func tryPerform(_ request: Request) -> Bool {
         switch request {
-        case .commit(let write): return isDone(write)
+        case .commit(let write): return tryCommit(write)
         case .read(let request):
             let served = file.perform { (file) throws(StorageError) in try file.serve(request) }
             if let served {
@@ -150,13 +150,13 @@ package final class LedgerStore: LedgerPort, Sendable {
         }
     }
 
-    private func isDone(_ write: LedgerWrite) -> Bool {
+    private func tryCommit(_ write: LedgerWrite) -> Bool {
         var result: StorageObstacle??
         let time: TimeSpan = executor.measure { result = file.perform { (file) throws(StorageError) in try file.commit(write) } }
         guard let obstacle = result else { return true }
         if obstacle == nil { times.withLock { $0.add(nanoseconds: time.nanoseconds) } }
         if let obstacle {
-            hasMet(obstacle)
+            reportStall(obstacle)
             // The store may just have deleted the reserve, which frees space.
             guard obstacle == .noRoom, file.perform({ (file) throws(StorageError) in try file.commit(write) }) == .some(nil) else {
                 return false
@@ -169,7 +169,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         return true
     }
 
-    private func hasMet(_ obstacle: StorageObstacle) {
+    private func reportStall(_ obstacle: StorageObstacle) {
         if obstacle == .noRoom { state.withLock { $0.room }.snapshots.deleteIdle() }
         let (milliseconds, hasRoom) = state.withLock { state in
             (state.reports.waited(), obstacle == .noRoom ? state.room.noteDiskFull() : nil)
@@ -235,13 +235,13 @@ package final class LedgerStore: LedgerPort, Sendable {
             if checksFiles { try watch.withLock { (watch) throws(StorageError) in try watch.check(file.connection) } }
             var hasMore = false
             // If an obstacle prevents this, the next run retries it.
-            let obstacle = try file.attempt { (file) throws(SQLiteError) in
+            let obstacle = try file.attempt { (file) throws(StorageError) in
                 hasMore = try file.maintain(isIdle: isIdle, isLongIdle: isLongIdle)
             }
             // A file shrinks only at a checkpoint.
             try file.checkpointIfDue(
                 isWanted: isIdle && !file.compaction.hasRoom || isLongIdle && !hasMore && file.compaction.hasReleasedPages)
-            if emptiesLog, isLongIdle, !hasMore { try file.emptyLog() }
+            if truncatesWAL, isLongIdle, !hasMore { try file.truncateWAL() }
             if isIdle, !hasMore { file.connection.releaseCache() }
             return hasMore && obstacle == nil
         }

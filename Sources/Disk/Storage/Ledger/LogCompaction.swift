@@ -27,7 +27,7 @@ struct LogCompaction {
     /// The rows that `deleteLongRows` may delete. Shorter ones leave little room unused, and longer ones would delay the commit.
     static let longRowBytes: ClosedRange<Int64> = 256...(16 << 10)
 
-    init(_ connection: borrowing Connection, _ limits: StorageLimits) throws(SQLiteError) {
+    init(_ connection: borrowing Connection, _ limits: StorageLimits) throws(StorageError) {
         stepSlots = limits.compactionStepSlots
         bytesMax = limits.logBytesMax
         try measure(connection)
@@ -38,7 +38,7 @@ struct LogCompaction {
         self.durableUpTo = max(self.durableUpTo, durableUpTo)
     }
 
-    mutating func measure(_ connection: borrowing Connection) throws(SQLiteError) {
+    mutating func measure(_ connection: borrowing Connection) throws(StorageError) {
         pageCount = Int(try connection.integer("PRAGMA page_count") ?? 0)
         freePageCount = Int(try connection.integer("PRAGMA freelist_count") ?? 0)
     }
@@ -81,7 +81,7 @@ extension Acceptor {
 /// deleted, in small steps, only if disk space is low, or if far too many of them remain.
 extension LedgerFile {
     /// The next step of compaction. Nil if fewer than `atLeast` slots are due.
-    borrowing func compactionStep(atLeast: Int, alongside entries: [SlottedEntry] = []) throws(SQLiteError) -> CompactionStep? {
+    borrowing func compactionStep(atLeast: Int, alongside entries: [SlottedEntry] = []) throws(StorageError) -> CompactionStep? {
         let end = compaction.target(
             chosenUpTo: acceptor.chosenUpTo, hasDead: segmentMap.hasDead(compactedUpTo: acceptor.compactedUpTo))
         guard end > acceptor.compactedUpTo,
@@ -91,14 +91,14 @@ extension LedgerFile {
         return try step(through: compaction.isTooLarge ? min(end, endOfSmallStep(alongside: entries)) : end)
     }
 
-    borrowing func step(through slot: Slot) throws(SQLiteError) -> CompactionStep {
+    borrowing func step(through slot: Slot) throws(StorageError) -> CompactionStep {
         // The stamp of a damaged row may be anything. The row before it is not much older.
         let stamps = [try stamp(of: slot), try stamp(of: Slot(slot.rawValue - 1))].compactMap { $0 }
         return CompactionStep(through: slot, stamp: stamps.max() ?? .zero)
     }
 
     /// Nil if the slot has no sound row.
-    private borrowing func stamp(of slot: Slot) throws(SQLiteError) -> Stamp? {
+    private borrowing func stamp(of slot: Slot) throws(StorageError) -> Stamp? {
         guard slot > acceptor.compactedUpTo, let place = segmentMap.place(of: slot) else { return nil }
         defer { readRows.reset() }
         try readRows.bind(place, at: 1)
@@ -107,7 +107,7 @@ extension LedgerFile {
     }
 
     /// The last slot of a small step. The more rows a commit writes, the more it may compact.
-    private borrowing func endOfSmallStep(alongside entries: [SlottedEntry]) throws(SQLiteError) -> Slot {
+    private borrowing func endOfSmallStep(alongside entries: [SlottedEntry]) throws(StorageError) -> Slot {
         let first = acceptor.compactedUpTo.next
         guard let segment = segmentMap.segments(from: first).first else { return first }
         let start = max(first, segmentMap.firstSlot(of: segment))
@@ -117,7 +117,7 @@ extension LedgerFile {
     }
 
     /// The row id that ends a small step from the start of `range`. If the range has no more rows than that, its last row id.
-    private borrowing func endOfSmallStep(_ range: Range<Int64>, alongside entries: [SlottedEntry]) throws(SQLiteError) -> Int64 {
+    private borrowing func endOfSmallStep(_ range: Range<Int64>, alongside entries: [SlottedEntry]) throws(StorageError) -> Int64 {
         let countMax = max(compaction.stepSlots.upperBound, 2 * entries.count)
         let bytesMax = LogCompaction.stepBytes + 2 * entries.reduce(0) { $0 + $1.entry.byteCount }
         let rows = try connection.prepare("SELECT place, length(payload) FROM log_rows WHERE place >= ?1 AND place < ?2 ORDER BY place")
@@ -136,7 +136,7 @@ extension LedgerFile {
     /// Deletes a few obsolete rows. Call it inside a transaction that ends by writing `next` and `segmentMap`.
     borrowing func deleteDead(
         _ segmentMap: inout SegmentMap, _ next: Acceptor, alongside entries: [SlottedEntry] = []
-    ) throws(SQLiteError) {
+    ) throws(StorageError) {
         guard let dead = segmentMap.dead(compactedUpTo: next.compactedUpTo) else { return }
         let last = try endOfSmallStep(dead, alongside: entries)
         try connection.execute("DELETE FROM log_rows WHERE place BETWEEN \(dead.lowerBound) AND \(last)")
@@ -147,7 +147,7 @@ extension LedgerFile {
     ///
     /// A long row splits its page. SQLite merges pages after a delete, but not when a short row replaces a long one. Long rows come at other
     /// places each time, so the file would grow with each use of the position.
-    borrowing func deleteLongRows(at places: Range<Int64>) throws(SQLiteError) {
+    borrowing func deleteLongRows(at places: Range<Int64>) throws(StorageError) {
         let rows: String = "FROM log_rows WHERE place >= \(places.lowerBound) AND place < \(places.upperBound)"
         let sizes = try connection.rows("SELECT avg(length(payload)), max(length(payload)) \(rows)") { ($0.integer(0), $0.integer(1)) }
         guard let (average, longest) = sizes.first else { return }
@@ -158,7 +158,7 @@ extension LedgerFile {
 
     /// Does a small piece of maintenance in a transaction of its own. `isIdle` means that no commit has come lately, which allows more of it, and
     /// `isLongIdle` that none has come for seconds. Returns whether there may be more to do.
-    mutating func maintain(isIdle: Bool, isLongIdle: Bool) throws(SQLiteError) -> Bool {
+    mutating func maintain(isIdle: Bool, isLongIdle: Bool) throws(StorageError) -> Bool {
         try compaction.measure(connection)
         let step = isIdle ? try compactionStep(atLeast: 1) : nil
         let isWanted = compaction.isLowOnSpace ? isIdle : segmentMap.hasManyStale(isLongIdle: isLongIdle)

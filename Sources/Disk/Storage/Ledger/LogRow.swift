@@ -13,7 +13,7 @@ enum LogRow {
     /// Reads from a place on, without an upper bound. If rows are not in the order of their places, the file is damaged, and a bound could hide that.
     static let read = "SELECT \(columns), place FROM log_rows WHERE place >= ?1 ORDER BY place"
 
-    static func write(_ slotted: SlottedEntry, at place: Int64, with statement: borrowing Statement) throws(SQLiteError) {
+    static func write(_ slotted: SlottedEntry, at place: Int64, with statement: borrowing Statement) throws(StorageError) {
         let entry = slotted.entry
         invariant(slotted.slot > .none, "the log begins at slot 1")
         try statement.bind(slotted.slot.rawValue, at: 1)
@@ -23,7 +23,7 @@ enum LogRow {
         try statement.bind(Int64(entry.content.kind), at: 5)
         try statement.bind(entry.checksum(at: slotted.slot), at: 7)
         try statement.bind(place, at: 8)
-        try statement.binding(entry.content.payload, at: 6) { () throws(SQLiteError) in try statement.run() }
+        try statement.binding(entry.content.payload, at: 6) { () throws(StorageError) in try statement.run() }
     }
 
     /// The current row of a query for `columns`. Nil if the row is damaged.

@@ -20,8 +20,8 @@ extension SegmentMap {
     /// the rows that follow. So the scan checks the order of the places too.
     func scan(
         _ segment: Segment, from slot: Slot, compactedUpTo: Slot, with rows: borrowing Statement,
-        _ found: (Slot, LogFinding) throws(SQLiteError) -> Bool
-    ) throws(SQLiteError) {
+        _ found: (Slot, LogFinding) throws(StorageError) -> Bool
+    ) throws(StorageError) {
         defer { rows.reset() }
         let places = places(of: segment)
         var next = place(of: slot, in: segment)
@@ -44,20 +44,18 @@ extension SegmentMap {
     }
 
     /// The newest slot that has a row; 0 if there is none.
-    func newestSlot(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> Slot {
-        try stored(path) { () throws(SQLiteError) in
-            for segment in segments.reversed() {
-                let rows = places(of: segment)
-                let newest = try connection.integer(
-                    """
-                    SELECT max(slot) FROM log_rows
-                    WHERE place >= \(rows.lowerBound) AND place < \(rows.upperBound)
-                        AND slot BETWEEN \(firstSlot(of: segment)) AND \(lastSlot(of: segment))
-                    """)
-                if let newest { return Slot(UInt64(newest)) }
-            }
-            return .none
+    func newestSlot(_ connection: borrowing Connection) throws(StorageError) -> Slot {
+        for segment in segments.reversed() {
+            let rows = places(of: segment)
+            let newest = try connection.integer(
+                """
+                SELECT max(slot) FROM log_rows
+                WHERE place >= \(rows.lowerBound) AND place < \(rows.upperBound)
+                    AND slot BETWEEN \(firstSlot(of: segment)) AND \(lastSlot(of: segment))
+                """)
+            if let newest { return Slot(UInt64(newest)) }
         }
+        return .none
     }
 
     private func finding(_ row: borrowing Statement, at expected: Slot, _ compactedUpTo: Slot) -> LogFinding {
@@ -69,7 +67,7 @@ extension SegmentMap {
     }
 
     /// The current row is the first one after a segment. It has to be in its own place, and the row after it has to have a higher place.
-    private func behind(_ place: Int64, _ compactedUpTo: Slot, _ row: borrowing Statement) throws(SQLiteError) -> LogFinding? {
+    private func behind(_ place: Int64, _ compactedUpTo: Slot, _ row: borrowing Statement) throws(StorageError) -> LogFinding? {
         if let slotted = LogRow.entry(row), slotted.slot > compactedUpTo, self.place(of: slotted.slot) != place {
             return .damaged(misplaced: slotted.slot)
         }

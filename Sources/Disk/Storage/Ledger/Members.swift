@@ -3,7 +3,7 @@ import DecreeSQLite
 
 /// The members of the group, in the ledger's tables `genesis` and `configurations`.
 enum Members {
-    static func write(genesis: [Configuration.Member], _ connection: borrowing Connection) throws(SQLiteError) {
+    static func write(genesis: [Configuration.Member], _ connection: borrowing Connection) throws(StorageError) {
         try connection.execute("DELETE FROM genesis")
         let statement = try connection.prepare("INSERT INTO genesis (node_id, incarnation, is_voter) VALUES (?1, ?2, ?3)")
         for member in genesis {
@@ -11,7 +11,7 @@ enum Members {
         }
     }
 
-    static func write(_ chosen: ChosenConfiguration, _ connection: borrowing Connection) throws(SQLiteError) {
+    static func write(_ chosen: ChosenConfiguration, _ connection: borrowing Connection) throws(StorageError) {
         let statement = try connection.prepare(
             "INSERT OR REPLACE INTO configurations (slot, number, node_id, incarnation, is_voter) VALUES (?1, ?2, ?3, ?4, ?5)")
         for member in chosen.configuration.members {
@@ -21,17 +21,19 @@ enum Members {
         }
     }
 
-    static func genesis(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> [Configuration.Member] {
-        try stored(path, else: damage(path)) { () throws(SQLiteError) in try genesisRows(connection) }
+    static func genesis(_ connection: borrowing Connection) throws(StorageError) -> [Configuration.Member] {
+        guard let found = try genesisRows(connection) else { throw damage(connection.path) }
+        return found
     }
 
     /// Ascending by number.
-    static func configurations(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> [ChosenConfiguration] {
-        try stored(path, else: damage(path)) { () throws(SQLiteError) in try configurationRows(connection) }
+    static func configurations(_ connection: borrowing Connection) throws(StorageError) -> [ChosenConfiguration] {
+        guard let found = try configurationRows(connection) else { throw damage(connection.path) }
+        return found
     }
 
     /// The checksum over the rows as stored. Nil if a row holds values that no version writes.
-    static func checksum(_ connection: borrowing Connection) throws(SQLiteError) -> UInt64? {
+    static func checksum(_ connection: borrowing Connection) throws(StorageError) -> UInt64? {
         guard let genesis = try genesisRows(connection), let configurations = try configurationRows(connection),
             let settings = try StoredSettings.rows(connection)
         else { return nil }
@@ -42,13 +44,13 @@ enum Members {
         .ledgerDamaged(path, "the members' rows are not what this program wrote")
     }
 
-    private static func genesisRows(_ connection: borrowing Connection) throws(SQLiteError) -> [Configuration.Member]? {
+    private static func genesisRows(_ connection: borrowing Connection) throws(StorageError) -> [Configuration.Member]? {
         try connection.checkedRows("SELECT node_id, incarnation, is_voter FROM genesis ORDER BY node_id") {
             Configuration.Member($0, from: 0)
         }
     }
 
-    private static func configurationRows(_ connection: borrowing Connection) throws(SQLiteError) -> [ChosenConfiguration]? {
+    private static func configurationRows(_ connection: borrowing Connection) throws(StorageError) -> [ChosenConfiguration]? {
         let select = "SELECT slot, number, node_id, incarnation, is_voter FROM configurations ORDER BY number, node_id"
         let rows = try connection.checkedRows(select) { row -> (slot: Slot, number: UInt64, member: Configuration.Member)? in
             guard let slot = row.count(0), let number = row.count(1), let member = Configuration.Member(row, from: 2) else { return nil }

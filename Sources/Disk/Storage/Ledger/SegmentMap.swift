@@ -88,7 +88,7 @@ struct SegmentMap: Hashable, Sendable {
 
     /// The slot's place. If the slot's segment has no position yet, it gets the lowest free one.
     /// `reuse` gets the places of that position if they still have obsolete rows.
-    mutating func take(_ slot: Slot, reuse: (Range<Int64>) throws(SQLiteError) -> Void) throws(SQLiteError) -> Int64 {
+    mutating func take(_ slot: Slot, reuse: (Range<Int64>) throws(StorageError) -> Void) throws(StorageError) -> Int64 {
         let number = number(of: slot)
         let index = index(of: number)
         if index < segments.endIndex, segments[index].number == number { return place(of: slot, in: segments[index]) }
@@ -131,19 +131,20 @@ struct SegmentMap: Hashable, Sendable {
     // MARK: The file
 
     /// Throws if the map is not what this program wrote. With a wrong map, an accepted row could go unnoticed because its place is unknown.
-    static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> SegmentMap {
-        try stored(path, else: .ledgerDamaged(path, damage)) { () throws(SQLiteError) in try checked(connection) }
+    static func read(_ connection: borrowing Connection) throws(StorageError) -> SegmentMap {
+        guard let found = try checked(connection) else { throw .ledgerDamaged(connection.path, damage) }
+        return found
     }
 
     static let damage = "the index of the log's segments is not what this program wrote"
 
     /// Nil if the rows are not what was written.
-    static func checked(_ connection: borrowing Connection) throws(SQLiteError) -> SegmentMap? {
+    static func checked(_ connection: borrowing Connection) throws(StorageError) -> SegmentMap? {
         guard let found = try row(connection), let segmentMap = found.map, segmentMap.checksum == found.checksum else { return nil }
         return segmentMap
     }
 
-    private static func row(_ connection: borrowing Connection) throws(SQLiteError) -> (map: SegmentMap?, checksum: UInt64)? {
+    private static func row(_ connection: borrowing Connection) throws(StorageError) -> (map: SegmentMap?, checksum: UInt64)? {
         let row = try connection.prepare("SELECT segment_slots, checksum FROM log_places")
         guard try row.step() else { return nil }
         let segments = try connection.rows("SELECT number, position FROM log_segments ORDER BY number") {
@@ -160,7 +161,7 @@ struct SegmentMap: Hashable, Sendable {
     }
 
     /// Call it inside a transaction. `old` is the map that the file holds.
-    func write(over old: SegmentMap, _ connection: borrowing Connection) throws(SQLiteError) {
+    func write(over old: SegmentMap, _ connection: borrowing Connection) throws(StorageError) {
         let kept = Set(old.segments).intersection(segments)
         for segment in old.segments where !kept.contains(segment) {
             try connection.execute("DELETE FROM log_segments WHERE number = \(segment.number)")
@@ -176,13 +177,13 @@ struct SegmentMap: Hashable, Sendable {
 
     /// Completes a ledger whose rows a migration has just given their places. A map that can't be right gets no checksum, and is refused when the
     /// ledger is opened.
-    static func fill(_ connection: borrowing Connection) throws(SQLiteError) {
+    static func fill(_ connection: borrowing Connection) throws(StorageError) {
         guard let segmentMap = try row(connection)?.map else { return }
         try segmentMap.write(over: segmentMap, connection)
     }
 
     /// Finds the free positions that still have rows.
-    mutating func findStale(_ connection: borrowing Connection) throws(SQLiteError) {
+    mutating func findStale(_ connection: borrowing Connection) throws(StorageError) {
         let used = Set(segments.map(\.position))
         let next = try connection.prepare("SELECT min(place) FROM log_rows WHERE place >= ?1")
         var from: Int64 = 0

@@ -9,7 +9,7 @@ enum StoredStarts {
     static let keptMax: UInt64 = 10_000
 
     /// Call it inside the transaction that counts the boot.
-    static func add(_ boot: Boot, _ connection: borrowing Connection) throws(SQLiteError) {
+    static func add(_ boot: Boot, _ connection: borrowing Connection) throws(StorageError) {
         let insert = try connection.prepare("INSERT OR REPLACE INTO starts (boot, number, checksum) VALUES (?1, ?2, ?3)")
         try insert.run(with: boot.count, Int64(boot.number), checksum(boot))
         guard boot.count > keptMax else { return }
@@ -17,18 +17,18 @@ enum StoredStarts {
     }
 
     /// Ascending.
-    static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> [Boot] {
-        try stored(path, else: .ledgerDamaged(path, "its starts are not what this program wrote")) { () throws(SQLiteError) in
-            try connection.checkedRows("SELECT boot, number, checksum FROM starts ORDER BY boot") { row in
-                guard let count = row.count(0), let number = UInt32(exactly: row.integer(1)) else { return nil }
-                let boot = Boot(count: count, number: number)
-                return checksum(boot) == row.unsigned(2) ? boot : nil
-            }
+    static func read(_ connection: borrowing Connection) throws(StorageError) -> [Boot] {
+        let starts: [Boot]? = try connection.checkedRows("SELECT boot, number, checksum FROM starts ORDER BY boot") { row in
+            guard let count = row.count(0), let number = UInt32(exactly: row.integer(1)) else { return nil }
+            let boot = Boot(count: count, number: number)
+            return checksum(boot) == row.unsigned(2) ? boot : nil
         }
+        guard let starts else { throw .ledgerDamaged(connection.path, "its starts are not what this program wrote") }
+        return starts
     }
 
     /// Adds the row of a ledger that has only counted its boots so far.
-    static func fill(_ connection: borrowing Connection) throws(SQLiteError) {
+    static func fill(_ connection: borrowing Connection) throws(StorageError) {
         guard let boot = try connection.integer("SELECT boot FROM starts") else { return }
         try add(Boot(count: UInt64(boot), number: 0), connection)
     }
@@ -38,7 +38,7 @@ enum StoredStarts {
 
 /// The rows of `peer_starts`: what this replica remembers of its peers.
 enum StoredPeers {
-    static func write(_ memory: PeerMemory, _ connection: borrowing Connection) throws(SQLiteError) {
+    static func write(_ memory: PeerMemory, _ connection: borrowing Connection) throws(StorageError) {
         let statement = try connection.prepare(
             """
             INSERT OR REPLACE INTO peer_starts (node_id, incarnation, boot, number, promised_round, checksum)
@@ -51,12 +51,12 @@ enum StoredPeers {
     }
 
     /// Ascending by node.
-    static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> [PeerMemory] {
+    static func read(_ connection: borrowing Connection) throws(StorageError) -> [PeerMemory] {
         let damage = "what it remembers of its peers is not what this program wrote"
-        return try stored(path, else: .ledgerDamaged(path, damage)) { () throws(SQLiteError) in
-            try connection.checkedRows(
-                "SELECT node_id, incarnation, boot, number, promised_round, checksum FROM peer_starts ORDER BY node_id", memory)
-        }
+        let peers = try connection.checkedRows(
+            "SELECT node_id, incarnation, boot, number, promised_round, checksum FROM peer_starts ORDER BY node_id", memory)
+        guard let peers else { throw .ledgerDamaged(connection.path, damage) }
+        return peers
     }
 
     private static func memory(_ row: borrowing Statement) -> PeerMemory? {
@@ -78,13 +78,13 @@ enum StoredPeers {
 
 /// The row of `older_copy`: the node that remembers more of this replica than its directory holds.
 enum StoredReporter {
-    static func write(_ reporter: NodeID, _ connection: borrowing Connection) throws(SQLiteError) {
+    static func write(_ reporter: NodeID, _ connection: borrowing Connection) throws(StorageError) {
         try connection.execute(
             "INSERT OR REPLACE INTO older_copy VALUES (1, \(reporter.rawValue), strftime('%Y-%m-%d %H:%M:%S', 'now'))")
     }
 
-    static func read(_ connection: borrowing Connection, _ path: String) throws(StorageError) -> NodeID? {
-        let reporter = try stored(path) { () throws(SQLiteError) in try connection.integer("SELECT witness_id FROM older_copy") }
+    static func read(_ connection: borrowing Connection) throws(StorageError) -> NodeID? {
+        let reporter = try connection.integer("SELECT witness_id FROM older_copy")
         return reporter.flatMap { UInt16(exactly: $0) }.map { NodeID(rawValue: $0) }
     }
 }

@@ -37,7 +37,7 @@ package enum LedgerVerification {
 
     private static func pageFindings(_ path: String) throws(StorageError) -> [Finding] {
         let lines = try Reading.file(path, .ledger) { (connection) throws(StorageError) in
-            try stored(path) { () throws(SQLiteError) in try connection.rows("PRAGMA integrity_check(20)") { $0.text(0) } }
+            try connection.rows("PRAGMA integrity_check(20)") { $0.text(0) }
         }
         guard let lines, lines != ["ok"] else { return [] }
         throw .ledgerDamaged(path, lines.flatMap { $0.split(separator: "\n") }.joined(separator: "; "))

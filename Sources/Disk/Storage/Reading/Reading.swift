@@ -38,12 +38,9 @@ enum Reading {
     private static func read<Result>(
         _ path: String, _ access: Connection.Access, _ kind: DatabaseKind, _ body: (borrowing Connection) throws(StorageError) -> Result
     ) throws(StorageError) -> Result? {
-        let connection = try stored(path) { () throws(SQLiteError) in
-            let connection = try Connection(path: path, access: access, busyTimeout: Int32(Database.busySliceMilliseconds))
-            try connection.execute("BEGIN")
-            return connection
-        }
-        let version = try Schema.check(connection, path, kind)
+        let connection = try Connection(path: path, access: access, busyTimeout: Int32(Database.busySliceMilliseconds))
+        try connection.execute("BEGIN")
+        let version = try Schema.check(connection, kind)
         return version == 0 ? nil : try body(connection)
     }
 }

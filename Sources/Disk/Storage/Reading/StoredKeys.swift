@@ -1,6 +1,7 @@
 import DecreeCommands
 import DecreePaxos
 import DecreeRows
+package import DecreeSQLite
 package import DecreeShardState
 
 /// Which keys a replica's files or a backup hold. It reads through SQLite only, so the replica may be open.

@@ -1,5 +1,5 @@
 package import DecreePaxos
-import DecreeSQLite
+package import DecreeSQLite
 
 /// Reads the log of a ledger from outside, whether its node runs or not. It checks each row, and where the row lies.
 package struct StoredLog: Sendable {
@@ -44,29 +44,27 @@ package struct StoredLog: Sendable {
     private func page(from: Slot, appliedUpTo: Slot, _ connection: borrowing Connection, _ damage: inout Damage) throws(StorageError)
         -> (entries: [SlottedEntry], next: Slot?)
     {
-        guard let acceptor = try Acceptor.read(connection, path) else { throw Acceptor.missing(path) }
-        let map = try SegmentMap.read(connection, path)
+        guard let acceptor = try Acceptor.read(connection) else { throw Acceptor.missing(path) }
+        let map = try SegmentMap.read(connection)
         let chosenUpTo = max(acceptor.chosenUpTo, appliedUpTo)
         var expected = max(from, acceptor.compactedUpTo.next)
         var entries: [SlottedEntry] = []
         var byteCount = 0
-        try stored(path) { () throws(SQLiteError) in
-            let rows = try connection.prepare(LogRow.read)
-            for segment in map.segments(from: expected) where byteCount < Self.pageBytesMax {
-                let start = max(expected, map.firstSlot(of: segment))
-                try map.scan(segment, from: start, compactedUpTo: acceptor.compactedUpTo, with: rows) { slot, finding in
-                    if case .leftover = finding { return true }
-                    if expected < slot, expected <= chosenUpTo { damage.chosen.append(expected...min(slot.previous, chosenUpTo)) }
-                    expected = slot.next
-                    if case .row(let row) = finding {
-                        entries.append(row)
-                        byteCount += row.entry.byteCount
-                    } else if case .damaged(let misplaced) = finding {
-                        let last = max(slot, misplaced ?? slot)
-                        if last <= acceptor.chosenUpTo { damage.chosen.append(slot...slot) } else { damage.open.append(last...last) }
-                    }
-                    return byteCount < Self.pageBytesMax
+        let rows = try connection.prepare(LogRow.read)
+        for segment in map.segments(from: expected) where byteCount < Self.pageBytesMax {
+            let start = max(expected, map.firstSlot(of: segment))
+            try map.scan(segment, from: start, compactedUpTo: acceptor.compactedUpTo, with: rows) { slot, finding in
+                if case .leftover = finding { return true }
+                if expected < slot, expected <= chosenUpTo { damage.chosen.append(expected...min(slot.previous, chosenUpTo)) }
+                expected = slot.next
+                if case .row(let row) = finding {
+                    entries.append(row)
+                    byteCount += row.entry.byteCount
+                } else if case .damaged(let misplaced) = finding {
+                    let last = max(slot, misplaced ?? slot)
+                    if last <= acceptor.chosenUpTo { damage.chosen.append(slot...slot) } else { damage.open.append(last...last) }
                 }
+                return byteCount < Self.pageBytesMax
             }
         }
         guard byteCount < Self.pageBytesMax else { return (entries, expected) }
@@ -81,10 +79,10 @@ package struct StoredLog: Sendable {
         do throws(StorageError) {
             try Reading.file(path, .ledger) { (connection) throws(StorageError) in
                 let query = "SELECT \(LogRow.columns) FROM log_rows WHERE slot > \(first) ORDER BY slot"
-                let rows = try stored(path) { () throws(SQLiteError) in try connection.prepare(query) }
+                let rows = try connection.prepare(query)
                 var expected = first.next
                 var byteCount = 0
-                while try stored(path, { () throws(SQLiteError) in try rows.step() }) {
+                while try rows.step() {
                     guard let row = LogRow.entry(rows), row.slot == expected else { continue }
                     expected = expected.next
                     page.append(row)

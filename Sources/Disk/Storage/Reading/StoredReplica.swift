@@ -1,5 +1,5 @@
 package import DecreePaxos
-import DecreeSQLite
+package import DecreeSQLite
 
 /// A replica's files as every tool reads them, whether its node runs or not. It checks what it reads, and writes nothing there.
 package struct StoredReplica: Sendable {
@@ -28,13 +28,12 @@ package struct StoredReplica: Sendable {
     }
 
     private init?(_ connection: borrowing Connection, in directory: String) throws(StorageError) {
-        let path = ReplicaDirectory.ledgerPath(directory)
-        guard let header = try LedgerHeader(connection, path) else { return nil }
+        guard let header = try LedgerHeader(connection) else { return nil }
         self.directory = directory
         self.header = header
-        lastSlot = max(try header.segmentMap.newestSlot(connection, path), header.acceptor.compactedUpTo)
+        lastSlot = max(try header.segmentMap.newestSlot(connection), header.acceptor.compactedUpTo)
         // Only a first member has the table `genesis`. A later one has got the first configuration with its snapshot.
-        let genesis = try Members.genesis(connection, path)
+        let genesis = try Members.genesis(connection)
         firstMembers = header.group.configurations.first { $0.slot == .none }?.configuration.members ?? genesis
     }
 
@@ -84,12 +83,10 @@ package struct StoredReplica: Sendable {
 
     /// The names are only for people, and have no checksum.
     package func nodeNames() throws(StorageError) -> [NodeID: String] {
-        let rows = try Reading.file(ledgerPath, .ledger) { (connection) throws(StorageError) in
-            try stored(ledgerPath) { () throws(SQLiteError) -> [(NodeID, String)] in
-                guard try connection.hasTable("nodes") else { return [] }
-                return try connection.rows("SELECT node_id, name FROM nodes") {
-                    (NodeID(rawValue: UInt16(clamping: $0.integer(0))), $0.text(1))
-                }
+        let rows = try Reading.file(ledgerPath, .ledger) { (connection) throws(StorageError) -> [(NodeID, String)] in
+            guard try connection.hasTable("nodes") else { return [] }
+            return try connection.rows("SELECT node_id, name FROM nodes") {
+                (NodeID(rawValue: UInt16(clamping: $0.integer(0))), $0.text(1))
             }
         }
         return Dictionary(rows ?? []) { $1 }

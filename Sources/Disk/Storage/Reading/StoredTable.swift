@@ -1,6 +1,6 @@
 package import DecreePaxos
 import DecreeRows
-import DecreeSQLite
+package import DecreeSQLite
 package import DecreeShardState
 
 /// Reads the file of a table, a snapshot or a backup from outside. Its node may run. The fields are as of one moment, and match their
@@ -22,23 +22,21 @@ package struct StoredTable: Sendable {
 
     /// Nil if the file is missing or empty, or has no state yet.
     package static func ifPresent(_ path: String) throws(StorageError) -> StoredTable? {
-        try Reading.file(path, .table) { (connection) throws(StorageError) in try StoredTable(connection, path) } ?? nil
+        try Reading.file(path, .table) { (connection) throws(StorageError) in try StoredTable(connection) } ?? nil
     }
 
-    private init?(_ connection: borrowing Connection, _ path: String) throws(StorageError) {
-        guard let state = try TableState.read(connection, path) else { return nil }
-        var deferred = try DeferredRows.read(connection, path)
-        deferred.parts = try PartRows.read(connection, path)
-        let isCurrent = try Schema.check(connection, path, .table) == DatabaseKind.table.migrations.count
-        self.path = path
+    private init?(_ connection: borrowing Connection) throws(StorageError) {
+        guard let state = try TableState.read(connection) else { return nil }
+        var deferred = try DeferredTable.read(connection)
+        deferred.parts = try PartTable.read(connection)
+        let isCurrent = try Schema.check(connection, .table) == DatabaseKind.table.migrations.count
+        self.path = connection.path
         self.state = state
         self.deferred = deferred
         hasCurrentSchema = isCurrent
-        mayExpireKeys = try stored(path) { () throws(SQLiteError) -> Bool in
-            guard isCurrent else { return true }
-            return try connection.integer("SELECT EXISTS (SELECT 1 FROM key_values WHERE expires_at IS NOT NULL)") == 1
-        }
-        transfers = try TransferRows.read(connection, path)
+        mayExpireKeys =
+            try !isCurrent ? true : connection.integer("SELECT EXISTS (SELECT 1 FROM key_values WHERE expires_at IS NOT NULL)") == 1
+        transfers = try KeyTransfers(TransferTable.read(connection))
     }
 
     /// If false, no node uses the file, and it can be read as immutable.
@@ -58,12 +56,12 @@ package struct StoredTable: Sendable {
     package func mayChange(_ key: [UInt8]) -> Bool { hasFlushedRows || deferred.write(key) }
 
     package func sessions() throws(StorageError) -> [SessionRecord] {
-        try read { (connection) throws(StorageError) in try SessionRows.read(connection, path) }
+        try read { (connection) throws(StorageError) in try SessionTable.read(connection) }
     }
 
     /// Requires `hasCurrentSchema`.
     package func refusals() throws(StorageError) -> RefusalTable {
-        try read { (connection) throws(StorageError) in try stored(path) { () throws(SQLiteError) in try RefusalTable(connection) } }
+        try read { (connection) throws(StorageError) in try RefusalTable(connection) }
     }
 
     /// Throws if any page or row is damaged.
@@ -72,7 +70,7 @@ package struct StoredTable: Sendable {
     }
 
     func problems() throws(StorageError) -> [String] {
-        try read { (connection) throws(StorageError) in try TableCheck.problems(of: connection, path) }
+        try read { (connection) throws(StorageError) in try TableCheck.problems(of: connection) }
     }
 
     /// The lowest key and the highest one. Empty if the file has no keys.
@@ -93,13 +91,11 @@ package struct StoredTable: Sendable {
 
     private func row(_ condition: String, _ key: [UInt8]) throws(StorageError) -> (key: [UInt8], value: [UInt8])? {
         try read { (connection) throws(StorageError) in
-            try stored(path) { () throws(SQLiteError) in
-                let row = try connection.prepare("SELECT \(StoredRows.checkedColumns) FROM key_values WHERE \(condition) LIMIT 1")
-                return try row.binding(key, at: 1) { () throws(SQLiteError) -> (key: [UInt8], value: [UInt8])? in
-                    guard try row.step() else { return nil }
-                    _ = try StoredRows.check(row)
-                    return (row.bytes(1), row.bytes(6))
-                }
+            let row = try connection.prepare("SELECT \(ReadStatements.checkedColumns) FROM key_values WHERE \(condition) LIMIT 1")
+            return try row.binding(key, at: 1) { () throws(StorageError) -> (key: [UInt8], value: [UInt8])? in
+                guard try row.step() else { return nil }
+                _ = try ReadStatements.check(row)
+                return (row.bytes(1), row.bytes(6))
             }
         }
     }

@@ -1,4 +1,5 @@
 import DecreePaxos
+import DecreeSQLite
 
 /// Reads a replica's whole table and reports everything that it finds. It changes nothing. The replica's node must be stopped and unable to start
 /// meanwhile: the caller holds the node's `LOCK`.

@@ -1,3 +1,5 @@
+package import DecreeSQLite
+
 /// One finding of an offline verification, in one line.
 package struct Finding: Hashable, Sendable, CustomStringConvertible {
     /// Ascending.

@@ -1,6 +1,6 @@
 import DecreePaxos
 package import DecreeRows
-import DecreeSQLite
+package import DecreeSQLite
 package import DecreeShardState
 
 /// The keys of a backup's file, as a cluster that is restored from it would have them. The file stays unchanged.
@@ -19,7 +19,7 @@ package final class BackupRows {
     package init(path: String, scratchPath: String) throws(StorageError) {
         let state: TableState = try SnapshotContents(path: path, vfs: nil).state
         let isCurrent: Bool =
-            try Schema.check(Database.connect(path, .immutable, vfs: nil), path, .table) == DatabaseKind.table.migrations.count
+            try Schema.check(Database.connect(path, .immutable, vfs: nil), .table) == DatabaseKind.table.migrations.count
         let fileSystem: FileSystem = FileSystem()
         if !isCurrent {
             try fileSystem.delete(scratchPath)
@@ -30,8 +30,8 @@ package final class BackupRows {
         // The open connection keeps the copy.
         defer { if !isCurrent { try? fileSystem.delete(scratchPath) } }
         self.path = path
-        machine = try TableFile.machine(Database.connect(current, .immutable, vfs: nil), current)
-        let stored: StoredRows = StoredRows(path: current, vfs: nil)
+        machine = try TableFile.machine(Database.connect(current, .immutable, vfs: nil))
+        let stored: FileReader = FileReader(path: current, vfs: nil)
         rows = OverlaidRows(OverlaidRows.Memory(state, machine), over: stored, cachedBytesMax: 8 << 20)
         do {
             try stored.holdPresentState()
@@ -74,14 +74,10 @@ package final class BackupRows {
     package func forEachKey(_ body: (Key, any ReadableRows) throws -> Void) throws { try forEachKey(where: machine.transfers.serves, body) }
 
     private func forEachKey(where isWanted: (Key) -> Bool, _ body: (Key, any ReadableRows) throws -> Void) throws {
-        do {
-            var after: UInt64 = 0
-            while case let page = try rows.keys(after: after, limit: 1000), let last = page.last {
-                for row in page where isWanted(row.key) { try body(row.key, rows) }
-                after = last.id
-            }
-        } catch let error as SQLiteError {
-            throw StorageError(reading: error, path: path)
+        var after: UInt64 = 0
+        while case let page = try rows.keys(after: after, limit: 1000), let last = page.last {
+            for row in page where isWanted(row.key) { try body(row.key, rows) }
+            after = last.id
         }
     }
 }

@@ -12,15 +12,15 @@ struct SnapshotContents: Sendable {
     /// Throws `damaged`, `foreign` or `newerVersion` if the file can't be used. No connection may have it open.
     init(path: String, vfs: String?) throws(StorageError) {
         let connection = try Database.connect(path, .immutable, vfs: vfs)
-        guard try Schema.check(connection, path, .table) > 0 else { throw StorageError(.damaged, "\(path) is empty") }
+        guard try Schema.check(connection, .table) > 0 else { throw StorageError(.damaged, "\(path) is empty") }
         // The check looks up each row in the index of keys. Without a cache, each look-up would read pages again.
-        try stored(path) { () throws(SQLiteError) in try connection.limitCache(byteCount: 32 << 20) }
-        if let problem = try TableCheck.problems(of: connection, path).first { throw StorageError(.damaged, "\(path): \(problem)") }
-        guard let state = try TableState.read(connection, path) else { throw StorageError(.damaged, "\(path) has no state row") }
+        try connection.limitCache(byteCount: 32 << 20)
+        if let problem = try TableCheck.problems(of: connection).first { throw StorageError(.damaged, "\(path): \(problem)") }
+        guard let state = try TableState.read(connection) else { throw StorageError(.damaged, "\(path) has no state row") }
         guard !state.incarnation.isWitness else { throw StorageError(.foreign, "\(path) is the table of a witness, which has no keys") }
         self.state = state
-        group = try GroupRecord.read(connection, path)
-        hash = try SessionRows.read(connection, path).reduce(state.rowsHash) { $0 &+ RowChecksum.of($1) }
+        group = try GroupRecord.read(connection)
+        hash = try SessionTable.read(connection).reduce(state.rowsHash) { $0 &+ RowChecksum.of($1) }
     }
 
     /// Replaces the `LogStart` that a witness has received at `path` with a table at its slot.

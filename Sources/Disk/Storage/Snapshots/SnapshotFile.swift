@@ -7,7 +7,7 @@ enum SnapshotFile {
     /// Makes a backup's copy a file of its own. It gets rid of the write-ahead log and of free pages, and adds what was chosen about the
     /// group up to the snapshot's slot.
     static func finish(_ path: String, _ group: GroupRecord, vfs: String?) throws(StorageError) {
-        let mode = try changing(path, vfs) { (connection) throws(SQLiteError) in
+        let mode = try changing(path, vfs) { (connection) throws(StorageError) in
             let mode = try connection.text("PRAGMA journal_mode = DELETE")
             try connection.execute("PRAGMA synchronous = OFF")
             let transaction = try connection.begin()
@@ -37,8 +37,8 @@ enum SnapshotFile {
 
     /// Makes a table at `path`, which is free. The commit syncs the whole file.
     static func makeEmpty(_ path: String, _ state: TableState, _ medium: StorageMedium) throws(StorageError) {
-        try medium.fileSystem.write(try DatabaseTemplate.bytes(.table, for: path, vfs: medium.vfs), to: path, at: 0)
-        try changing(path, medium.vfs) { (connection) throws(SQLiteError) in
+        try medium.fileSystem.write(try DatabaseTemplate.bytes(.table, vfs: medium.vfs), to: path, at: 0)
+        try changing(path, medium.vfs) { (connection) throws(StorageError) in
             let transaction = try connection.begin()
             try state.insert(connection)
             try transaction.commit()
@@ -51,7 +51,7 @@ enum SnapshotFile {
     ) throws(StorageError) {
         // The file of a backup or a peer may come from an older release.
         try upgrade(path, medium.vfs)
-        try changing(path, medium.vfs) { (connection) throws(SQLiteError) in
+        try changing(path, medium.vfs) { (connection) throws(StorageError) in
             try connection.execute("PRAGMA synchronous = FULL")
             let transaction = try connection.begin()
             try GroupRecord.clear(connection)
@@ -63,15 +63,13 @@ enum SnapshotFile {
     }
 
     static func upgrade(_ path: String, _ vfs: String?) throws(StorageError) {
-        try Schema.upgrade(Database.connect(path, .readWrite, vfs: vfs), path, .table)
+        try Schema.upgrade(Database.connect(path, .readWrite, vfs: vfs), .table)
     }
 
     private static func changing<Result>(
-        _ path: String, _ vfs: String?, _ body: (borrowing Connection) throws(SQLiteError) -> Result
+        _ path: String, _ vfs: String?, _ body: (borrowing Connection) throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
-        try stored(path) { () throws(SQLiteError) in
-            let connection = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs)
-            return try body(connection)
-        }
+        let connection = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs)
+        return try body(connection)
     }
 }

@@ -1,5 +1,6 @@
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 import DecreeShardState
 
 /// The directory `DIR/shard/snapshots/`. It holds whole snapshots, each as `SLOT.sqlite` with its size and hash in `SLOT.hash`, and files that are to

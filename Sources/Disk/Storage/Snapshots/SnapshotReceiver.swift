@@ -1,6 +1,7 @@
 import DecreeHashing
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 import DecreeShardState
 
 /// Receives a peer's snapshot piece by piece, into `incoming-SLOT.part`. One line in `incoming-SLOT.line` says what the whole snapshot is, and how

@@ -99,7 +99,7 @@ extension SnapshotStore {
             slot: installation.slot, stamp: contents.state.stamp, group: contents.group, generation: state.generation,
             isOfPeer: true)
         ledger.perform(
-            { (file) throws(StorageError) in try file.attempt { (file) throws(SQLiteError) in try file.adopt(adoption) } },
+            { (file) throws(StorageError) in try file.attempt { (file) throws(StorageError) in try file.adopt(adoption) } },
             then: { [self] obstacle in
                 if obstacle == nil {
                     let path = ReplicaDirectory.tablePath(directory, generation: state.generation)

@@ -1,5 +1,6 @@
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 package import DecreeShardState
 
 /// Stores the pieces of a peer's snapshot. A transfer begins once the whole snapshot fits, and is abandoned if clients' writes need the space.

@@ -1,5 +1,6 @@
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 
 /// Decides which of the kept snapshots may be deleted, and deletes those that nobody can use any more.
 extension SnapshotStore {

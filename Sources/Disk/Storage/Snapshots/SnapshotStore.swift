@@ -1,5 +1,6 @@
 package import DecreePaxos
 package import DecreeReplica
+import DecreeSQLite
 import DecreeShardState
 
 /// A replica's snapshots on the disk, with an executor of their own. Most are copies of the table, made for others. One may be a peer's, received to

@@ -1,5 +1,6 @@
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 
 /// Checks the snapshots that a replica keeps: their bytes against their hash, and their contents. It changes nothing.
 package enum SnapshotVerification {

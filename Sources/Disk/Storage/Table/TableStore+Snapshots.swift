@@ -1,4 +1,5 @@
 import DecreePaxos
+import DecreeSQLite
 
 /// The table's part in making and installing snapshots, on its own executor.
 extension TableStore {
@@ -57,7 +58,6 @@ extension TableStore {
                     table = next
                 }
                 guard isOpen != nil else { return }
-                prefetch?.use(path: path)
                 then()
                 takeBacklog()
             }

@@ -15,12 +15,19 @@ package final class TableStore: TablePort, Sendable {
     let table: GuardedFile<AppliedTable>
     let writer: TableWriter
     private let viewReader: ViewReader
-    let prefetch: RowPrefetch?
     private let reportsChanges = Atomic(false)
     private let appliedKeyCount: Atomic<UInt64> = Atomic(0)
     /// Whether a flush for `makeDurable` is under way.
     private let isFlushing = Atomic(false)
 
+    private let isReleasePlanned = Atomic(false)
+    /// Set while the table's thread only polls for pages, and so frees the table within microseconds.
+    private let isPolling = Atomic(false)
+    /// Entries that wait for the executor, and whose rows nobody has asked for yet.
+    private let upcoming = Mutex<[[SlottedEntry]]>([])
+
+    /// How long inline reads may keep the file's locks.
+    private static let releaseDelay = TimeSpan.milliseconds(5)
     /// How long an applied entry stays only in memory under light load. After a crash, the ledger replays the lost entries.
     private static let writeInterval = TimeSpan.milliseconds(100)
 
@@ -33,8 +40,6 @@ package final class TableStore: TablePort, Sendable {
         self.executor = executor
         self.handlers = handlers
         self.medium = medium
-        let path = table.path
-        prefetch = medium.prefetchPool.map { RowPrefetch(path: path, vfs: medium.vfs, pool: $0) }
         viewReader = ViewReader(executor: readerExecutor, handlers: handlers)
         let failed: @Sendable (StorageError) -> Void = { error in
             guard error.kind == .damaged else { return handlers.failed(error) }
@@ -64,8 +69,17 @@ package final class TableStore: TablePort, Sendable {
         // An election alone must not give a thousand idle tables a share of the caches.
         if entries.contains(where: { if case .command = $0.entry.content { true } else { false } }) { noteUse() }
         guard !entries.isEmpty, !applyInline(entries) else { return }
-        takeSoon(.apply(entries)) {
-            entries.compactMap { if case .command(let bytes) = $0.entry.content { SessionCommand.firstKey(in: bytes) } else { nil } }
+        upcoming.withLock { $0.append(entries) }
+        executor.enqueue { [self] in
+            let runs: [[SlottedEntry]] = upcoming.withLock { runs in
+                defer { runs.removeAll(keepingCapacity: true) }
+                return runs.count > 1 ? runs : []
+            }
+            isPolling.store(false, ordering: .relaxed)
+            runWithFollowUp { (table, after) throws(StorageError) in
+                if !runs.isEmpty, !table.isWaiting { table.fetchAhead(runs.joined()) }
+                try perform([.apply(entries)], &table, &after)
+            }
         }
     }
 
@@ -75,38 +89,47 @@ package final class TableStore: TablePort, Sendable {
 
     package func read(_ queries: [Query], at time: ReadTime) {
         noteUse()
-        guard !queries.isEmpty, !readInline(queries, at: time) else { return }
-        takeSoon(.read(queries, time)) { queries.compactMap(\.keys.all.first) }
-    }
-
-    /// `keys` are those that the work will look up first.
-    private func takeSoon(_ work: TableWork, keys: () -> [Key]) {
-        executor.enqueue { [self] in prefetch?.watching { take([work]) } ?? take([work]) }
-        if let prefetch, prefetch.isWanted { prefetch.fetch(keys()) }
+        guard !queries.isEmpty, !answerAllInline(queries, at: time) else { return }
+        executor.enqueue { [self] in take([.read(queries, time)]) }
     }
 
     package func dropReads(keeping count: Int) { executor.enqueue { [self] in take([.dropReads(keeping: count)]) } }
 
     package func dropLongReads(through number: UInt64) { viewReader.drop(through: number) }
 
-    package func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? { atOnce { $0.briefAnswer(query, at: point) } }
+    package func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? { inline { $0.inlineAnswer(query, at: point) } }
 
     package func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        atOnce { $0.lendString(of: key, at: point, to: body) ? true : nil } ?? false
+        inline { $0.lendString(of: key, at: point, to: body) ? true : nil } ?? false
     }
 
-    package func readAtOnce(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
-        atOnce { $0.briefly(at: point, read) }
+    package func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
+        inline { $0.readInline(at: point, read) }
     }
 
-    private func atOnce<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
+    private func inline<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
         var answer: Answer?
-        let isAnswered = executor.readIfIdle {
-            answer = table.ifAvailable(read)
+        let isAnswered = executor.readBeside {
+            answer = borrowTable(read)
             return answer != nil
         }
         // Last, since it may enqueue a review.
         if isAnswered { noteUse() }
+        return answer
+    }
+
+    private func borrowTable<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
+        var holdsLocks = false
+        let answer: Answer? = table.ifAvailable(attempts: isPolling.load(ordering: .relaxed) ? 200 : 1) { table in
+            defer { holdsLocks = table.holdsLocks }
+            return read(&table)
+        }
+        if holdsLocks, !isReleasePlanned.exchange(true, ordering: .relaxed) {
+            executor.enqueue(after: Self.releaseDelay) { [weak self] in
+                self?.isReleasePlanned.store(false, ordering: .relaxed)
+                _ = self?.table.perform { (table) throws(StorageError) in try table.releaseLocks() }
+            }
+        }
         return answer
     }
 
@@ -116,15 +139,15 @@ package final class TableStore: TablePort, Sendable {
     }
 
     /// Answers on the caller's thread if all queries are brief, and no other work waits.
-    private func readInline(_ queries: [Query], at time: ReadTime) -> Bool {
-        guard queries.count <= AppliedTable.briefCountMax else { return false }
+    private func answerAllInline(_ queries: [Query], at time: ReadTime) -> Bool {
+        guard queries.count <= AppliedTable.inlineCountMax else { return false }
         return executor.readIfIdle {
-            let answers = table.ifAvailable { table -> [Outcome]? in
+            let answers = borrowTable { table -> [Outcome]? in
                 guard table.waitingReads.isEmpty else { return nil }
                 var answers: [Outcome] = []
                 answers.reserveCapacity(queries.count)
                 for query in queries {
-                    guard let answer = table.briefAnswer(query, at: ReadPoint(time: time)) else { return nil }
+                    guard let answer = table.inlineAnswer(query, at: ReadPoint(time: time)) else { return nil }
                     answers.append(answer)
                 }
                 return answers
@@ -136,10 +159,10 @@ package final class TableStore: TablePort, Sendable {
 
     /// Applies brief entries on the caller's thread if no other work waits. Two thread switches would take longer.
     private func applyInline(_ entries: [SlottedEntry]) -> Bool {
-        guard entries.count <= AppliedTable.briefCountMax else { return false }
+        guard entries.count <= AppliedTable.inlineCountMax else { return false }
         return executor.runIfIdle {
             let after = table.perform { (table) throws(StorageError) -> TableFollowUp? in
-                guard table.isBrief(entries) else { return nil }
+                guard table.fitsInline(entries) else { return nil }
                 var after = TableFollowUp()
                 try perform([.apply(entries)], &table, &after)
                 // Taking a batch frees the one before, which is not brief.
@@ -167,10 +190,12 @@ package final class TableStore: TablePort, Sendable {
         table.beginClosing()
         writer.share?.end()
         viewReader.close()
-        prefetch?.close()
         executor.enqueue { [self] in
             // If a snapshot is about to replace the table, nothing in the table is worth writing.
-            let last = table.perform { (table) throws(StorageError) in table.isDirty && !table.isPaused ? table.takeBatch() : nil }
+            let last = table.perform { (table) throws(StorageError) -> TableBatch? in
+                try table.releaseLocks()
+                return table.isDirty && !table.isPaused ? table.takeBatch() : nil
+            }
             // The reader closes first. The writer closes last, and then empties the write-ahead log.
             table.close()
             if let last, let last { writer.write(last) {} }
@@ -222,6 +247,8 @@ package final class TableStore: TablePort, Sendable {
             // A table that has just been opened or installed may have a clock offset.
             if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
             try body(&table, &after)
+            try table.releaseLocks()
+            isPolling.store(table.waitingReads.obstacle == .disk, ordering: .relaxed)
             if let parts = table.takePartChanges() { after.add(parts) }
             appliedKeyCount.store(table.keyCount, ordering: .relaxed)
             after.continuations += table.takeFlushes().map { done in { [writer] in writer.executor.enqueue(done) } }
@@ -232,7 +259,10 @@ package final class TableStore: TablePort, Sendable {
                 after.continuations.append { [writer] in writer.executor.enqueue { seal(slot) } }
             }
             // The batch does not count any more, so memory has room again.
-            if !after.batches.isEmpty, !table.isWaiting { try perform(table.takeBacklog(), &table, &after) }
+            if !after.batches.isEmpty, !table.isWaiting {
+                try perform(table.takeBacklog(), &table, &after)
+                try table.releaseLocks()
+            }
             after.needsInterval = table.beginsInterval()
             // Before `applied`, so that the leader proposes no step too many.
             if let wants = table.takeWantsStep() { after.events.insert(.wantsStep(wants), at: 0) }
@@ -242,14 +272,17 @@ package final class TableStore: TablePort, Sendable {
         if let after { finish(after) }
     }
 
-    private func answer(_ read: LongReads.Read, from view: TableView) {
+    private func answer(_ read: LongReadViews.Read, from view: TableView) {
         viewReader.answer(read, from: view) { [self] error in
             executor.enqueue { [self] in
                 guard !table.isClosing else { return }
                 runWithFollowUp { (table, after) throws(StorageError) in
                     if let error { throw error }
                     table.recorder.longReads.firstIsDone()
-                    if exchange(&table.waitingReads.awaitsRoom, with: false) { try perform([.waitingReads], &table, &after) }
+                    if table.waitingReads.obstacle == .longReads {
+                        table.waitingReads.obstacle = nil
+                        try perform([.waitingReads], &table, &after)
+                    }
                 }
             }
         }
@@ -286,21 +319,21 @@ package final class TableStore: TablePort, Sendable {
             case .apply(let entries): try apply(entries, isAnswered: true, &table, &after)
             case .replay(let entries): try apply(entries, isAnswered: false, &table, &after)
             case .read(let queries, let time):
-                guard !table.waitingReads.hasTurn else {
+                guard !table.waitingReads.isPlanned else {
                     table.waitingReads.append(queries[...], at: time)
                     continue
                 }
-                table.beginTurnOfReads()
+                table.beginReadSlice()
                 let count = try answer(queries, at: time, &table, &after)
                 table.waitingReads.append(queries[count...], at: time)
-                endTurnOfReads(&table, &after)
+                endReadSlice(&table, &after)
             case .waitingReads:
-                table.beginTurnOfReads()
-                while !table.haveReadsHadTurn, !table.waitingReads.awaitsRoom, let (queries, time) = table.waitingReads.first {
+                table.beginReadSlice()
+                while !table.isReadBudgetSpent, table.waitingReads.obstacle == nil, let (queries, time) = table.waitingReads.first {
                     let count = try answer(queries, at: time, &table, &after)
                     table.waitingReads.removeFirst(count)
                 }
-                endTurnOfReads(&table, &after)
+                endReadSlice(&table, &after)
             case .dropReads(let count):
                 let droppedCount = table.waitingReads.drop(keeping: count)
                 if droppedCount > 0 { after.events.append(.readsDropped(droppedCount)) }
@@ -309,9 +342,7 @@ package final class TableStore: TablePort, Sendable {
                 after.events.append(.jobDone)
             case .findExpired(let time, let fromStart, let onlyDebt):
                 after.events.append(.expiry(try table.findExpired(at: time, fromStart: fromStart, onlyDebt: onlyDebt)))
-            case .rolledForward(let slot):
-                try table.unmap()
-                after.events.append(.applied(upTo: slot, []))
+            case .rolledForward(let slot): after.events.append(.applied(upTo: slot, []))
             case .call(let body): after.continuations.append(body)
             }
         }
@@ -324,14 +355,15 @@ package final class TableStore: TablePort, Sendable {
         // The replica has to know the transactions that are open at this read.
         if let parts = table.takePartChanges() { after.add(parts) }
         let answers = try table.answers(queries, at: time)
-        after.events.append(.answers(answers))
+        if !answers.isEmpty { after.events.append(.answers(answers)) }
         return answers.count
     }
 
     /// After a long read the next ones wait too, even if they have not come yet: the executor may have hundreds of them before the next entry.
-    private func endTurnOfReads(_ applied: inout AppliedTable, _ after: inout TableFollowUp) {
-        guard applied.endTurnOfReads() else { return }
-        after.continuations.append { [self] in executor.enqueue { [self] in if !table.isClosing { take([.waitingReads]) } } }
+    private func endReadSlice(_ applied: inout AppliedTable, _ after: inout TableFollowUp) {
+        guard let delay = applied.endReadSlice() else { return }
+        let resume: @Sendable () -> Void = { [self] in if !table.isClosing { take([.waitingReads]) } }
+        after.continuations.append { [executor] in delay == .zero ? executor.enqueue(resume) : executor.enqueue(after: delay, resume) }
     }
 
     private func apply(
@@ -368,7 +400,7 @@ enum TableWork: Sendable {
     case dropReads(keeping: Int)
     case job(any TableJob)
     case findExpired(UInt64, fromStart: Bool, onlyDebt: Bool)
-    /// Everything that a start has left is applied. The file was mapped for that.
+    /// Everything that a start has left is applied.
     case rolledForward(to: Slot)
     /// Reports that everything before it is done.
     case call(@Sendable () -> Void)

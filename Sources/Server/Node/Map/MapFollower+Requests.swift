@@ -3,6 +3,7 @@ import DecreeNodeDirectory
 import DecreeReplica
 import DecreeRouting
 import DecreeRows
+import DecreeSQLite
 import DecreeSharding
 import DecreeStatus
 import DecreeStorage

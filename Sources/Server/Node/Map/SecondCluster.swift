@@ -1,6 +1,7 @@
 import DecreeClusterFile
 import DecreeNodeDirectory
 import DecreePaxos
+import DecreeSQLite
 import DecreeSharding
 import DecreeStorage
 import DecreeTransport

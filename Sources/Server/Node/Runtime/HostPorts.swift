@@ -1,8 +1,9 @@
 package import DecreePaxos
 package import DecreeReplica
 package import DecreeRouting
+package import DecreeSQLite
 package import DecreeSharding
-package import DecreeStorage
+import DecreeStorage
 
 /// What a `ShardHost` needs from its process: timers, files and the parts of a server. `LoopReplicas` implements it for a real node, and the
 /// simulator for a simulated one. Ordinals are those of `NodeGroups`. Completions run on the host's event loop.

@@ -2,6 +2,7 @@ import DecreeLoops
 import DecreePaxos
 import DecreeReplica
 import DecreeRouting
+import DecreeSQLite
 import DecreeScripting
 import DecreeSharding
 import DecreeStatus

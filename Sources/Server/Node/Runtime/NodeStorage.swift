@@ -3,6 +3,7 @@ import DecreeMeasurements
 import DecreeNodeDirectory
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 import DecreeSharding
 import DecreeStatus
 import DecreeStorage
@@ -34,7 +35,6 @@ final class NodeStorage: Sendable {
         /// One for each event loop.
         let mailboxes: [StorageMailbox]
         let cacheBudget: CacheBudget
-        let prefetchPool: ThreadPool
         let batchPace: BatchPace = BatchPace()
         let expiredTotals: ExpiredTotals = ExpiredTotals()
         let snapshotRegistry = SnapshotRegistry()
@@ -74,6 +74,7 @@ final class NodeStorage: Sendable {
             limits.logBytesMax = cluster.settings.logBytesMax
             limits.snapshotsMax = cluster.settings.snapshotsMax
             limits.keepFree(UInt64(cluster.settings.diskReserveBytes))
+            limits.fit(cacheBudget)
             limits.fit(replicaCount: cluster.shards.count { $0.nodes?.contains(node.id) ?? true })
             var replica = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), folder: shard.folder,
@@ -82,7 +83,6 @@ final class NodeStorage: Sendable {
             // The map has the hashes of ACL SETUSER. If this fails, `open` says why.
             if shard.isMap { mkdir("\(directory)/\(shard.folder)", 0o700) }
             var medium = StorageMedium.operatingSystem(limits: limits, cacheBudget: cacheBudget)
-            medium.prefetchPool = prefetchPool
             medium.batchPace = batchPace
             medium.expiredTotals = expiredTotals
             medium.snapshotRegistry = snapshotRegistry
@@ -125,7 +125,9 @@ final class NodeStorage: Sendable {
 
     init(directory: String, groups: NodeGroups, node: NodeDescription, mailboxes: [StorageMailbox], log: Logger) throws(ExitFailure) {
         self.directory = directory
-        let cacheBudget = CacheBudget(byteCount: groups.cluster.settings.cacheBytes)
+        let memory = MemoryLimit.ofProcess
+        NonblockingReads.allowReadAround(byteCount: memory.usableBytes)
+        let cacheBudget = CacheBudget(byteCount: groups.cluster.settings.cacheBytes ?? memory.defaultCacheBytes)
 
         do throws(StorageError) {
             lock = try NodeLock(directory: directory)
@@ -135,7 +137,7 @@ final class NodeStorage: Sendable {
             try StorageMedium.operatingSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
             threads = try StorageThreads()
             opener = Opener(
-                directory: directory, node: node, mailboxes: mailboxes, cacheBudget: cacheBudget, prefetchPool: threads.prefetch, log: log)
+                directory: directory, node: node, mailboxes: mailboxes, cacheBudget: cacheBudget, log: log)
             replicas = Mutex(try Self.openAll(groups, opener, threads))
         } catch {
             throw ExitFailure(error)

@@ -1,5 +1,6 @@
 import DecreeNodeDirectory
 import DecreePaxos
+import DecreeSQLite
 import DecreeSharding
 import DecreeStorage
 import Foundation

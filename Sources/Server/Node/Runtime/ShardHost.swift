@@ -2,6 +2,7 @@ import DecreeGateway
 package import DecreePaxos
 package import DecreeReplica
 package import DecreeRouting
+import DecreeSQLite
 package import DecreeSharding
 import DecreeStorage
 

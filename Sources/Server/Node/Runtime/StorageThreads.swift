@@ -1,3 +1,4 @@
+import DecreeSQLite
 import DecreeStorage
 import Dispatch
 import Synchronization
@@ -23,7 +24,6 @@ struct StorageThreads {
     private let writers: ThreadPool
     private let snapshots: ThreadPool
     private let readers: ThreadPool
-    let prefetch: ThreadPool
 
     /// Ledgers wait for syncs, several at a time. The others keep a core busy.
     private static let ledgerThreadsMax = 16
@@ -40,7 +40,6 @@ struct StorageThreads {
         tables = try pool("table", Self.threadsMax)
         writers = try pool("writer", Self.threadsMax)
         snapshots = try pool("files", Self.threadsMax)
-        prefetch = try pool("prefetch", Self.threadsMax)
         readers = try pool("reader", Self.readerThreadsMax)
         self.timer = timer
     }
@@ -72,7 +71,7 @@ struct StorageThreads {
 
     /// To be called once all queues have stopped.
     func stop() {
-        for pool in [ledgers, tables, writers, snapshots, readers, prefetch] { pool.stop() }
+        for pool in [ledgers, tables, writers, snapshots, readers] { pool.stop() }
         timer.stop()
     }
 }

@@ -1,6 +1,7 @@
 import DecreeClient
 import DecreeClusterFile
 import DecreePaxos
+package import DecreeSQLite
 import DecreeSharding
 package import DecreeStorage
 

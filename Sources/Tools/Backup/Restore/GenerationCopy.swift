@@ -1,4 +1,5 @@
 import DecreePaxos
+import DecreeSQLite
 package import DecreeStorage
 
 /// What the files of a generation hold. In a copy of a running follower's directory, each file is of another moment (docs/internals/backups.md, "Copies of its directory").

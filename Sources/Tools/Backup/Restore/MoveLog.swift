@@ -1,5 +1,6 @@
 import DecreePaxos
 import DecreeRows
+import DecreeSQLite
 import DecreeShardState
 import DecreeSharding
 import DecreeStorage

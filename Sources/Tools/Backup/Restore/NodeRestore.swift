@@ -3,6 +3,7 @@ package import DecreeClusterFile
 import DecreeInvariants
 import DecreeNodeDirectory
 import DecreePaxos
+import DecreeSQLite
 import DecreeSharding
 import DecreeStorage
 import Foundation

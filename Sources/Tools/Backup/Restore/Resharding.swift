@@ -3,6 +3,7 @@ import DecreeClusterFile
 import DecreeInvariants
 import DecreePaxos
 import DecreeRows
+import DecreeSQLite
 import DecreeShardState
 import DecreeSharding
 import DecreeStorage

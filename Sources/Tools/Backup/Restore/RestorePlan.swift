@@ -1,6 +1,7 @@
 package import DecreeClusterFile
 package import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 import DecreeShardState
 package import DecreeSharding
 import DecreeStorage

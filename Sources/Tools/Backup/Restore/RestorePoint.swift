@@ -2,6 +2,7 @@ import DecreeClient
 import DecreeClusterFile
 package import DecreePaxos
 import DecreeRows
+package import DecreeSQLite
 import DecreeShardState
 package import DecreeStorage
 

@@ -3,6 +3,7 @@ package import DecreeClusterFile
 import DecreeInvariants
 import DecreeNodeDirectory
 import DecreePaxos
+import DecreeSQLite
 package import DecreeSharding
 import DecreeStatus
 import DecreeStorage

@@ -1,6 +1,7 @@
 import DecreeClusterFile
 import DecreeNodeDirectory
 import DecreePaxos
+import DecreeSQLite
 import DecreeShardState
 import DecreeSharding
 import DecreeStorage

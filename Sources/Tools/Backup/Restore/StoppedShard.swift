@@ -1,5 +1,6 @@
 import DecreeClusterFile
 import DecreePaxos
+import DecreeSQLite
 import DecreeStorage
 
 /// The replicas of one shard in the directories of stopped nodes, and which of them a restore takes.

@@ -4,6 +4,7 @@ import DecreeCommands
 import DecreeNodeDirectory
 package import DecreeRDB
 import DecreeRows
+import DecreeSQLite
 import DecreeShardState
 import DecreeSharding
 import DecreeStorage

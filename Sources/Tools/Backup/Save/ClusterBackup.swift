@@ -1,6 +1,7 @@
 package import DecreeClient
 import DecreeClusterFile
 import DecreeNodeDirectory
+import DecreeSQLite
 import DecreeSharding
 import DecreeStatus
 import DecreeStorage

@@ -2,6 +2,7 @@ package import DecreeClient
 import DecreeClusterFile
 import DecreeNodeDirectory
 import DecreePaxos
+import DecreeSQLite
 import DecreeSharding
 import DecreeStatus
 import DecreeStorage

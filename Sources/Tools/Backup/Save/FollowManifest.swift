@@ -1,6 +1,7 @@
 package import DecreeClusterFile
 import DecreeNodeDirectory
 import DecreePaxos
+package import DecreeSQLite
 import DecreeStatus
 package import DecreeStorage
 import Foundation

@@ -1,5 +1,6 @@
 import DecreeClusterFile
 import DecreePaxos
+import DecreeSQLite
 import DecreeShardState
 package import DecreeSharding
 package import DecreeStatus

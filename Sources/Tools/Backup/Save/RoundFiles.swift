@@ -1,4 +1,5 @@
 import DecreeNodeDirectory
+import DecreeSQLite
 import DecreeStorage
 import Foundation
 

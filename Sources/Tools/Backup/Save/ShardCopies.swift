@@ -1,6 +1,7 @@
 import DecreeClusterFile
 import DecreeNodeDirectory
 package import DecreePaxos
+import DecreeSQLite
 import DecreeShardState
 import DecreeSharding
 package import DecreeStatus

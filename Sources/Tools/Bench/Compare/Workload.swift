@@ -20,8 +20,8 @@ package struct Workload: Sendable {
 
     var hasValues: Bool { dataset.fill?.words.contains(.value) ?? true }
 
-    /// etcd's gateway has only single puts and gets.
-    func runs(on peer: LoadSettings.Peer) -> Bool { peer == .redis || (command == nil && batch == nil) }
+    /// etcd's gateway has only single puts and gets, and would take too long to fill a large table.
+    func runs(on peer: LoadSettings.Peer) -> Bool { peer == .redis || (command == nil && batch == nil && !name.hasPrefix("large")) }
 }
 
 extension Workload {
@@ -64,6 +64,12 @@ extension Workload {
         Workload(
             name: "zrange-by-score", summary: "ZRANGEBYSCORE of ten members, from one sorted set with a member for each key", mix: .get,
             command: CommandTemplate(["ZRANGEBYSCORE", ranking, .number(plus: 0), .number(plus: 9)], reply: .range(10)), dataset: sortedSet),
+        Workload(name: "large-get", summary: "GET in a table that outgrows the caches", mix: .get, dataset: Dataset(keys: 2_000_000)),
+        Workload(name: "large-set", summary: "SET in a table that outgrows the caches", mix: .set, dataset: Dataset(keys: 2_000_000)),
+        Workload(
+            name: "large-hgetall", summary: "HGETALL of ten fields, in a table that outgrows the caches", mix: .get,
+            command: CommandTemplate(["HGETALL", .key("")], reply: .strings(20)),
+            dataset: Dataset(keys: 1_000_000, valueSize: hashes.valueSize, fill: hashes.fill)),
     ]
 
     private static let limiterScript: CommandTemplate.Word = """

@@ -87,7 +87,7 @@ package struct LoadOutcome: Sendable {
     func longestGap(after moment: UInt64? = nil, before end: UInt64 = .max) -> Double {
         result.gaps.first {
             $0.at + $0.seconds > Clock.seconds(from: began, to: moment ?? began) && $0.at < Clock.seconds(from: began, to: end)
-        }?.seconds ?? 0
+        }?.seconds ?? result.gaps.last?.seconds ?? 0
     }
 
     /// Reads every key of a checked load through each endpoint. With `isLocal`, each answers from its own copy.
@@ -97,10 +97,17 @@ package struct LoadOutcome: Sendable {
         let written: [Int] = checkedKeys.bounds.indices.filter { checkedKeys.bounds[$0].attempted > 0 }
         let batchSize: Int = max(1, min(500, 500_000 / settings.valueSize))
         for endpoint in endpoints {
-            let server = try Server(endpoint, settings.peer, timeout: 15)
+            var server = try Server(endpoint, settings.peer, timeout: 15)
             for start in stride(from: 0, to: written.count, by: batchSize) {
                 let batch: ArraySlice<Int> = written[start...].prefix(batchSize)
-                let values: [[UInt8]?] = try server.values(of: batch.map(settings.keys.text), isLocal: isLocal)
+                func read() throws -> [[UInt8]?] { try server.values(of: batch.map(settings.keys.text), isLocal: isLocal) }
+                // The leader may just be changing.
+                var found: [[UInt8]?]? = try? read()
+                for _ in 0..<3 where found == nil {
+                    server = try Server(endpoint, settings.peer, timeout: 15)
+                    found = try? read()
+                }
+                let values: [[UInt8]?] = try found ?? read()
                 sum = zip(batch, values).map(checkedKeys.verdict).reduce(sum, +)
             }
         }

@@ -102,7 +102,7 @@ final class Cluster {
     func waitUntilWritable() throws {
         for endpoint in driver.writableEndpoints {
             try wait("a write through \(endpoint)", seconds: 60) {
-                guard let server = try? Server(endpoint, driver.peer, timeout: 2) else { return false }
+                guard let server = try? Server(endpoint, driver.peer, timeout: 2 + 4 * driver.longestRoundTrip) else { return false }
                 guard (try? server.set("a-ready", "1")) != nil else { return false }
                 // A replica that has just copied all data acknowledges no sync until it has rewritten its append-only file.
                 if let wait = driver.replicaWait { return (try? server.wait(wait)) != nil }

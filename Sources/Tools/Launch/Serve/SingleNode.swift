@@ -2,6 +2,7 @@ import DecreeClient
 package import DecreeClusterFile
 import DecreeNode
 import DecreeNodeDirectory
+import DecreeSQLite
 import DecreeSharding
 import DecreeStorage
 import Foundation

@@ -58,7 +58,7 @@ struct LedgerPoints: Equatable {
         try self.init(Connection(path: path, access: .readOnly, busyTimeout: 0, vfs: vfs))
     }
 
-    init(_ ledger: borrowing Connection) throws(SQLiteError) {
+    init(_ ledger: borrowing Connection) throws(StorageError) {
         compactedUpTo = Slot(UInt64(try ledger.integer("SELECT compacted_up_to FROM acceptor") ?? 0))
         tableGeneration = UInt64(try ledger.integer("SELECT table_generation FROM acceptor") ?? 1)
     }

@@ -3,6 +3,7 @@ import DecreeNode
 import DecreePaxos
 import DecreeReplica
 import DecreeRouting
+import DecreeSQLite
 import DecreeScripting
 import DecreeShardState
 import DecreeSharding
@@ -113,9 +114,9 @@ private final class WeakExecutor: CommandExecutor {
 
     func leasedTable() -> LeasedTable? { target?.leasedTable() }
 
-    func answerAtOnce(_ procedure: Procedure) -> Outcome? {
+    func answerInline(_ procedure: Procedure) -> Outcome? {
         onCommand()
-        return target?.answerAtOnce(procedure)
+        return target?.answerInline(procedure)
     }
 
     var featureLevel: UInt16 { target?.featureLevel ?? 0 }

@@ -3,6 +3,7 @@ import DecreeNode
 import DecreePaxos
 import DecreeReplica
 import DecreeRouting
+import DecreeSQLite
 import DecreeSharding
 import DecreeStorage
 import DecreeVirtualWorld
@@ -42,6 +43,8 @@ final class NodeLife {
         vfs = FaultVFS(
             name: "\(simulation.name)-\(node.id)", disk: node.disk, seed: node.random.next(),
             clock: VirtualClock(now: { [unowned simulation] in epoch + simulation.now.nanoseconds / 1_000_000 }, sleep: { _ in }))
+        var pageCache = SeededRandom(seed: simulation.options.seed &+ number << 48, .limits)
+        vfs.refusal = { pageCache.pick([nil, nil, nil, nil, nil, .pending(offset: $0), .pending(offset: $0), .needsWait]) }
         do throws(StorageError) {
             try openShards()
             for notice in reports.take().notices { node.notices(notice) }

@@ -6,6 +6,7 @@ import DecreePaxos
 import DecreeReplica
 import DecreeRouting
 import DecreeRows
+import DecreeSQLite
 import DecreeShardState
 import DecreeSharding
 import DecreeStorage
@@ -267,8 +268,8 @@ extension ShardLife: LedgerPort, TablePort {
     func dropLongReads(through number: UInt64) { stores?.table.dropLongReads(through: number) }
     func run(_ job: any TableJob) { stores?.table.run(job) }
 
-    func answerAtOnce(_ query: Query, at point: ReadPoint) -> Outcome? {
-        let outcome: Outcome? = stores?.table.answerAtOnce(query, at: point)
+    func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? {
+        let outcome: Outcome? = stores?.table.answerInline(query, at: point)
         if outcome != nil, wasGrantedReads { simulation.statistics.holderReads += 1 }
         return outcome
     }
@@ -279,8 +280,8 @@ extension ShardLife: LedgerPort, TablePort {
         return isRead
     }
 
-    func readAtOnce(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
-        stores?.table.readAtOnce(at: point, read)
+    func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
+        stores?.table.readInline(at: point, read)
     }
 
     func reportChanges(_ isWanted: Bool) { stores?.table.reportChanges(isWanted) }

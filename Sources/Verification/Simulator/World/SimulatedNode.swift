@@ -1,5 +1,6 @@
 import DecreeFaultVFS
 import DecreePaxos
+import DecreeSQLite
 import DecreeSharding
 import DecreeStorage
 import DecreeVirtualWorld

@@ -11,7 +11,7 @@ struct SimulationLimits {
     var storage = StorageLimits()
     var gateway = GatewayLimits()
     /// Whether event loops do a table's brief work themselves. Without it, every answer of a table takes its time.
-    var runsBriefWork = false
+    var runsInlineWork = false
     /// What the caches of a node's tables share. With the largest value all tables are small, and soon give their shares up.
     var cacheBytes: Int?
 
@@ -112,7 +112,7 @@ struct SimulationLimits {
         storage.replayEntriesMax = random.pick([16_384, 1, 10])
         storage.tableFreePagesKept = random.pick([1024, 0, 4])
         shard.movedElementsMax = random.pick([256, 1, 3])
-        runsBriefWork = random.pick([false, true])
+        runsInlineWork = random.pick([false, true])
         storage.idlePassesMax = random.pick([nil, nil, 1])
         storage.closesAtStart = storage.idlePassesMax != nil && random.pick([false, true])
     }

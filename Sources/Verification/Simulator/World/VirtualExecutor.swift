@@ -1,6 +1,7 @@
 import DecreeFaultVFS
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 import DecreeStorage
 import Synchronization
 
@@ -14,6 +15,7 @@ final class VirtualExecutor: StorageExecutor {
     private let work = Mutex<[Work]>([])
     /// Set by its thread while that has nothing to do.
     let isIdle = Atomic(false)
+    let allowsInlineWork = Atomic(false)
     /// Work has been done on the event loop, and its thread has not looked at the results yet.
     let hasRunAtOnce = Atomic(false)
     /// The virtual time that the current piece of work takes.
@@ -27,6 +29,12 @@ final class VirtualExecutor: StorageExecutor {
 
     func runIfIdle(_ body: () -> Bool) -> Bool {
         guard isIdle.load(ordering: .relaxed), work.withLock({ $0.allSatisfy { $0.delay != nil } }), body() else { return false }
+        hasRunAtOnce.store(true, ordering: .relaxed)
+        return true
+    }
+
+    func readBeside(_ body: () -> Bool) -> Bool {
+        guard allowsInlineWork.load(ordering: .relaxed), body() else { return false }
         hasRunAtOnce.store(true, ordering: .relaxed)
         return true
     }
@@ -91,7 +99,8 @@ final class VirtualThread {
     }
 
     private func startNext() {
-        executor.isIdle.store(!isOver && queue.isEmpty && life.simulation.limits.runsBriefWork, ordering: .relaxed)
+        executor.isIdle.store(!isOver && queue.isEmpty && life.simulation.limits.runsInlineWork, ordering: .relaxed)
+        executor.allowsInlineWork.store(!isOver && life.simulation.limits.runsInlineWork, ordering: .relaxed)
         guard !isBusy, !queue.isEmpty, !isOver else { return }
         isBusy = true
         let time: TimeSpan = latency()

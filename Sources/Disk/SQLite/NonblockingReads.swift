@@ -1,0 +1,96 @@
+import DecreeCSQLite
+import Glibc
+import Synchronization
+
+/// Keeps a thread's reads of databases from waiting for the disk. A read that would wait fails as `SQLITE_BUSY`, and the kernel fetches
+/// its page meanwhile (docs/internals/table.md, "Reading the file").
+///
+/// It hooks SQLite's own `pread`, since closing a second descriptor would drop SQLite's locks. Other threads read as usual.
+package final class NonblockingReads {
+    package enum Refusal: Hashable, Sendable {
+        /// The page at this offset is on its way from the disk.
+        case pending(offset: Int64)
+        /// Only a read that waits will succeed, or report the error.
+        case needsWait
+    }
+
+    private typealias Read = @convention(c) (Int32, UnsafeMutableRawPointer?, Int, Int) -> Int
+
+    /// The first refusal since `begin`.
+    private var refusal: Refusal?
+    private var pagesLeft = 0
+    /// Whether a missing page brings its neighbours along.
+    package var readsAround = true
+    private var lastWindow: Int?
+
+    /// A read of this size takes a disk hardly longer than one page.
+    private static let windowBytes = 64 << 10
+    /// How many more bytes this process may read around. Once they would have filled memory, the files evidently don't fit, and
+    /// neighbours only push other pages out.
+    private static let readAroundBudget = Atomic(0)
+
+    private static let key: pthread_key_t = {
+        var key = pthread_key_t()
+        precondition(pthread_key_create(&key, nil) == 0, "a process has a key left for data of threads")
+        return key
+    }()
+
+    /// SQLite's name for the call, and the function that it had. Nil if this SQLite reads in another way.
+    private static let original: (name: String, read: Read)? = {
+        guard let unix = sqlite3_vfs_find("unix"), unix.pointee.iVersion >= 3, let find = unix.pointee.xGetSystemCall else { return nil }
+        return ["pread", "pread64"].lazy.compactMap { name in find(unix, name).map { (name, unsafeBitCast($0, to: Read.self)) } }.first
+    }()
+
+    package static let isAvailable: Bool = {
+        _ = SQLiteLibrary.prepare
+        guard let unix = sqlite3_vfs_find("unix"), let original else { return false }
+        let hook: Read = { NonblockingReads.read($0, into: $1, count: $2, at: $3) }
+        return unix.pointee.xSetSystemCall(unix, original.name, unsafeBitCast(hook, to: sqlite3_syscall_ptr.self)) == SQLITE_OK
+    }()
+
+    /// Nil while this thread may wait.
+    package static var current: NonblockingReads? { pthread_getspecific(key).map { Unmanaged.fromOpaque($0).takeUnretainedValue() } }
+
+    package static func allowReadAround(byteCount: Int) { readAroundBudget.store(byteCount, ordering: .relaxed) }
+
+    package init() {}
+
+    /// Lets this thread read at most so many pages until `end`.
+    package func begin(pageCount: Int) {
+        pagesLeft = pageCount
+        pthread_setspecific(Self.key, Unmanaged.passUnretained(self).toOpaque())
+    }
+
+    package func end() -> Refusal? {
+        pthread_setspecific(Self.key, nil)
+        return refusal.take()
+    }
+
+    package func refuse(_ reason: Refusal) { refusal = refusal ?? reason }
+
+    /// Runs a read of a VFS, and returns SQLite's code. An I/O error would end the reader's transaction.
+    func perform(_ read: () -> Int32) -> Int32 {
+        pagesLeft -= 1
+        if pagesLeft >= 0, read() == SQLITE_OK { return SQLITE_OK }
+        refuse(.needsWait)
+        return SQLITE_BUSY
+    }
+
+    private static func read(_ descriptor: Int32, into bytes: UnsafeMutableRawPointer?, count: Int, at offset: Int) -> Int {
+        guard let current else { return original?.read(descriptor, bytes, count, offset) ?? -1 }
+        // After a short read SQLite asks for the rest. tmpfs refuses the flag with another error.
+        let result: Int = decree_read_without_waiting(descriptor, bytes, count, offset)
+        if result < 0, errno == EAGAIN {
+            current.refuse(.pending(offset: Int64(offset)))
+            current.readAround(offset, in: descriptor)
+        }
+        return result
+    }
+
+    private func readAround(_ offset: Int, in descriptor: Int32) {
+        let window: Int = offset / Self.windowBytes
+        guard readsAround, exchange(&lastWindow, with: window) != window, Self.readAroundBudget.load(ordering: .relaxed) > 0 else { return }
+        Self.readAroundBudget.subtract(Self.windowBytes, ordering: .relaxed)
+        posix_fadvise(descriptor, window * Self.windowBytes, Self.windowBytes, POSIX_FADV_WILLNEED)
+    }
+}

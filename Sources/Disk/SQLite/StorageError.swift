@@ -1,0 +1,83 @@
+import Glibc
+
+/// Why a replica's files can't be opened, or can't be used any more. The description is one line that says what to do.
+package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible {
+    package enum Kind: Hashable, Sendable {
+        /// The directory belongs to another cluster, node or shard, or the file is not one of Decree's at all.
+        case foreign
+        /// Another process uses the directory.
+        case inUse
+        /// Another program has held a file's lock for too long.
+        case busy
+        /// Written by a version of this software that this one does not know.
+        case newerVersion
+        /// What is on the disk is not what was written. A replica whose ledger is damaged must not vote.
+        case damaged
+        /// The disk is full.
+        case full
+        /// The operating system reported an I/O error. Nothing may be assumed about writes that were not acknowledged, and the process must end.
+        case inputOutput
+        /// Anything else: a wrong use of the program, or a bug in it.
+        case other
+    }
+
+    package let kind: Kind
+    package let description: String
+
+    /// The description without the advice, which follows a semicolon.
+    package var cause: Substring { description.prefix { $0 != ";" } }
+
+    /// Whether the error says that a file holds something wrong. A permission, a lock or a newer version does not.
+    package var isOfContents: Bool { kind == .damaged || kind == .foreign }
+
+    /// The end of a message about the ledger at `path`, which may have forgotten what the replica promised or accepted.
+    package static func mustNotVote(_ path: String) -> String {
+        let directory = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "its directory"
+        let replace = "decree replace --endpoint HOST:PORT --node NAME"
+        guard !directory.hasSuffix(".map/replica") else {
+            return "this replica must not vote: move \(directory) away, keep it, and start the node. If it has peers, run \(replace)"
+        }
+        return "this replica must not vote. If other nodes have the shard, move \(directory) away, keep it, start the node, "
+            + "and run \(replace). Otherwise \(rescueAdvice)"
+    }
+
+    /// What is left to do for damage that no other replica can mend.
+    package static let rescueAdvice = "restore a backup, or save what is left with decree restore --salvage --from NODE-DIRECTORY"
+
+    package static func damaged(_ path: String, _ problem: String) -> StorageError { StorageError(.damaged, "\(path): \(problem)") }
+
+    package static func ledgerDamaged(_ path: String, _ problem: String) -> StorageError {
+        .damaged(path, "\(problem); \(mustNotVote(path))")
+    }
+
+    package static func locked(_ path: String) -> StorageError {
+        StorageError(.busy, "\(path) is locked by another program (is a sqlite3 shell in a transaction?)")
+    }
+
+    package init(_ kind: Kind, _ description: String) {
+        self.kind = kind
+        self.description = description
+    }
+
+    private static func lacksInodes(beside path: String) -> Bool {
+        var status = statvfs()
+        let directory: String = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+        return statvfs(directory, &status) == 0 && status.f_files > 0 && status.f_favail < 4
+    }
+
+    /// Describes an error that SQLite reported for the file at `path`.
+    init(_ error: SQLiteError, path: String) {
+        switch error.kind {
+        case .busy: self = .locked(path)
+        case .full: self.init(.full, "\(path): no room on the disk; make room and start again")
+        case .damaged:
+            let advice = path.hasSuffix("ledger.sqlite") ? "; " + Self.mustNotVote(path) : ""
+            self.init(.damaged, "\(path) is damaged: \(error)\(advice)")
+        // The failed connection has deleted the companion files that it could make, so a few inodes may be free again.
+        case .inputOutput where error.mayBeFailedCreation && Self.lacksInodes(beside: path):
+            self.init(.full, "\(path): the disk has no room for more files (inodes); delete other files there and try again")
+        case .inputOutput: self.init(.inputOutput, "\(path): \(error); check the disk and the file's permissions, then start again")
+        case .other, .foreign, .inUse, .newerVersion: self.init(.other, "\(path): \(error)")
+        }
+    }
+}

@@ -1,0 +1,479 @@
+import DecreeCommands
+import DecreeInvariants
+import DecreePaxos
+import DecreeReplica
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
+
+/// What a batch writes into a table's file: rows, sessions and the applied slot, atomically.
+struct TableBatch: Sendable {
+    let rows: RowChanges
+    let obsolete: ObsoleteChanges
+    let machine: MachineTables.Changes
+    let refusals: [RefusalTable.Row]
+    let state: TableState
+}
+
+/// A replica's table as of everything applied: the state machine, over rows of which the newest are in memory only (ADR 11). The ledger can rebuild
+/// what the file lacks.
+struct AppliedTable: ~Copyable {
+    /// The applied state other than the rows.
+    struct Memory: Sendable {
+        fileprivate(set) var state: TableState
+        fileprivate(set) var machine: StateMachine
+        fileprivate var written: MachineTables
+        fileprivate var recentHashes: [TableHash] = []
+        fileprivate var rowsHashes: RowsHashes
+        fileprivate var schedule: BatchSchedule
+    }
+
+    /// What a start has replayed, on its way to the table's thread.
+    struct Replayed: Sendable {
+        let memory: Memory
+        fileprivate let rows: OverlaidRows.Memory
+        fileprivate var refusals: [RefusalTable.Row] = []
+    }
+
+    let path: String
+    private var memory: Memory
+    private var rows: OverlaidRows
+    /// A hash of the whole table is due at each slot that this divides.
+    let hashEvery: UInt64
+    /// A batch has been taken, and is not in the file yet.
+    private(set) var isBatchInFlight = false
+    /// Callbacks that wait until everything applied up to a slot is in the file. They are called in order.
+    private var flushes: [(slot: Slot, then: @Sendable () -> Void)] = []
+    /// Set while the copy for a snapshot waits for its last batch. It gets that batch's slot.
+    var snapshotSeal: (@Sendable (Slot) -> Void)?
+    private var expiry: ExpiryReports = ExpiryReports()
+    /// Work that arrived while nothing could be applied, in order.
+    var backlog: [TableWork] = []
+    var waitingReads: WaitingReads = WaitingReads()
+    private let readWorkMax: Int
+    private(set) var recorder: ApplyRecorder
+    private var reportedWantsStep: Bool = false
+    /// A snapshot is about to replace this table.
+    var isPaused = false
+
+    static let recentHashesMax = 64
+
+    /// `state` is that of the file at `path`, which is open and stays so. With `isRollingForward`, a start has the table to itself and replays the log.
+    init(
+        path: String, _ state: TableState, _ machine: StateMachine, isRollingForward: Bool = false, medium: StorageMedium, hashEvery: UInt64
+    ) {
+        let memory = Memory(
+            state: state, machine: machine, written: MachineTables(machine),
+            rowsHashes: RowsHashes(state.rowsHash, at: state.appliedUpTo, stringBytesMax: 2 * medium.limits.unwrittenBytesMax),
+            schedule: BatchSchedule(node: state.owner.node, medium.limits))
+        let replayed = Replayed(memory: memory, rows: OverlaidRows.Memory(state, machine))
+        self.init(path: path, replayed, rest: [], isRollingForward: isRollingForward, medium: medium, hashEvery: hashEvery)
+    }
+
+    /// Continues from what a start has applied over the same file. `rest` holds the remaining entries, which are applied first.
+    init(path: String, _ replayed: Replayed, rest: [SlottedEntry], isRollingForward: Bool = false, medium: StorageMedium, hashEvery: UInt64)
+    {
+        let isReplaying: Bool = isRollingForward || !rest.isEmpty
+        self.path = path
+        self.hashEvery = hashEvery
+        readWorkMax = medium.limits.readWorkMax
+        memory = replayed.memory
+        rows = OverlaidRows(replayed.rows, over: FileReader(path: path, vfs: medium.vfs), cachedBytesMax: medium.limits.cachedBytesMax)
+        rows.inlinePagesMax = medium.limits.inlinePagesMax
+        recorder = ApplyRecorder(node: replayed.memory.state.owner.node)
+        recorder.refusals = replayed.refusals
+        recorder.owesAllParts = !replayed.memory.machine.deferred.parts.all.isEmpty
+        memory.schedule.start(isReplaying: isReplaying)
+        if let last = rest.last { backlog = [.replay(rest), .rolledForward(to: last.slot)] }
+    }
+
+    mutating func fitCaches(byteCount: Int, isIdle: Bool) throws(StorageError) {
+        try releaseLocks()
+        try rows.fitCaches(byteCount: byteCount)
+        // The last batch stays in memory until the next one is taken, though the file has it.
+        if isIdle, !isDirty, !isBatchInFlight, !isPaused { _ = rows.takeBatch() }
+        if isIdle { memory.rowsHashes.trim(isIdle: true) }
+    }
+
+    /// `written` is the state of the file, unless a snapshot has replaced the table since.
+    func closeReader(at written: TableState) { if written.generation == memory.state.generation { rows.stored.close(at: written) } }
+
+    var replayed: Replayed {
+        invariant(!isBatchInFlight, "what is on its way to the file is not left behind")
+        return Replayed(memory: memory, rows: rows.memory, refusals: recorder.refusals)
+    }
+
+    var appliedUpTo: Slot { memory.state.appliedUpTo }
+    var appliedStamp: Stamp { memory.state.stamp }
+    var keyCount: UInt64 { rows.count }
+    var deferred: DeferredCommands { memory.machine.deferred }
+
+    /// Whether there are applied changes that are in no batch yet.
+    var isDirty: Bool { memory.schedule.isDirty }
+
+    /// Whether memory is full until the next batch is taken.
+    var isFull: Bool { memory.schedule.isFull(keyCount: rows.count, valueBytes: rows.memory.changes.valueBytes) }
+
+    /// Whether entries and queries have to wait in the backlog.
+    var isWaiting: Bool { isPaused || (isBatchInFlight && isFull) }
+
+    mutating func takeBacklog() -> [TableWork] {
+        defer { backlog = [] }
+        return backlog
+    }
+
+    mutating func beginApplying(isAnswered: Bool, notesChanges: Bool) {
+        rows.noteChanges(isAnswered && notesChanges)
+        recorder.isAnswering = isAnswered
+    }
+
+    /// Whether there are deferred commands, and memory for their next step. Nil if that has not changed since the last call.
+    mutating func takeWantsStep() -> Bool? {
+        let wants =
+            memory.machine.deferred.wantsStep
+            && (!isBatchInFlight || memory.schedule.hasRoomForSteps(valueBytes: rows.memory.changes.valueBytes))
+        return exchange(&reportedWantsStep, with: wants) == wants ? nil : wants
+    }
+
+    /// Nil if no part of a transaction across shards has changed since the last call.
+    func takePartChanges() -> PartChanges? { recorder.takePartChanges(all: memory.machine.deferred.parts.all.map(\.open)) }
+
+    /// More entries or queries than these are worth waking a thread.
+    static let inlineCountMax = 16
+    private static let inlineEntryBytesMax = 4096
+    private static let inlineQueryBytesMax: Int = 2048
+
+    /// Whether applying the entries takes only microseconds, and needs no file.
+    func fitsInline(_ entries: [SlottedEntry]) -> Bool { !isWaiting && backlog.isEmpty && entries.allSatisfy { fitsInline($0.entry) } }
+
+    /// What `answers` would give. Nil if other work has to come first, or if the read is too long (`InlineView`).
+    mutating func inlineAnswer(_ query: Query, at point: ReadPoint) -> Outcome? {
+        guard hasReached(point), !memory.machine.deferred.lock(query) else { return nil }
+        let time: ReadTime = inShardTime(point.time)
+        if case .get(let key) = query {
+            guard memory.machine.transfers.serves(key) else { return .failed(.keysElsewhere) }
+            return rows.inlineString(of: key, until: time.time)
+        }
+        guard case .read(let read) = query, read.isLinear, read.byteCount <= Self.inlineQueryBytesMax else { return nil }
+        return Self.inlineAnswer(query, at: time.time, memory.machine, &rows)
+    }
+
+    mutating func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        guard hasReached(point), let time = memory.machine.time(ofReading: key, at: point.time.time) else { return false }
+        return rows.lendString(of: key, until: time, to: body)
+    }
+
+    /// Inline reads keep the file's locks for the next ones, which saves each two system calls.
+    var holdsLocks: Bool { rows.stored.holdsLocks }
+
+    func releaseLocks() throws(StorageError) { try rows.stored.endReading() }
+
+    private func hasReached(_ point: ReadPoint) -> Bool { memory.state.appliedUpTo >= point.slot && !isWaiting && backlog.isEmpty }
+
+    mutating func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
+        guard hasReached(point) else { return nil }
+        let time: ReadTime = inShardTime(point.time)
+        return rows.readInline(at: time.time) { [machine = memory.machine] in read($0, machine) } ?? nil
+    }
+
+    /// The parameters lend the two fields separately, so that neither is copied.
+    private static func inlineAnswer(_ query: Query, at time: UInt64, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows)
+        -> Outcome?
+    {
+        rows.readInline(at: time) { try machine.answer(query, from: $0, at: time) }
+    }
+
+    private func fitsInline(_ entry: Entry) -> Bool {
+        guard case .command(let bytes) = entry.content else { return true }
+        guard bytes.count <= Self.inlineEntryBytesMax, let command = try? SessionCommand(bytes: bytes) else { return false }
+        guard case .write(let write) = command.mutation, let key = write.operation.briefKey else { return false }
+        return rows.holdsString(of: key)
+    }
+
+    // MARK: Applying
+
+    /// While entries need the file, the keys of so many are fetched together.
+    private static let aheadCount = 128
+
+    func fetchAhead(_ entries: some Sequence<SlottedEntry>) {
+        guard rows.stored.checkRecentUse(), !rows.memory.hidesFile, !memory.state.incarnation.isWitness else { return }
+        rows.stored.beginReading()
+        // A start must not take longer for a larger file.
+        rows.stored.nonblocking.readsAround = recorder.isAnswering
+        defer { rows.stored.nonblocking.readsAround = true }
+        rows.fetchAhead(entries.prefix(Self.aheadCount).compactMap(\.entry.firstKey))
+    }
+
+    /// Applies the next entries until memory is full, and returns how many it has applied.
+    mutating func apply(
+        _ entries: ArraySlice<SlottedEntry>, to outcomes: inout [AppliedCommand], _ hashes: inout [TableHash]
+    ) throws(StorageError) -> Int {
+        rows.stored.beginReading()
+        var count = 0
+        for slotted in entries {
+            if isFull { break }
+            if count.isMultiple(of: Self.aheadCount), entries.count > 1 { fetchAhead(entries.dropFirst(count)) }
+            invariant(slotted.slot == memory.state.appliedUpTo.next, "entries are applied in the order of their slots, without a gap")
+            if case .command(let bytes) = slotted.entry.content, !memory.state.incarnation.isWitness {
+                outcomes.append(try apply(bytes, at: slotted.slot, slotted.entry.stamp))
+                recorder.moveLate(to: &outcomes)
+                memory.schedule.hasCommands = true
+            }
+            memory.state.appliedUpTo = slotted.slot
+            memory.state.stamp = slotted.entry.stamp
+            memory.state.time = rows.time
+            memory.rowsHashes.append(rows.memory.hash, at: slotted.slot)
+            recordUnhashedRows()
+            if slotted.slot.rawValue.isMultiple(of: hashEvery) { hashes.append(keepHash(at: slotted.slot)) }
+            rows.effort.addWrite()
+            memory.schedule.applied(byteCount: slotted.entry.byteCount)
+            count += 1
+        }
+        try rows.stored.endReading()
+        return count
+    }
+
+    /// Whether reads have taken so long that other work should come first.
+    var isReadBudgetSpent: Bool { rows.effort.count >= 0 }
+
+    /// Reads that have waited also get as much as the other work has taken meanwhile.
+    mutating func beginReadSlice() {
+        rows.effort.count = -readWorkMax - (waitingReads.isPlanned ? rows.effort.count : 0)
+        waitingReads.isPlanned = false
+        waitingReads.obstacle = nil
+    }
+
+    /// Returns how soon the reads need another time slice, or nil if they need none or wait for a long read.
+    mutating func endReadSlice() -> TimeSpan? {
+        waitingReads.isPlanned = isReadBudgetSpent || waitingReads.obstacle != nil
+        rows.effort.count = 0
+        guard waitingReads.obstacle == .disk else { return waitingReads.isPlanned && waitingReads.obstacle == nil ? .zero : nil }
+        // The attempts have the disk read the pages of the later reads meanwhile.
+        if waitingReads.diskWait.isNew {
+            let queries: [Query] = waitingReads.upcoming
+            for key in queries.lazy.flatMap(\.keys.all).prefix(Self.aheadCount) { _ = rows.loadWithoutWaiting(HashedKey(key)) }
+            for query in queries.dropFirst() { if case .read = query { _ = inlineAnswer(query, at: ReadPoint()) } }
+        }
+        return waitingReads.diskWait.delay
+    }
+
+    /// The answers to the first queries, until the reads have had their turn. They are as of everything applied.
+    mutating func answers(_ queries: [Query], at time: ReadTime) throws(StorageError) -> [Outcome] {
+        var answers: [Outcome] = []
+        answers.reserveCapacity(queries.count)
+        rows.isAnswering = true
+        defer { rows.isAnswering = false }
+        do {
+            rows.stored.beginReading()
+            for query in queries where !isReadBudgetSpent {
+                guard let answer = try answer(query, at: inShardTime(time)) else { break }
+                waitingReads.diskWait = DiskWait()
+                rows.effort.add(answer)
+                answers.append(answer)
+            }
+            try rows.stored.endReading()
+        } catch {
+            throw StorageError(reading: error, path: path)
+        }
+        return answers
+    }
+
+    /// Returns nil if the read has to wait, for the disk or for another long one.
+    private mutating func answer(_ query: Query, at time: ReadTime) throws -> Outcome? {
+        if memory.machine.deferred.lock(query, for: time.wait) {
+            return .failed(memory.machine.deferred.stall(query, for: time.wait) ? .undecided : .locked)
+        }
+        if query.isOfClient { rows.effort.countMax = rows.effort.count + Self.longReadSlices * readWorkMax }
+        defer { rows.effort.countMax = .max }
+        do {
+            if case .read(let read) = query, read.isLong { throw TooMuchWork() }
+            // While this thread waits for the disk, it would hold the table's lock, and so hold up cached keys and entries.
+            rows.stored.forbidWaits(pagesMax: DiskWait.pagesMax)
+            let attempt = Result { try rows.answer(query, at: time, memory.machine) }
+            switch (rows.stored.allowWaits(), attempt) {
+            case (nil, .success(let answer)): return answer
+            case (nil, .failure(let error as TooMuchWork)): throw error
+            case (.pending(let offset)?, _) where waitingReads.diskWait.extend(forPageAt: offset):
+                waitingReads.obstacle = .disk
+                return nil
+            default: break
+            }
+            return try rows.answer(query, at: time, memory.machine)
+        } catch is TooMuchWork {
+            let isAdded = try recorder.longReads.add(
+                { [machine = memory.machine] in .query(number: $0, query, time, machine) }, over: rows, at: appliedUpTo)
+            if !isAdded { waitingReads.obstacle = .longReads }
+            return isAdded ? .failed(.takesLong) : nil
+        }
+    }
+
+    /// A read that takes more turns than this begins again on another thread.
+    private static let longReadSlices: Int = 4
+
+    mutating func run(_ job: any TableJob) throws(StorageError) {
+        rows.isAnswering = true
+        defer { rows.isAnswering = false }
+        do {
+            rows.stored.beginReading()
+            try job.run(on: rows, memory.machine)
+            try rows.stored.endReading()
+        } catch {
+            throw StorageError(reading: error, path: path)
+        }
+    }
+
+    // MARK: Expiry
+
+    mutating func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) throws(StorageError) -> TableExpiry {
+        do {
+            if fromStart { rows.forgetExpiring() }
+            return try expiry.search(at: time, onlyDebt: onlyDebt, &rows, memory.machine)
+        } catch {
+            throw StorageError(reading: error, path: path)
+        }
+    }
+
+    mutating func takeExpiredCounts() -> ExpiredCounts? { rows.expired.isEmpty ? nil : exchange(&rows.expired, with: ExpiredCounts()) }
+
+    mutating func earlierExpiry() -> TableExpiry? { expiry.earlierExpiry(&rows, memory.machine) }
+
+    mutating func takeTimeChange() -> TableExpiry? { expiry.timeChange(&rows, memory.machine) }
+
+    private func inShardTime(_ time: ReadTime) -> ReadTime {
+        ReadTime(time: memory.machine.clockOffset.shardTime(of: time.time), followsLog: time.followsLog, wait: time.wait)
+    }
+
+    private mutating func apply(_ bytes: [UInt8], at slot: Slot, _ stamp: Stamp) throws(StorageError) -> AppliedCommand {
+        let command: SessionCommand
+        do throws(CodingError) {
+            command = try SessionCommand(bytes: bytes)
+        } catch {
+            throw StorageError(
+                .newerVersion,
+                "\(path): the log's entry \(slot) can't be applied: \(error), this decree knows version "
+                    + "\(SessionCommand.version): upgrade decree")
+        }
+        switch command.mutation {
+        case .compareTables(let slot, let hash): try compare(memory.recentHashes.last { $0.slot == Slot(slot) }, hash)
+        case .compareRows(let slot, let hash): try compare(rowsHash(at: Slot(slot)), hash)
+        case .transfer(let transfer): if case .open(_, let time, _) = transfer.step, time > rows.time { expiry.hasAdoptedTime = true }
+        default: break
+        }
+        do {
+            let wasBusy: Bool = !memory.machine.deferred.isIdle
+            let outcome = try memory.machine.apply(command, slot: slot.rawValue, stamp: stamp.rawValue, to: &rows) { [recorder] in
+                try recorder.record($0, &$1)
+            }
+            if case .removeExpired(let keys, true) = command.mutation { expiry.noteSkipped(among: keys, rows, memory.machine) }
+            if wasBusy { expiry.mayHaveFreedKeys = true }
+            if case .step = command.mutation { return .step }
+            if command.mutation.bringsFlush { recorder.noteFlush(in: memory.state.owner.shardName, at: slot, outcome) }
+            return AppliedCommand(
+                session: command.session, sequence: command.sequence, outcome: outcome, changes: rows.takeChanges(of: command.mutation))
+        } catch {
+            throw StorageError(reading: error, path: path)
+        }
+    }
+
+    private mutating func recordUnhashedRows() {
+        if rows.memory.unhashed.hasChanges { memory.rowsHashes.amend(rows.memory.hash, rows.memory.unhashed.takeChanges()) }
+    }
+
+    private mutating func completeHash() {
+        rows.completeHash()
+        recordUnhashedRows()
+        memory.rowsHashes.trim(isIdle: false)
+    }
+
+    private mutating func keepHash(at slot: Slot) -> TableHash {
+        completeHash()
+        // The hash covers all rows and the rest of the state machine.
+        let value = RowChecksum.of(memory.machine, over: rows.memory.hash)
+        let hash = TableHash(slot: slot, value: value, isCopy: memory.state.isCopy)
+        if memory.recentHashes.count == Self.recentHashesMax { memory.recentHashes.removeFirst() }
+        memory.recentHashes.append(hash)
+        return hash
+    }
+
+    /// Nil if the slot has not been applied, or is too long ago.
+    mutating func rowsHash(at slot: Slot) -> TableHash? {
+        memory.rowsHashes.value(at: slot).map { TableHash(slot: slot, value: $0, isCopy: memory.state.isCopy) }
+    }
+
+    /// A table that differs from a quorum's at the same slot stops answering.
+    private mutating func compare(_ own: TableHash?, _ hash: UInt64) throws(StorageError) {
+        guard let own else { return }
+        guard own.value != hash else {
+            memory.state.isCopy = false
+            return
+        }
+        throw StorageError(
+            .damaged,
+            "\(path) differs from what a quorum has at slot \(own.slot): its hash is \(hexadecimal(own.value)), theirs is \(hexadecimal(hash))"
+        )
+    }
+
+    // MARK: Writing
+
+    /// It is time to write what has been applied since the last batch: `schedule` says so, or memory is full, or a flush or a snapshot waits for it.
+    var isBatchDue: Bool {
+        guard isDirty, !isBatchInFlight, !isPaused else { return false }
+        return isFull || !flushes.isEmpty || snapshotSeal != nil
+            || memory.schedule.isDue(
+                pagedBytes: rows.memory.changes.pagedBytes, keyCount: rows.count, writtenKeyCount: memory.state.keyCount)
+    }
+
+    mutating func dueBatch() -> TableBatch? { isBatchDue ? takeBatch() : nil }
+
+    /// A table's last batch may be taken while another is being written.
+    mutating func takeBatch() -> TableBatch {
+        completeHash()
+        memory.state.keyCount = rows.count
+        memory.state.others = rows.others
+        memory.state.ttlCounts = rows.ttlCounts
+        memory.state.largestID = rows.largestID
+        memory.state.rowsHash = rows.memory.hash
+        isBatchInFlight = true
+        memory.schedule.batchTaken()
+        let (changes, obsolete): (RowChanges, ObsoleteChanges) = rows.takeBatch()
+        return TableBatch(
+            rows: changes, obsolete: obsolete, machine: memory.written.takeChanges(of: &memory.machine),
+            refusals: exchange(&recorder.refusals, with: []), state: memory.state)
+    }
+
+    mutating func batchIsWritten() { isBatchInFlight = false }
+
+    /// Returns true if the caller has to start the interval's timer.
+    mutating func beginsInterval() -> Bool { memory.schedule.beginsInterval() }
+
+    mutating func intervalsHavePassed(_ count: Int) { memory.schedule.intervalsHavePassed(count) }
+
+    /// Takes over the pending work of the table that this one replaces. This table has no unwritten changes.
+    mutating func take(over other: inout AppliedTable) {
+        backlog = other.takeBacklog()
+        waitingReads = other.waitingReads
+        recorder = other.recorder
+        reportedWantsStep = other.reportedWantsStep
+        recorder.owesAllParts = true
+        flushes = other.flushes
+        snapshotSeal = other.snapshotSeal
+        memory.schedule.takesOver(from: other.memory.schedule)
+    }
+
+    mutating func flush(then: @escaping @Sendable () -> Void) { flushes.append((memory.state.appliedUpTo, then)) }
+
+    /// Removes and returns the flushes that are complete.
+    mutating func takeFlushes() -> [@Sendable () -> Void] {
+        guard !isBatchInFlight else { return [] }
+        let done = flushes.prefix { !isDirty || $0.slot < firstUnwritten }.map(\.then)
+        flushes.removeFirst(done.count)
+        return done
+    }
+
+    /// Valid only while no batch is being written.
+    private var firstUnwritten: Slot { Slot(memory.state.appliedUpTo.rawValue - UInt64(memory.schedule.entryCount) + 1) }
+}
+
+extension Entry {
+    fileprivate var firstKey: Key? { if case .command(let bytes) = content { SessionCommand.firstKey(in: bytes) } else { nil } }
+}

@@ -1,0 +1,119 @@
+import DecreePaxos
+
+/// When a table writes its next batch, and how much it may hold in memory until then. A plain value: `AppliedTable` counts here what it applies.
+///
+/// A small batch is written after one interval, and any batch once writes stop, so that readers of the file soon see acknowledged writes. Under load
+/// a batch costs a page for nearly each of its rows, until it holds many rows of each page: then a batch waits until memory is full, or for
+/// `intervalsMax` intervals.
+struct BatchSchedule {
+    /// Applied and in no batch yet.
+    private(set) var entryCount = 0
+    private var byteCount = 0
+    /// Whether any of these entries may be a command.
+    var hasCommands = false
+    /// How many intervals have passed since the first change that no batch has taken.
+    private var intervals = 0
+    private var isIntervalRunning = false
+    /// What `entryCount` was when the interval began.
+    private var entryCountAtInterval = 0
+    /// Nothing was applied during the last interval.
+    private var isQuiet = false
+    /// How much memory may hold before the first batch, in fiftieths. Nodes with neighbouring numbers are a third apart, so that no two
+    /// replicas of a group write at the same time.
+    private var share: Int
+    /// How many intervals of the start-up period remain. During it nothing counts as quiet and the share is 100%, so that the replayed
+    /// entries are not written during elections. The first batch ends it, since no intervals pass while a table is idle.
+    private var startIntervals: Int = 0
+    private let limits: StorageLimits
+
+    static let intervalsMax = 50
+    private static let startIntervalsMax = 20
+    private static let pagedBytesOfInterval: Int = 512 << 10
+    private static let pagedIntervalsMax: Int = 20
+    /// A batch with at most this many entries is written at the next interval, even if more arrive.
+    private static let smallBatchEntriesMax = 16
+    private static let fillingKeysMax: UInt64 = 32_768
+    /// A table counts as large if its keys exceed this number of full batches.
+    private static let largeTableBatches = 6
+
+    init(node: NodeID, _ limits: StorageLimits) {
+        share = Self.intervalsMax - (Int(node.rawValue) - 1) * 17 % Self.intervalsMax
+        self.limits = limits
+    }
+
+    mutating func start(isReplaying: Bool) {
+        startIntervals = isReplaying || isDirty ? Self.startIntervalsMax : 0
+        hasCommands = isDirty
+    }
+
+    /// Whether there are applied changes that are in no batch yet.
+    var isDirty: Bool { entryCount > 0 }
+
+    mutating func applied(byteCount: Int) {
+        entryCount += 1
+        self.byteCount += byteCount
+    }
+
+    /// Whether memory is full until the next batch is taken.
+    func isFull(keyCount: UInt64, valueBytes: Int) -> Bool {
+        entryCount >= shared(entriesMax(keyCount: keyCount)) || max(byteCount, valueBytes) >= shared(limits.unwrittenBytesMax)
+    }
+
+    /// Half of the memory is kept for other commands while a batch is being written.
+    func hasRoomForSteps(valueBytes: Int) -> Bool { 2 * valueBytes < shared(limits.unwrittenBytesMax) }
+
+    private func shared(_ count: Int) -> Int { max(1, count * currentShare / Self.intervalsMax) }
+
+    private var currentShare: Int { startIntervals > 0 ? Self.intervalsMax : share }
+
+    /// In a table so large that hardly two rows of a batch share a page, a larger batch saves little, and costs every start. Its pages have to fit
+    /// into the writer's cache with those of the indexes, or SQLite would write some twice.
+    private func entriesMax(keyCount: UInt64) -> Int {
+        let most = limits.unwrittenEntriesMax
+        return keyCount > UInt64(Self.largeTableBatches * most) ? max(1, most / 5) : most
+    }
+
+    /// Enough intervals have passed for the next batch. A paged string is written whole, however little of it has changed. So the batch waits
+    /// for further changes.
+    func isDue(pagedBytes: Int, keyCount: UInt64, writtenKeyCount: UInt64) -> Bool {
+        let isEarly = isQuiet || entryCount <= Self.smallBatchEntriesMax || isFilling(from: writtenKeyCount, to: keyCount)
+        return intervals >= (isEarly ? 1 : currentShare)
+            && intervals >= min(pagedBytes / Self.pagedBytesOfInterval, Self.pagedIntervalsMax)
+    }
+
+    /// Whether the batch mostly adds keys, and grows the table by a quarter. New rows go to new pages, so waiting would save only the
+    /// pages of the index. Since such batches grow with the table, they write the index no more than five times over. That is
+    /// negligible only in a small table.
+    private func isFilling(from before: UInt64, to now: UInt64) -> Bool {
+        guard startIntervals == 0, now > before, now <= Self.fillingKeysMax else { return false }
+        return now - before >= max(before / 4, UInt64(entryCount - entryCount / 8))
+    }
+
+    mutating func batchTaken() {
+        share = Self.intervalsMax
+        startIntervals = 0
+        hasCommands = false
+        entryCount = 0
+        byteCount = 0
+        intervals = 0
+        isQuiet = false
+    }
+
+    /// Returns true if the caller has to start the interval's timer.
+    mutating func beginsInterval() -> Bool {
+        guard isDirty, hasCommands || limits.writesWithoutCommands, !isIntervalRunning else { return false }
+        isIntervalRunning = true
+        entryCountAtInterval = entryCount
+        return true
+    }
+
+    mutating func intervalsHavePassed(_ count: Int) {
+        isIntervalRunning = false
+        startIntervals = max(0, startIntervals - count)
+        isQuiet = startIntervals == 0 && entryCount == entryCountAtInterval
+        if isDirty { intervals += count }
+    }
+
+    /// The interval of the table that this one replaces keeps running.
+    mutating func takesOver(from other: BatchSchedule) { isIntervalRunning = other.isIntervalRunning }
+}

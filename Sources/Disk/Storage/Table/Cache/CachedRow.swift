@@ -1,0 +1,98 @@
+import DecreeReplica
+import DecreeRows
+
+/// A key and its row in one allocation. The key's bytes follow the header, and a short value follows them.
+final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
+    struct Header {
+        /// A long value is shared with the writes and replies that have it.
+        fileprivate var longValue: StringValue?
+        fileprivate(set) var id: UInt64 = 0
+        fileprivate var createdSlot: UInt64 = 0
+        fileprivate var modifiedSlot: UInt64 = 0
+        fileprivate var checksum: UInt64 = 0
+        fileprivate(set) var expiresAt: UInt64?
+        fileprivate(set) var kind: Collection.Kind?
+        /// False if the key is known not to exist.
+        fileprivate(set) var hasRow: Bool = false
+        var isUsed: Bool = false
+        /// The cache keeps the row only for the work at hand.
+        var isTransient: Bool = false
+        fileprivate let keyCount: UInt32
+        fileprivate let shortCount: UInt32
+    }
+
+    /// What the header, the allocator and the cache's index take for each key.
+    private static let overheadBytes: Int = 136
+
+    static func make(_ row: ResidentRow?, at key: HashedKey) -> CachedRow {
+        let shortCount: Int = shortCount(of: row)
+        let buffer: ManagedBuffer<Header, UInt8> = create(minimumCapacity: key.bytes.count + shortCount) { _ in
+            Header(keyCount: UInt32(key.bytes.count), shortCount: UInt32(shortCount))
+        }
+        let cached: CachedRow = unsafeDowncast(buffer, to: CachedRow.self)
+        cached.withUnsafeMutablePointerToElements { $0.initialize(from: key.bytes, count: key.bytes.count) }
+        cached.store(row)
+        return cached
+    }
+
+    private static func shortCount(of row: ResidentRow?) -> Int {
+        if case .flat(let value)? = row?.value, value.count <= ReadPoint.lentBytesMax { value.count } else { 0 }
+    }
+
+    var byteCount: Int { Self.overheadBytes + Int(header.keyCount + header.shortCount) + (header.longValue?.count ?? 0) }
+
+    func has(_ key: HashedKey) -> Bool {
+        withUnsafeMutablePointerToElements { key.isSame(as: UnsafeRawBufferPointer(start: $0, count: Int(header.keyCount))) }
+    }
+
+    /// Returns false, and changes nothing, if the row needs an allocation of another size.
+    func replace(with row: ResidentRow?) -> Bool {
+        guard Self.shortCount(of: row) == header.shortCount else { return false }
+        store(row)
+        return true
+    }
+
+    private func store(_ row: ResidentRow?) {
+        withUnsafeMutablePointers { header, bytes in
+            header.pointee.hasRow = row != nil
+            header.pointee.kind = row?.kind
+            header.pointee.longValue = nil
+            header.pointee.isTransient = false
+            guard let row else { return }
+            header.pointee.id = row.id
+            header.pointee.createdSlot = row.createdSlot
+            header.pointee.modifiedSlot = row.modifiedSlot
+            header.pointee.checksum = row.checksum
+            header.pointee.expiresAt = row.expiresAt
+            guard case .flat(let value) = row.value, value.count == header.pointee.shortCount else {
+                return header.pointee.longValue = row.value
+            }
+            (bytes + Int(header.pointee.keyCount)).update(from: value, count: value.count)
+        }
+    }
+
+    var hasLongValue: Bool { header.longValue != nil }
+    var isPaged: Bool { header.longValue?.isPaged ?? false }
+
+    /// Requires a row without a long value.
+    func withShortValue<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
+        withUnsafeMutablePointerToElements { body(UnsafeRawBufferPointer(start: $0 + Int(header.keyCount), count: Int(header.shortCount))) }
+    }
+
+    private var value: StringValue { header.longValue ?? .flat(withShortValue { [UInt8]($0) }) }
+
+    var row: ResidentRow? {
+        guard header.hasRow else { return nil }
+        return ResidentRow(
+            id: header.id, value: value, kind: header.kind, createdSlot: header.createdSlot, modifiedSlot: header.modifiedSlot,
+            expiresAt: header.expiresAt, checksum: header.checksum)
+    }
+
+    /// The row without a copy of its string.
+    var rowHeader: RowHeader? {
+        guard header.hasRow else { return nil }
+        return RowHeader(
+            id: header.id, createdSlot: header.createdSlot, modifiedSlot: header.modifiedSlot, expiresAt: header.expiresAt,
+            checksum: header.checksum, kind: header.kind, header: header.kind == nil ? [] : value.bytes)
+    }
+}

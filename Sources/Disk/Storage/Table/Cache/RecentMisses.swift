@@ -1,0 +1,13 @@
+/// Decides what a full cache admits: only what has missed it twice within a short time. So a scan, which reads everything once, evicts
+/// nothing. The idea is that of the ghost queue in S3-FIFO (Yang and others, SOSP 2023).
+struct RecentMisses {
+    private var hashes: [UInt32] = []
+
+    /// Notes a miss, and returns whether the cache is to keep what it has read.
+    mutating func noteMiss(of hash: UInt32, cacheBytes: Int, bytesMax: Int) -> Bool {
+        guard cacheBytes > bytesMax / 8 * 7 else { return true }
+        let wanted: Int = max(bytesMax / 1024, 16)
+        if !(wanted / 2...wanted * 2).contains(hashes.count) { hashes = Array(repeating: 0, count: wanted) }
+        return exchange(&hashes[Int(hash) % hashes.count], with: hash) == hash
+    }
+}

@@ -1,0 +1,99 @@
+import DecreeRows
+import DequeModule
+
+/// The current rows of the keys that were used lately. The cache is write-through, so a cache hit needs no other look-up. A hit reads one bucket
+/// and one allocation: waiting for memory is the largest part of a pipelined read.
+///
+/// It evicts by the clock algorithm: a hand sweeps the keys, and drops those that were not used since its last pass.
+final class RowCache {
+    /// An odd step reaches every bucket. With a step of 1, the buckets ahead of the hand would fill up, and look-ups there would get long.
+    private static let handStep: Int = 0x9E37_79B1
+
+    private var rows: KeyIndex<CachedRow> = KeyIndex()
+    private var hand: Int = 0
+    private(set) var byteCount: Int = 0
+    private var bytesMax: Int
+    var hints = RowIDHints()
+    private var misses = RecentMisses()
+    /// The rows that were read and not admitted, oldest first.
+    private var transients: Deque<(hash: UInt32, byteCount: Int)> = []
+    private var transientBytes = 0
+
+    init(bytesMax: Int) {
+        self.bytesMax = bytesMax
+        hints.fit(bytesMax: bytesMax / 2)
+    }
+
+    /// Nil for a cache miss. The result is current until the next `put`.
+    subscript(key: HashedKey) -> CachedRow? {
+        guard let cached = find(key)?.item else { return nil }
+        if !cached.header.isUsed { cached.header.isUsed = true }
+        return cached
+    }
+
+    func put(_ row: ResidentRow?, at key: HashedKey) {
+        let found: (bucket: Int, item: CachedRow)? = find(key)
+        // One long value must not evict all others.
+        guard row?.value.count ?? 0 <= max(bytesMax / 4, 1 << 20) else { return found.map { remove($1, at: $0) } ?? () }
+        var cached: CachedRow
+        if let (bucket, earlier) = found {
+            byteCount -= earlier.byteCount
+            cached = earlier
+            if !earlier.replace(with: row) {
+                cached = CachedRow.make(row, at: key)
+                cached.header.isUsed = earlier.header.isUsed
+                rows.replace(at: bucket, with: cached)
+            }
+        } else {
+            cached = CachedRow.make(row, at: key)
+            rows.insert(cached, hash: key.hash)
+        }
+        byteCount += cached.byteCount
+        while byteCount > bytesMax { moveHand() }
+    }
+
+    /// Takes what the file has for a key. A row that is not admitted stays for a moment, since a command may ask for it again.
+    func add(_ row: ResidentRow?, at key: HashedKey) {
+        let isAdmitted: Bool = misses.noteMiss(of: key.hash, cacheBytes: byteCount, bytesMax: bytesMax)
+        while transientBytes > min(bytesMax / 16, 1 << 20), let oldest = transients.popFirst() {
+            transientBytes -= oldest.byteCount
+            if let (bucket, cached) = rows.find(oldest.hash, where: { $0.header.isTransient }) { evict(cached, at: bucket) }
+        }
+        put(row, at: key)
+        guard !isAdmitted, let cached = find(key)?.item else { return }
+        cached.header.isTransient = true
+        transients.append((key.hash, cached.byteCount))
+        transientBytes += cached.byteCount
+    }
+
+    func forget(_ key: HashedKey) { if let (bucket, cached) = find(key) { remove(cached, at: bucket) } }
+
+    func fit(bytesMax: Int) {
+        self.bytesMax = bytesMax
+        // Dropping all rows is quicker than evicting nearly all.
+        if byteCount / 16 > bytesMax { removeAll() }
+        while byteCount > bytesMax { moveHand() }
+    }
+
+    func removeAll() {
+        rows = KeyIndex()
+        byteCount = 0
+    }
+
+    @inline(__always) private func find(_ key: HashedKey) -> (bucket: Int, item: CachedRow)? { rows.find(key.hash) { $0.has(key) } }
+
+    private func moveHand() {
+        hand = (hand + Self.handStep) & (rows.bucketCount - 1)
+        if let cached = rows[hand], !exchange(&cached.header.isUsed, with: false) { evict(cached, at: hand) }
+    }
+
+    private func evict(_ cached: CachedRow, at bucket: Int) {
+        if cached.header.hasRow { hints.note(cached.header.id, of: rows.hash(at: bucket)) }
+        remove(cached, at: bucket)
+    }
+
+    private func remove(_ cached: CachedRow, at bucket: Int) {
+        byteCount -= cached.byteCount
+        rows.remove(at: bucket)
+    }
+}

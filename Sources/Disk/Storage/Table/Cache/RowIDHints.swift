@@ -1,0 +1,53 @@
+/// The row ids of keys that have left the cache, by their hashes. With its id, a row takes one page of the file, and none of the index.
+/// A hint takes 8 bytes, where the index takes 25 or more for a key. Hints may be lost, stale or another key's, since the reader compares the key.
+struct RowIDHints {
+    private struct Hint {
+        var hash: UInt32 = 0
+        /// The low half of the id. 0 in an empty slot.
+        var id: UInt32 = 0
+    }
+
+    /// A bucket fills one line of the processor's cache.
+    private static let bucketSize = 8
+
+    private var hints: [Hint] = []
+    private var count = 0
+    private var slotsMax = 0
+
+    var byteCount: Int { hints.count * MemoryLayout<Hint>.stride }
+
+    /// Returns the newest id up to `largestID` that fits the hint for this hash.
+    func id(of hash: UInt32, largestID: UInt64) -> UInt64? {
+        guard !hints.isEmpty, case let hint = hints[slot(for: hash)], hint.hash == hash, hint.id != 0 else { return nil }
+        return largestID &- UInt64(UInt32(truncatingIfNeeded: largestID) &- hint.id)
+    }
+
+    mutating func note(_ id: UInt64, of hash: UInt32) {
+        if 3 * count >= 2 * hints.count, 8 * hints.count < 7 * slotsMax { resize(to: min(max(2 * hints.count, 1024), slotsMax)) }
+        put(Hint(hash: hash, id: UInt32(truncatingIfNeeded: id)))
+    }
+
+    mutating func fit(bytesMax: Int) {
+        slotsMax = bytesMax / MemoryLayout<Hint>.stride
+        // The margin keeps a share that shrinks slowly from copying the hints each time.
+        if hints.count > slotsMax { resize(to: slotsMax / 16 * 15) }
+    }
+
+    private mutating func put(_ hint: Hint) {
+        guard !hints.isEmpty else { return }
+        if exchange(&hints[slot(for: hint.hash)], with: hint).id == 0 { count += 1 }
+    }
+
+    /// The slot that has this hash, else an empty one, else any of its bucket.
+    private func slot(for hash: UInt32) -> Int {
+        let first: Int = (Int(hash) * (hints.count / Self.bucketSize)) >> 32 * Self.bucketSize
+        for slot in first..<first + Self.bucketSize where hints[slot].hash == hash || hints[slot].id == 0 { return slot }
+        return first + Int(hash) % Self.bucketSize
+    }
+
+    private mutating func resize(to slotCount: Int) {
+        count = 0
+        let former: [Hint] = exchange(&hints, with: Array(repeating: Hint(), count: slotCount / Self.bucketSize * Self.bucketSize))
+        for hint in former where hint.id != 0 { put(hint) }
+    }
+}

@@ -1,0 +1,83 @@
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
+
+/// Checks a table by reading all of it.
+enum TableCheck {
+    /// One line for each problem; empty if the table is sound.
+    static func problems(of connection: borrowing Connection) throws(StorageError) -> [String] {
+        let verdict = try connection.text("PRAGMA integrity_check(3)") ?? ""
+        if verdict != "ok" { return [verdict.split(separator: "\n").joined(separator: "; ")] }
+        guard let state = try TableState.read(connection) else { return ["there is no state row"] }
+        let (found, damagedIDs) = try count(connection, state)
+        let collections = try damagedCollections(connection)
+        var problems = damagedIDs.map { StorageError.mismatch(id: $0, of: "key_values") } + collections.values.sorted().prefix(3)
+        if found.keyCount != state.keyCount { problems.append("it has \(found.keyCount) keys, and its state says \(state.keyCount)") }
+        if found.others != state.others {
+            problems.append("its databases have '\(found.others)' keys, and its state says '\(state.others)'")
+        }
+        if found.largestID > state.largestID {
+            problems.append("its largest id is \(found.largestID), and its state says \(state.largestID)")
+        }
+        if problems.isEmpty, found.rowsHash != state.rowsHash { problems.append("its rows' hash is not what its state says") }
+        if problems.isEmpty, let stated = state.ttlCounts, let counted = found.ttlCounts, stated != counted {
+            problems.append("its TTLs count '\(counted)', and its state says '\(stated)'")
+        }
+        for (record, checksum) in try SessionTable.rows(connection) where RowChecksum.of(record) != checksum {
+            problems.append("the row of session \(record.id) does not match its checksum")
+        }
+        return problems + (try MachineTables.problems(in: connection))
+    }
+
+    /// Returns `stated` with the counts and the hash that the keys' rows give, and the rows that do not match their checksums.
+    static func count(_ connection: borrowing Connection, _ stated: TableState) throws(StorageError) -> (
+        state: TableState, damagedIDs: [UInt64]
+    ) {
+        var state = TableState(
+            owner: stated.owner, incarnation: stated.incarnation, generation: stated.generation, appliedUpTo: stated.appliedUpTo,
+            largestID: stated.largestID, stamp: stated.stamp, time: stated.time)
+        var damagedIDs: [UInt64] = []
+        let rows = try connection.prepare("SELECT \(ReadStatements.checkedColumns) FROM key_values")
+        while try rows.step() {
+            let key: Key = rows.bytes(1)
+            state.keyCount += 1
+            state.largestID = max(state.largestID, rows.unsigned(0))
+            state.others.add(1, of: key)
+            state.ttlCounts?.replace(nil, with: RowTTL(rows.optional(7), Collection.Kind(column: rows.integer(2)), rows.bytes(6)), of: key)
+            if let row = try? ReadStatements.check(rows) { state.rowsHash &+= row.checksum } else { damagedIDs.append(rows.unsigned(0)) }
+        }
+        return (state, damagedIDs)
+    }
+
+    /// The problem of each collection whose elements are not those that its key's row sums up.
+    static func damagedCollections(_ connection: borrowing Connection) throws(StorageError) -> [UInt64: String] {
+        guard try connection.hasTable("elements") else { return [:] }
+        var missing: [UInt64: UInt64] = [:]
+        let rows = try connection.prepare("SELECT value FROM key_values WHERE kind > 0")
+        while try rows.step() {
+            // Which kind it is makes no difference here.
+            if let collection = Collection(kind: .set, bytes: rows.bytes(0)) { missing[collection.id] = collection.hash }
+        }
+        for draft in try DeferredTable.rows(connection)?.drafts ?? [] { missing[draft.id] = draft.hash }
+        let isRemoved = Set(try connection.rows("SELECT collection FROM removed_collections") { $0.unsigned(0) })
+        var problems: [UInt64: String] = [:]
+        let elements = try connection.prepare("SELECT collection, place, value, checksum FROM elements")
+        while try elements.step() {
+            let collection = elements.unsigned(0)
+            let checksum = Element.checksum(elements.bytes(1), elements.bytes(2))
+            if checksum != elements.unsigned(3) {
+                problems[collection] = "an element of collection \(collection) does not match its checksum"
+            }
+            guard !isRemoved.contains(collection), problems[collection] == nil else { continue }
+            if let hash = missing[collection] {
+                missing[collection] = hash &- checksum
+            } else {
+                problems[collection] = "there are elements of collection \(collection), which no key has"
+            }
+        }
+        for (collection, hash) in missing where hash != 0 && problems[collection] == nil {
+            problems[collection] = "the elements of collection \(collection) are not those that its key's row sums up"
+        }
+        return problems
+    }
+}

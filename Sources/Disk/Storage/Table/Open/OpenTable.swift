@@ -1,0 +1,46 @@
+import DecreePaxos
+import DecreeReplica
+import DecreeSQLite
+
+/// A table that is being opened and does not serve yet. It has both halves, the file and what was applied over it, on the thread that opens it.
+struct OpenTable: ~Copyable {
+    var file: TableFile
+    var applied: AppliedTable
+
+    init(path: String, medium: StorageMedium, expected: TableState, hashEvery: UInt64) throws(StorageError) {
+        let file = try TableFile(path: path, medium: medium, expected: expected)
+        applied = AppliedTable(path: path, file.state, try file.machine(), isRollingForward: true, medium: medium, hashEvery: hashEvery)
+        self.file = file
+    }
+
+    /// Applies a part of the log again. Its commands are not answered: their clients belonged to an earlier process. Changes that do not
+    /// fit into memory are written into the file.
+    mutating func replay(_ entries: [SlottedEntry]) throws(StorageError) {
+        var outcomes: [AppliedCommand] = []
+        var hashes: [TableHash] = []
+        var rest = entries[...]
+        while !rest.isEmpty {
+            rest = rest.dropFirst(try applied.apply(rest, to: &outcomes, &hashes))
+            if applied.isFull { try writeBatch() }
+        }
+    }
+
+    mutating func writeBatch() throws(StorageError) {
+        let batch: TableBatch = applied.takeBatch()
+        batch.obsolete.free()
+        if let obstacle = try file.write(batch) { throw StorageError(obstacle, path: file.path) }
+        applied.batchIsWritten()
+        _ = try file.checkpoint()
+    }
+}
+
+extension StorageError {
+    /// Describes an obstacle that a start does not wait for any longer.
+    fileprivate init(_ obstacle: StorageObstacle, path: String) {
+        switch obstacle {
+        case .lock: self = .locked(path)
+        case .reader: self.init(.busy, "\(path) has a write-ahead log that can't be reset: another program reads from it")
+        case .noRoom: self.init(.full, "\(path): no room on the disk")
+        }
+    }
+}

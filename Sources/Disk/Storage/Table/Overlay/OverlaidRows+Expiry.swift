@@ -1,0 +1,84 @@
+import DecreeCommands
+import DecreeReplica
+import DecreeRows
+
+/// Which rows expire next. Only a leader asks.
+extension OverlaidRows {
+    /// When the next row expires; nil if none does, or if the queue is not loaded. The row may have changed since, and expire later.
+    var nextExpiry: UInt64? { memory.expiring?.first?.place.expiresAt }
+
+    var hasExpiryDebt: Bool { memory.expiring?.debt ?? 0 > 0 }
+
+    /// Also false if that is unknown.
+    func isNothingExpired(at time: UInt64) -> Bool {
+        // Rows that have left the queue are there until the entry that deletes them is applied.
+        guard let queue = memory.expiring, queue.takenUpTo <= memory.time else { return false }
+        return queue.first.map { $0.place.expiresAt > time } ?? !queue.needsLoad
+    }
+
+    mutating func chargeExpiry(_ work: Int) {
+        let now: UInt64 = time
+        memory.expiring?.charge(work, at: now)
+    }
+
+    mutating func forgetExpiring() { memory.expiring = nil }
+
+    /// Takes keys that have expired at `time` out of the queue: for its debt, and for `extraWork` more.
+    mutating func takeExpired(at time: UInt64, extraWork: Int) throws -> (keys: [Key], fieldCounts: [Key: Int]) {
+        var queue = memory.expiring ?? ExpiryQueue()
+        memory.expiring = nil
+        var keys: [Key] = []
+        var fieldCounts: [Key: Int] = [:]
+        var taken: ExpiringRow.Place?
+        var room: Int = max(queue.debt, 0) + extraWork
+        while true {
+            if queue.needsLoad { queue.loads(try expiring(after: queue.loadedUpTo)) }
+            guard let next = queue.first else { break }
+            // Each write of a key puts it into the queue again.
+            if next.place != taken, isCurrent(next) {
+                guard next.place.expiresAt <= time, room > 0 else { break }
+                if next.isHash {
+                    let count: Int = try dueFieldCount(
+                        of: next.key, at: time, limit: max(room / ExpiryWork.ofField, ExpiryWork.fieldsOfEntry))
+                    if count > 0 { fieldCounts[next.key] = count }
+                    room -= count * ExpiryWork.ofField
+                }
+                keys.append(next.key)
+                taken = next.place
+                room -= ExpiryWork.of(next.key)
+                queue.takenUpTo = max(queue.takenUpTo, next.place.expiresAt)
+            }
+            _ = queue.popFirst()
+        }
+        // A small debt can take a whole entry of fields. The excess is a credit while the backlog lasts.
+        queue.debt = room > 0 ? 0 : min(queue.debt, extraWork == 0 ? room : 0)
+        memory.expiring = queue
+        return (keys, fieldCounts)
+    }
+
+    /// Merges the rows of the file with those in memory.
+    private func expiring(after place: ExpiringRow.Place) throws -> [ExpiringRow] {
+        let limit = ExpiryQueue.loadMax
+        let page = memory.hidesFile ? [] : try stored.opened().expiring(after: place, limit: limit)
+        let end = page.count < limit ? ExpiringRow.Place.last : page[page.count - 1].place
+        var found = Set(page.map(\.place))
+        var rows = page
+        for layer in layers where layer.hasExpiring {
+            for (key, row) in layer.rows {
+                guard let expiresAt = row.expiresAt else { continue }
+                let own = ExpiringRow.Place(expiresAt: expiresAt, id: row.id)
+                if own > place, own <= end, found.insert(own).inserted {
+                    rows.append(ExpiringRow(place: own, key: key, isHash: row.kind == .hash))
+                }
+            }
+        }
+        rows.sort()
+        return Array(rows.prefix(ExpiryQueue.heldLoadMax))
+    }
+
+    /// What no layer changes is as it was read from the file.
+    private func isCurrent(_ row: ExpiringRow) -> Bool {
+        guard case .known(let current) = resident(HashedKey(row.key)) else { return true }
+        return current?.id == row.place.id && current?.expiresAt == row.place.expiresAt
+    }
+}

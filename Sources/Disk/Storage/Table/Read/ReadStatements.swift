@@ -1,0 +1,181 @@
+import DecreePaxos
+import DecreeRows
+import DecreeSQLite
+
+/// The connection of `FileReader`, with its statements.
+final class ReadStatements {
+    let connection: Connection
+    let begin: Statement
+    let end: Statement
+    private let selectByKey: Statement
+    private let selectByID: Statement
+    private let selectPage: Statement
+    private let selectExpiringTogether: Statement
+    private let selectExpiringLater: Statement
+    private let selectElement: Statement
+    private let selectElements: Statement
+    private let selectElementsReversed: Statement
+
+    init(path: String, cacheBytes: Int, vfs: String?) throws(StorageError) {
+        connection = try Connection(
+            path: path, access: .readOnly, busyTimeout: Int32(Database.busyReadingMilliseconds), vfs: vfs)
+        try connection.limitCache(byteCount: cacheBytes)
+        begin = try connection.prepare("BEGIN")
+        end = try connection.prepare("COMMIT")
+        let row = """
+            SELECT id, created_slot, checksum, modified_slot, expires_at, kind,
+                CASE WHEN kind > 0 OR ?2 = \(Int.max) OR length(value) <= ?2 THEN value ELSE length(value) END
+            FROM key_values
+            """
+        selectByKey = try connection.prepare(row + " WHERE key = ?1")
+        selectByID = try connection.prepare(row + " WHERE id = ?3 AND +key = ?1")
+        selectPage = try connection.prepare("SELECT id, key FROM key_values WHERE id > ?1 ORDER BY id LIMIT ?2")
+        selectExpiringTogether = try connection.prepare(
+            "SELECT expires_at, id, key, kind FROM key_values WHERE expires_at = ?1 AND id > ?2 ORDER BY id LIMIT ?3")
+        selectExpiringLater = try connection.prepare(
+            "SELECT expires_at, id, key, kind FROM key_values WHERE expires_at > ?1 ORDER BY expires_at, id LIMIT ?2")
+        selectElement = try connection.prepare("SELECT value, checksum FROM elements WHERE collection = ?2 AND place = ?1")
+        let page = "SELECT place, value, checksum FROM elements WHERE collection = ?2 AND place >= ?1 AND place < ?3 ORDER BY place"
+        selectElements = try connection.prepare(page + " LIMIT ?4")
+        selectElementsReversed = try connection.prepare(page + " DESC LIMIT ?4")
+    }
+
+    /// A closed file may have been replaced by another file or an older copy.
+    func check(isAtLeast state: TableState) throws(StorageError) {
+        let select = try connection.prepare("SELECT incarnation, generation, applied_up_to FROM state")
+        guard try select.step(), select.text(0) == state.incarnation.description, select.unsigned(1) == state.generation,
+            select.unsigned(2) >= state.appliedUpTo.rawValue
+        else { throw .damagedRow(id: 1, of: "state", in: connection.path) }
+    }
+
+    /// Returns a key's row, without a string of more than `valueBytesMax`. A right `hint` of its id saves the search in the index of keys.
+    /// Only that index can say that there is no row.
+    func row(of key: Key, hint: UInt64?, valueBytesMax: Int) throws(StorageError) -> FileRow? {
+        if let hint {
+            try selectByID.bind(hint, at: 3)
+            if let row = try Self.row(of: key, by: selectByID, valueBytesMax) { return row }
+        }
+        return try Self.row(of: key, by: selectByKey, valueBytesMax)
+    }
+
+    /// Checks the checksum of each value that it returns: what the disk has changed is never an answer.
+    private static func row(of key: Key, by select: borrowing Statement, _ valueBytesMax: Int) throws(StorageError) -> FileRow? {
+        try select.binding(key, at: 1) { () throws(StorageError) -> FileRow? in
+            try select.bind(Int64(valueBytesMax), at: 2)
+            guard try select.step() else { return nil }
+            let (id, createdSlot, checksum, modifiedSlot) = (select.unsigned(0), select.unsigned(1), select.unsigned(2), select.unsigned(3))
+            let (expiresAt, kind, length) = (select.optional(4), select.integer(5), select.isInteger(6) ? Int(select.integer(6)) : 0)
+            guard length <= valueBytesMax || kind > 0 else {
+                let header = RowHeader(
+                    id: id, createdSlot: createdSlot, modifiedSlot: modifiedSlot, expiresAt: expiresAt, checksum: checksum, kind: nil,
+                    header: [])
+                return .withoutValue(header, length: length)
+            }
+            let value: Bytes = select.bytes(6)
+            let computed: UInt64 = value.withUnsafeBytes {
+                RowChecksum.of(
+                    id: id, key: key, value: $0, kind: kind, createdSlot: createdSlot, modifiedSlot: modifiedSlot, expiresAt: expiresAt)
+            }
+            guard computed == checksum else { throw .damagedRow(id: id, of: "key_values", in: select.path) }
+            return .whole(
+                ResidentRow(
+                    id: id, value: .flat(value), kind: Collection.Kind(column: kind), createdSlot: createdSlot, modifiedSlot: modifiedSlot,
+                    expiresAt: expiresAt, checksum: checksum))
+        }
+    }
+
+    func element(at place: [UInt8], of collection: UInt64) throws(StorageError) -> [UInt8]? {
+        try selectElement.binding(place, at: 1) { () throws(StorageError) in
+            try selectElement.bind(collection, at: 2)
+            guard try selectElement.step() else { return nil }
+            let value = selectElement.bytes(0)
+            guard Element.checksum(place, value) == selectElement.unsigned(1) else {
+                throw .damagedRow(id: collection, of: "elements", in: connection.path)
+            }
+            return value
+        }
+    }
+
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws(StorageError) -> [Element] {
+        try range.isReversed
+            ? elements(selectElementsReversed, range, collection, limit) : elements(selectElements, range, collection, limit)
+    }
+
+    private func elements(
+        _ select: borrowing Statement, _ range: ElementRange, _ collection: UInt64, _ limit: Int
+    ) throws(StorageError) -> [Element] {
+        try select.binding(range.lower, at: 1) { () throws(StorageError) in
+            try select.binding(range.upper, at: 3) { () throws(StorageError) in
+                try select.bind(collection, at: 2)
+                try select.bind(Int64(limit), at: 4)
+                var found: [Element] = []
+                while try select.step() {
+                    let element = Element(subkey: select.bytes(0), value: select.bytes(1))
+                    guard Element.checksum(element.subkey, element.value) == select.unsigned(2) else {
+                        throw .damagedRow(id: collection, of: "elements", in: connection.path)
+                    }
+                    found.append(element)
+                }
+                return found
+            }
+        }
+    }
+
+    /// The rows that expire next after `place`, in that order.
+    func expiring(after place: ExpiringRow.Place, limit: Int) throws(StorageError) -> [ExpiringRow] {
+        var found: [ExpiringRow] = []
+        defer {
+            selectExpiringTogether.reset()
+            selectExpiringLater.reset()
+        }
+        try selectExpiringTogether.bind(place.expiresAt, at: 1)
+        try selectExpiringTogether.bind(place.id, at: 2)
+        try selectExpiringTogether.bind(Int64(limit), at: 3)
+        while try selectExpiringTogether.step() { found.append(ExpiringRow(selectExpiringTogether)) }
+        guard found.count < limit else { return found }
+        try selectExpiringLater.bind(place.expiresAt, at: 1)
+        try selectExpiringLater.bind(Int64(limit - found.count), at: 2)
+        while try selectExpiringLater.step() { found.append(ExpiringRow(selectExpiringLater)) }
+        return found
+    }
+
+    /// Ascending by id.
+    func keys(after id: UInt64, limit: Int) throws(StorageError) -> [(id: UInt64, key: [UInt8])] {
+        var found: [(id: UInt64, key: [UInt8])] = []
+        defer { selectPage.reset() }
+        try selectPage.bind(min(id, UInt64(Int64.max)), at: 1)
+        try selectPage.bind(Int64(limit), at: 2)
+        while try selectPage.step() { found.append((selectPage.unsigned(0), selectPage.bytes(1))) }
+        return found
+    }
+}
+
+extension ReadStatements {
+    /// The columns that `check` reads.
+    static let checkedColumns = "id, key, kind, created_slot, modified_slot, checksum, value, expires_at"
+
+    /// Checks the current row of a query for `checkedColumns`. Returns its checksum, and the size of key and value.
+    static func check(_ row: borrowing Statement) throws(StorageError) -> (checksum: UInt64, byteCount: Int) {
+        let key = row.bytes(1)
+        return try row.withBytes(6) { (value) throws(StorageError) in
+            let checksum = RowChecksum.of(
+                id: row.unsigned(0), key: key, value: value, kind: row.integer(2), createdSlot: row.unsigned(3),
+                modifiedSlot: row.unsigned(4), expiresAt: row.optional(7))
+            guard checksum == row.unsigned(5) else { throw .damagedRow(id: row.unsigned(0), of: "key_values", in: row.path) }
+            return (checksum, key.count + value.count)
+        }
+    }
+}
+
+extension Collection.Kind {
+    /// Nil for a string.
+    init?(column: Int64) { self.init(rawValue: UInt8(truncatingIfNeeded: column)) }
+}
+
+extension ExpiringRow {
+    fileprivate init(_ row: borrowing Statement) {
+        self.init(
+            place: Place(expiresAt: row.unsigned(0), id: row.unsigned(1)), key: row.bytes(2),
+            isHash: Collection.Kind(column: row.integer(3)) == .hash)
+    }
+}

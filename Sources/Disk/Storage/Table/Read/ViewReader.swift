@@ -1,0 +1,44 @@
+import DecreeReplica
+import DecreeSQLite
+import DecreeShardState
+import Synchronization
+
+/// Answers a table's `LongReadViews` on an executor of their own, one after the other.
+final class ViewReader: Sendable {
+    private let executor: any StorageExecutor
+    private let handlers: StorageHandlers
+    /// Queries up to this number are not worth an answer any more.
+    private let droppedUpTo: Atomic<UInt64> = Atomic(0)
+    private let isClosed: Atomic<Bool> = Atomic(false)
+
+    init(executor: any StorageExecutor, handlers: StorageHandlers) {
+        self.executor = executor
+        self.handlers = handlers
+    }
+
+    func drop(through number: UInt64) { droppedUpTo.store(number, ordering: .relaxed) }
+    func close() { isClosed.store(true, ordering: .relaxed) }
+
+    /// `done` gets the error, if the rows could not be read.
+    func answer(_ read: LongReadViews.Read, from view: TableView, done: @escaping @Sendable (StorageError?) -> Void) {
+        executor.enqueue { [self] in
+            guard !isClosed.load(ordering: .relaxed) else { return }
+            do {
+                handlers.completed(try event(for: read, view))
+                done(nil)
+            } catch {
+                done(StorageError(reading: error, path: view.path))
+            }
+        }
+    }
+
+    private func event(for read: LongReadViews.Read, _ view: TableView) throws -> StorageEvent {
+        switch read {
+        case .logged(let read): .answeredLate(AppliedCommand(read.command.id, late: try view.read { try read.outcome(from: $0) }))
+        case .query(let number, let query, _, _) where number <= droppedUpTo.load(ordering: .relaxed):
+            .longAnswer(number: number, query, nil)
+        case .query(let number, let query, let time, let machine):
+            .longAnswer(number: number, query, try view.read { try $0.answer(query, at: time, machine) })
+        }
+    }
+}

@@ -1,0 +1,40 @@
+package import DecreePaxos
+import DecreeSQLite
+package import DecreeShardState
+
+/// The table's `refusals`. The log has no outcomes, so `decree sql` needs these to tell which of its commands have happened.
+package struct RefusalTable {
+    typealias Row = (slot: Slot, refusal: RefusedCommands)
+
+    /// Twice what a log keeps by default.
+    private static let slotsKept = 131_072
+
+    /// Up to this slot an entry may have been refused without a record.
+    package let unknownUpTo: Slot
+    private let refusals: [Slot: RefusedCommands]
+
+    init(_ connection: borrowing Connection) throws(StorageError) {
+        let unknown = try connection.integer(
+            "SELECT max(applied_up_to - \(Self.slotsKept), ifnull((SELECT slot FROM refusals WHERE commands = 'unknown'), 0)) FROM state")
+        unknownUpTo = Slot(UInt64(clamping: unknown ?? 0))
+        let rows = try connection.rows("SELECT slot, commands FROM refusals") { row -> (Slot, RefusedCommands) in
+            let text = row.text(1)
+            return (Slot(row.unsigned(0)), text == "all" ? .all : .commands(text.split(separator: " ").compactMap { Int($0) }))
+        }
+        refusals = Dictionary(rows) { $1 }
+    }
+
+    package subscript(slot: Slot) -> RefusedCommands? { refusals[slot] }
+
+    static func write(_ rows: [Row], at appliedUpTo: Slot, _ connection: borrowing Connection) throws(StorageError) {
+        guard !rows.isEmpty else { return }
+        try connection.prepare("DELETE FROM refusals WHERE slot <= ?1 - \(slotsKept)").run(with: appliedUpTo.rawValue)
+        let insert = try connection.prepare("INSERT OR IGNORE INTO refusals (slot, commands) VALUES (?1, ?2)")
+        for (slot, refusal) in rows {
+            switch refusal {
+            case .all: try insert.run(with: slot.rawValue, "all")
+            case .commands(let positions): try insert.run(with: slot.rawValue, positions.map(String.init).joined(separator: " "))
+            }
+        }
+    }
+}

@@ -1,0 +1,139 @@
+import DecreeHashing
+import DecreePaxos
+import DecreeRows
+import DecreeSQLite
+
+/// The table's `state` row: the table's owner, and which slot it has reached.
+struct TableState: Hashable {
+    let owner: ReplicaOwner
+    let incarnation: Incarnation
+    let generation: UInt64
+    var appliedUpTo = Slot.none
+    var keyCount: UInt64 = 0
+    var others = OtherDatabases()
+    /// Nil for a file of an older release that is read without an upgrade.
+    var ttlCounts: TTLCounts? = TTLCounts()
+    var largestID: UInt64 = 0
+    /// The sum of the checksums of the keys' rows.
+    var rowsHash: UInt64 = 0
+    /// The stamp of the entry at `appliedUpTo`.
+    var stamp = Stamp.zero
+    /// The table came from a peer, and no quorum has been found to have the same since.
+    var isCopy = false
+    /// The log's time at `appliedUpTo`, in milliseconds since 1970.
+    var time: UInt64 = 0
+
+    /// The ledger vouches for the owner, and the rows for their hash. This is part of the disk format, and must never change.
+    private var checksum: UInt64 {
+        let numbers = [appliedUpTo.rawValue, keyCount, largestID, stamp.rawValue, time].reduce(0, Checksum.combine)
+        return Checksum.of(Array("\(others)/\(ttlCounts?.description ?? "")".utf8), seed: numbers)
+    }
+
+    /// Nil if the file has no such row yet, because nothing was ever applied to it.
+    static func read(_ connection: borrowing Connection) throws(StorageError) -> TableState? {
+        guard let found = try unchecked(connection) else { return nil }
+        guard found.isSound else { throw .damaged(connection.path, "the state row is not what this program wrote") }
+        return found.state
+    }
+
+    /// The row as stored, and whether it matches its checksum. Nil if there is no row.
+    static func unchecked(_ connection: borrowing Connection) throws(StorageError) -> (state: TableState, isSound: Bool)? {
+        // A snapshot of an older release lacks some columns, and is read without an upgrade.
+        let present = try connection.rows("SELECT name FROM pragma_table_info('state')") { $0.text(0) }
+        let newer = ["is_copy", "time", "other_databases", "ttl_counts", "state_checksum"].map { present.contains($0) ? $0 : "NULL" }
+        let row = try connection.prepare(
+            """
+            SELECT cluster, node, node_id, shard, shard_id, incarnation, generation, applied_up_to, key_count, largest_id, rows_hash, stamp,
+                \(newer.joined(separator: ", "))
+            FROM state
+            """)
+        guard try row.step() else { return nil }
+        guard let owner = ReplicaOwner(row), let incarnation = UInt64(row.text(5), radix: 16), let generation = row.count(6),
+            let slot = row.count(7), let keyCount = row.count(8), let largestID = row.count(9)
+        else { throw .damagedRow(id: 1, of: "state", in: connection.path) }
+        let others = OtherDatabases(row.text(14))
+        let ttlCounts = TTLCounts(row.text(15))
+        let state = TableState(
+            owner: owner, incarnation: Incarnation(rawValue: incarnation), generation: generation, appliedUpTo: Slot(slot),
+            keyCount: keyCount, others: others ?? OtherDatabases(), ttlCounts: row.isNull(15) ? nil : ttlCounts, largestID: largestID,
+            rowsHash: row.unsigned(10), stamp: Stamp(rawValue: row.unsigned(11)), isCopy: row.integer(12) == 1, time: row.unsigned(13))
+        let checksum = row.optional(16) ?? state.checksum
+        // Each key has an id of its own, so there are at least as many ids as keys.
+        return (state, others != nil && ttlCounts != nil && keyCount <= largestID && checksum == state.checksum)
+    }
+
+    static func fillChecksum(_ connection: borrowing Connection) throws(StorageError) {
+        guard let state = try unchecked(connection)?.state else { return }
+        try connection.prepare("UPDATE state SET state_checksum = ?1").run(with: state.checksum)
+    }
+
+    /// Counts the TTLs of a table that has not kept these counts so far.
+    static func fillTTLCounts(_ connection: borrowing Connection) throws(StorageError) {
+        var counts: TTLCounts = TTLCounts()
+        // The index costs a random page for each row. Unless few rows have a TTL, one pass through the table reads much less.
+        let areFew: Bool =
+            try connection.integer("SELECT 16 * count(*) < (SELECT key_count FROM state) FROM key_values WHERE expires_at IS NOT NULL") == 1
+        let source: String = areFew ? "key_values" : "key_values NOT INDEXED"
+        let rows: Statement = try connection.prepare(
+            "SELECT key, expires_at, kind, CASE kind WHEN 1 THEN value END FROM \(source) WHERE expires_at IS NOT NULL")
+        while try rows.step() {
+            let ttl: RowTTL? = RowTTL(rows.optional(1), Collection.Kind(column: rows.integer(2)), rows.bytes(3))
+            counts.replace(nil, with: ttl, of: rows.bytes(0))
+        }
+        let update: Statement = try connection.prepare("UPDATE state SET ttl_counts = ?1")
+        try update.bind(counts.description, at: 1)
+        try update.run()
+    }
+
+    /// Throws unless this is the state of the table that a ledger names.
+    func check(isOf expected: TableState, path: String) throws(StorageError) {
+        // No other replica has this incarnation, so another owner beside it is damage.
+        if incarnation != expected.incarnation { try owner.check(expected.owner, path: path) }
+        guard owner == expected.owner, incarnation == expected.incarnation, generation == expected.generation else {
+            throw StorageError(
+                .damaged, "\(path) belongs to another incarnation of this replica than its ledger: it was copied, renamed or damaged")
+        }
+    }
+
+    func insert(_ connection: borrowing Connection) throws(StorageError) {
+        let statement = try connection.prepare(
+            """
+            INSERT INTO state (
+                id, cluster, node, node_id, shard, shard_id, incarnation, generation, applied_up_to, key_count, largest_id)
+            VALUES (1, ?1, ?2, ?3, ?4, ?5, ?6, ?7, 0, 0, 0)
+            """)
+        try owner.bind(to: statement)
+        try statement.run(with: incarnation.description, generation, from: 6)
+        try update(with: try connection.prepare(Self.update))
+    }
+
+    /// Replaces the owner in the row. The table of another replica or of another incarnation becomes this one's.
+    func writeOwner(_ connection: borrowing Connection) throws(StorageError) {
+        let statement = try connection.prepare(
+            """
+            UPDATE state SET
+                cluster = ?1, node = ?2, node_id = ?3, shard = ?4, shard_id = ?5, incarnation = ?6, generation = ?7, is_copy = ?8
+            """)
+        try owner.bind(to: statement)
+        try statement.run(with: incarnation.description, generation, Int64(isCopy ? 1 : 0), from: 6)
+    }
+
+    static let update = """
+        UPDATE state SET applied_up_to = ?1, key_count = ?2, largest_id = ?3, rows_hash = ?4, stamp = ?5, is_copy = ?6, time = ?7,
+            other_databases = ?8, ttl_counts = ?9, state_checksum = ?10
+        """
+
+    func update(with statement: borrowing Statement) throws(StorageError) {
+        try statement.bind(appliedUpTo.rawValue, at: 1)
+        try statement.bind(keyCount, at: 2)
+        try statement.bind(largestID, at: 3)
+        try statement.bind(rowsHash, at: 4)
+        try statement.bind(stamp.rawValue, at: 5)
+        try statement.bind(Int64(isCopy ? 1 : 0), at: 6)
+        try statement.bind(time, at: 7)
+        try statement.bind(others.description, at: 8)
+        try statement.bind(ttlCounts?.description ?? "", at: 9)
+        try statement.bind(checksum, at: 10)
+        try statement.run()
+    }
+}

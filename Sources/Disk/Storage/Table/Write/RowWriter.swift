@@ -1,0 +1,75 @@
+import DecreeRows
+import DecreeSQLite
+
+/// Writes changes into a table's `key_values` and its elements, inside a transaction of the caller.
+struct RowWriter: ~Copyable {
+    private let insert: Statement
+    private let update: Statement
+    /// For a row that never expires, before and after. It leaves the index of those that expire alone.
+    private let updatePersistent: Statement
+    private let delete: Statement
+    let elements: ElementWriter
+
+    init(_ connection: borrowing Connection) throws(StorageError) {
+        let insert = try connection.prepare(
+            """
+            INSERT INTO key_values (key, value, modified_slot, checksum, id, expires_at, kind, created_slot)
+            VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
+            """)
+        let update = try connection.prepare(
+            "UPDATE key_values SET value = ?2, modified_slot = ?3, checksum = ?4, expires_at = ?6 WHERE id = ?5")
+        let updatePersistent = try connection.prepare(
+            "UPDATE key_values SET value = ?2, modified_slot = ?3, checksum = ?4 WHERE id = ?5 AND expires_at IS NULL")
+        let delete = try connection.prepare("DELETE FROM key_values WHERE id = ?1")
+        let elements = try ElementWriter(connection)
+        self.insert = insert
+        self.update = update
+        self.updatePersistent = updatePersistent
+        self.delete = delete
+        self.elements = elements
+    }
+
+    /// Throws `corrupt` if a row is missing that the changes depend on.
+    borrowing func write(_ changes: RowChanges, _ connection: borrowing Connection) throws(StorageError) {
+        // SQLite then frees the pages without reading the rows.
+        if changes.clearsAllRows {
+            try connection.execute(
+                "DELETE FROM key_values; DELETE FROM element_rows; DELETE FROM long_values; DELETE FROM removed_collections")
+        }
+        // Deletes come first. A key that was removed and made again has another id, and the table may hold it only once.
+        for id in changes.removedIDs {
+            try delete.bind(id, at: 1)
+            guard try delete.runCounting() == 1 else { throw .missingRow(id: id, of: "key_values", in: delete.path) }
+        }
+        for (key, row, isInserted) in changes.upserts {
+            if isInserted {
+                try key.span.withUnsafeBytes { (key) throws(StorageError) in
+                    try insert.bind(key, at: 1)
+                    try insert.bind(row.kind.number, at: 7)
+                    try insert.bind(row.createdSlot, at: 8)
+                    try Self.run(insert, row)
+                }
+            } else {
+                if row.expiresAt == nil, try Self.isWritten(row, by: updatePersistent) { continue }
+                try Self.run(update, row)
+            }
+        }
+        try elements.write(changes, connection)
+    }
+
+    private static func run(_ statement: borrowing Statement, _ row: ResidentRow) throws(StorageError) {
+        try statement.bind(row.expiresAt, at: 6)
+        guard try isWritten(row, by: statement) else { throw .missingRow(id: row.id, of: "key_values", in: statement.path) }
+    }
+
+    private static func isWritten(_ row: ResidentRow, by statement: borrowing Statement) throws(StorageError) -> Bool {
+        let bytes: Bytes = row.value.bytes
+        return try bytes.span.withUnsafeBytes { (value) throws(StorageError) in
+            try statement.bind(value, at: 2)
+            try statement.bind(row.modifiedSlot, at: 3)
+            try statement.bind(row.checksum, at: 4)
+            try statement.bind(row.id, at: 5)
+            return try statement.runCounting() == 1
+        }
+    }
+}

@@ -1,0 +1,249 @@
+import DecreePaxos
+import DecreeReplica
+import DecreeSQLite
+import Synchronization
+
+/// Writes a table's batches into its file, on its own executor. Between batches it makes checkpoints, and copies, shrinks and scrubs the file.
+///
+/// If an obstacle prevents a batch (a lock, a reader, a full disk), nothing was written. The writer waits and tries again.
+final class TableWriter: Sendable {
+    let executor: any StorageExecutor
+    let handlers: StorageHandlers
+    let medium: StorageMedium
+    let file: GuardedFile<TableFile>
+    let share: CacheShare?
+    let snapshotSpace: SnapshotSpace
+    private let nodeDirectory: String
+    /// Called when the file of an idle table has been closed.
+    private let hasClosed: @Sendable (TableState) -> Void
+    /// From 0 to 999. If a thousand closed tables opened at the same moment, heartbeats would come too late for the leases.
+    private let spread: Int64
+    private let reports = Mutex(StallReports())
+    private let isCheckpointPlanned = Atomic(false)
+    private let isShrinkingPlanned = Atomic(false)
+    let usedBytes = Atomic(0)
+    private let hadLargeBatch = Atomic(false)
+    /// How many batches have come since the file was closed after a long idle time. Nil if it was not.
+    private let batchesSinceIdle: Mutex<Int?> = Mutex(nil)
+
+    private static let checkpointInterval = TimeSpan.milliseconds(5000)
+    /// The time between two steps of shrinking, in which batches can come.
+    private static let shrinkInterval = TimeSpan.milliseconds(20)
+    /// A table with a longer write-ahead log was in use when the last process ended.
+    private static let idleLogBytesMax: UInt64 = 256 << 10
+    private static let largeBatchBytes = 16 << 20
+    /// A table that gets only so many batches within so long after an idle time is closed again at once. Otherwise one write to each of
+    /// a thousand shards would keep all their tables open.
+    private static let briefUse: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
+    private static let lateUpkeep = TimeSpan.milliseconds(40_000)
+    static let retryInterval = TimeSpan.milliseconds(Int64(Database.busySliceMilliseconds))
+
+    init(
+        _ file: consuming sending TableFile, nodeDirectory: String, medium: StorageMedium, executor: any StorageExecutor,
+        handlers: StorageHandlers, failed: @escaping @Sendable (StorageError) -> Void, hasClosed: @escaping @Sendable (TableState) -> Void
+    ) {
+        self.hasClosed = hasClosed
+        self.executor = executor
+        self.handlers = handlers
+        self.medium = medium
+        share = medium.cacheBudget.map(CacheShare.init)
+        self.nodeDirectory = nodeDirectory
+        snapshotSpace = SnapshotSpace(directory: nodeDirectory, medium)
+        spread = Int64((file.state.incarnation.rawValue ^ UInt64(file.state.owner.shard.rawValue)) % 1000)
+        let logPath = file.path + "-wal"
+        self.file = GuardedFile(file, failed: failed)
+        // The next replica that opens can use this one's memory, and the elections need not share the processors with maintenance.
+        if medium.limits.closesAtStart, (try? medium.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.idleLogBytesMax, closeIfIdle(passes: 0)
+        {
+            executor.enqueue(after: Self.lateUpkeep + .milliseconds(60 * spread)) { [weak self] in
+                self?.planShrinking()
+                self?.planScrub()
+            }
+            return
+        }
+        // What an earlier process has written has to become durable too.
+        planCheckpoint()
+        planScrub()
+        planShrinking()
+    }
+
+    /// Calls `written` on this executor once the batch is in the file. Only one batch comes at a time, and perhaps a last one after it.
+    func write(_ batch: TableBatch, written: @escaping @Sendable () -> Void) {
+        executor.enqueue { [self] in
+            batch.obsolete.free()
+            let isFirst = file.perform { (file) throws(StorageError) in
+                file.waiting.append(batch)
+                return file.waiting.count == 1
+            }
+            if isFirst == true { writeFirst(written) }
+            releaseMemory(afterBatchOf: batch.rows.valueBytes)
+        }
+    }
+
+    /// A load of many rows, such as a split, leaves much free memory behind. While it lasts, that memory is used again.
+    private func releaseMemory(afterBatchOf byteCount: Int) {
+        if byteCount >= Self.largeBatchBytes { hadLargeBatch.store(true, ordering: .relaxed) }
+        if byteCount < Self.largeBatchBytes / 16, hadLargeBatch.exchange(false, ordering: .relaxed) { FreeMemory.giveBackSoon() }
+    }
+
+    private enum Attempt {
+        /// A snapshot has replaced the table since.
+        case nothingWaits
+        case written
+        case met(StorageObstacle)
+    }
+
+    private func writeFirst(_ written: @escaping @Sendable () -> Void) {
+        let attempt: Attempt? = file.perform { (file) throws(StorageError) in
+            guard let batch = file.waiting.first else { return .nothingWaits }
+            try yieldSpace(to: &file)
+            // With a small cache, a batch would write the same pages many times.
+            try fitCache(of: &file, atLeast: medium.limits.batchPageBytes)
+            if let obstacle = try file.write(batch) { return .met(obstacle) }
+            try fitCache(of: &file)
+            file.waiting.removeFirst()
+            return .written
+        }
+        switch attempt {
+        case nil, .nothingWaits: return
+        case .written:
+            reports.withLock { $0 = StallReports() }
+            written()
+            checkpoint()
+            planShrinking()
+            closeAfterBriefUse()
+        case .met(let obstacle):
+            reportStall(obstacle)
+            executor.enqueue(after: Self.retryInterval) { [weak self] in
+                guard let self, !file.isClosing else { return }
+                writeFirst(written)
+            }
+        }
+    }
+
+    private func closeAfterBriefUse() {
+        let isFirst: Bool = batchesSinceIdle.withLock { count in
+            count? += 1
+            return count == 1
+        }
+        guard isFirst else { return }
+        executor.enqueue(after: Self.briefUse.time) { [weak self] in
+            guard let self, !file.isClosing else { return }
+            if batchesSinceIdle.withLock({ $0 ?? .max }) <= Self.briefUse.batchCount { _ = closeIfIdle(passes: 0) }
+            batchesSinceIdle.withLock { $0 = nil }
+        }
+    }
+
+    private func fitCache(of file: inout TableFile, atLeast byteCount: Int = 0) throws(StorageError) {
+        if let share { try file.fitCache(byteCount: max(share.byteCount, byteCount)) }
+    }
+
+    private func reportStall(_ obstacle: StorageObstacle) {
+        if obstacle == .noRoom { giveReserveUp() }
+        guard let milliseconds = reports.withLock({ $0.waited() }),
+            let path = file.perform({ (file) throws(StorageError) in file.path })
+        else { return }
+        let named = obstacle.named { medium.fileSystem.lockHolders(of: path) }
+        let stall: StorageStall = StorageStall(path: path, milliseconds: milliseconds, obstacle: named)
+        reports.withLock { $0.stall = stall }
+        handlers.stalled(stall)
+    }
+
+    var stall: StorageStall? { reports.withLock { $0.stall } }
+
+    private func giveReserveUp() {
+        snapshotSpace.deleteIdle()
+        var room = DiskSpace(directory: nodeDirectory, medium)
+        _ = room.noteDiskFull()
+    }
+
+    /// Call it on the executor. It makes everything in the file durable, and uses the reserve for that if it has to.
+    func checkpointWithoutRoom() {
+        planShrinking(isLowOnSpace: true)
+        guard file.perform({ (file) throws(StorageError) in file.durableUpTo < file.committedUpTo }) == true else { return }
+        checkpoint(isWanted: true)
+        guard file.perform({ (file) throws(StorageError) in file.lacksRoom }) == true else { return }
+        giveReserveUp()
+        checkpoint(isWanted: true)
+    }
+
+    /// Call it after each batch, and after a start, since an earlier process may have ended in the middle of shrinking. `isLowOnSpace` means that the
+    /// disk has no room.
+    private func planShrinking(isLowOnSpace: Bool = false) {
+        guard !isShrinkingPlanned.exchange(true, ordering: .relaxed) else { return }
+        executor.enqueue(after: Self.shrinkInterval) { [weak self] in
+            guard let self, !file.isClosing else { return }
+            isShrinkingPlanned.store(false, ordering: .relaxed)
+            let step = file.perform { (file) throws(StorageError) in try file.shrink(isLowOnSpace: isLowOnSpace) }
+            guard let step, step != .notNeeded else { return }
+            // A file shrinks only at a checkpoint that copies everything.
+            checkpoint(isWanted: step == .last || isLowOnSpace)
+            if step == .hasMore { planShrinking(isLowOnSpace: isLowOnSpace) } else { FreeMemory.giveBackSoon() }
+        }
+    }
+
+    /// Call it on the executor.
+    func checkpoint(isWanted: Bool = false) {
+        let after: (durable: Slot?, isBehind: Bool)? = file.perform { (file) throws(StorageError) in
+            if isWanted { try file.checkNames() }
+            usedBytes.store(try file.usedBytes(), ordering: .relaxed)
+            return (try file.checkpoint(isWanted: isWanted), file.durableUpTo < file.committedUpTo)
+        }
+        guard let after else { return }
+        if let durable = after.durable { handlers.completed(.tableDurable(upTo: durable)) }
+        if after.isBehind { planCheckpoint() }
+    }
+
+    /// Makes sure that a checkpoint comes soon. Otherwise a table with few writes would hold up the log's compaction for long.
+    private func planCheckpoint() {
+        guard !isCheckpointPlanned.exchange(true, ordering: .relaxed) else { return }
+        executor.enqueue(after: Self.checkpointInterval) { [weak self] in
+            guard let self else { return }
+            isCheckpointPlanned.store(false, ordering: .relaxed)
+            // Closing has made it durable.
+            if file.isOpen { checkpoint(isWanted: true) }
+        }
+    }
+
+    private func planScrub(after intervals: Int64 = 1) {
+        executor.enqueue(after: .milliseconds(intervals * medium.limits.scrubMilliseconds)) { [weak self] in
+            guard let self, !file.isClosing else { return }
+            let pause = file.perform { (file) throws(StorageError) in
+                try fitCache(of: &file)
+                return try file.scrubSomeRows(tableBytes: usedBytes.load(ordering: .relaxed))
+            }
+            guard let pause else { return }
+            // The next pass has to open the file again, so it comes later still.
+            planScrub(after: pause > 1 && closeIfIdle(passes: medium.limits.idlePassesMax) ? 8 * pause * (1000 + spread) / 1000 : pause)
+        }
+    }
+
+    /// Returns whether the file is closed now. Its next use opens it.
+    private func closeIfIdle(passes: Int?) -> Bool {
+        let room = DiskSpace(directory: nodeDirectory, medium)
+        guard let passes, !room.isShort,
+            let closed = file.perform({ (file) throws(StorageError) in try file.prepareClosing(after: passes) }), let closed
+        else { return false }
+        file.close { [medium] (file) throws(StorageError) in
+            room.freeSpaceToOpen()
+            file = try TableFile(closed, medium: medium)
+        }
+        handlers.completed(.tableDurable(upTo: closed.state.appliedUpTo))
+        hasClosed(closed.state)
+        batchesSinceIdle.withLock { $0 = 0 }
+        return true
+    }
+
+    /// Tries once to write what has come, and closes the file. If an obstacle prevents a batch, its entries are still in the ledger.
+    func close() {
+        file.beginClosing()
+        executor.enqueue { [self] in
+            _ = file.perform { (file) throws(StorageError) in
+                if let path = file.backup?.path { snapshotSpace.release(path) }
+                file.backup = nil
+                while let batch = file.waiting.first, try file.write(batch) == nil { file.waiting.removeFirst() }
+            }
+            file.close()
+        }
+    }
+}

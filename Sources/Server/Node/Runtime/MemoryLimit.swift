@@ -1,0 +1,31 @@
+import Foundation
+
+/// The memory that a container or a service manager allows this process.
+package struct MemoryLimit {
+    private let byteCount: Int?
+
+    static var ofProcess: MemoryLimit {
+        MemoryLimit { (try? FileHandle(forReadingAtPath: $0)?.readToEnd()).map { String(decoding: $0, as: UTF8.self) } }
+    }
+
+    /// Finds the lowest limit of the process's control group and its ancestors, in both versions of cgroups.
+    package init(read: (_ path: String) -> String?) {
+        var limits: [Int] = []
+        for line in (read("/proc/self/cgroup") ?? "").split(separator: "\n") {
+            let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
+            guard fields.count == 3, fields[1].isEmpty || fields[1] == "memory" else { continue }
+            let (root, name) = fields[1].isEmpty ? ("/sys/fs/cgroup", "memory.max") : ("/sys/fs/cgroup/memory", "memory.limit_in_bytes")
+            let folders: [String] = fields[2].split(separator: "/").map(String.init)
+            for depth in 0...folders.count {
+                let text: String? = read(([root] + folders.prefix(depth) + [name]).joined(separator: "/"))
+                if let limit = text.flatMap({ Int($0.prefix(while: \.isNumber)) }) { limits.append(limit) }
+            }
+        }
+        byteCount = limits.min()
+    }
+
+    var usableBytes: Int { min(byteCount ?? .max, Int(clamping: ProcessInfo.processInfo.physicalMemory)) }
+
+    /// Batches take about as much again, and the kernel counts its cache of the files against the limit too.
+    package var defaultCacheBytes: Int { min(max((byteCount ?? .max) / 8, 16 << 20), 256 << 20) }
+}

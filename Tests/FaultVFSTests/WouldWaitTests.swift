@@ -1,0 +1,105 @@
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeReplica
+import DecreeSQLite
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
+import Synchronization
+import Testing
+
+/// Reads of a table whose pages the kernel lacks.
+@Suite final class WouldWaitTests {
+    private let machine: Machine
+    private let recorder = Recorder()
+    private let thread = InlineExecutor()
+    private let replica: OpenReplica
+    private var table: TableStore { replica.table }
+
+    /// The file has `key2` to `key2000`, `hash` and `long`. Only `key2` has been read.
+    init() throws {
+        let (machine, thread, other) = (try Machine(seed: 1), thread, InlineExecutor())
+        let owner = ReplicaOwner(
+            cluster: "demo", nodeName: "dc1", node: NodeID(rawValue: 1), shardName: "shard1", shard: ShardID(rawValue: 7))
+        func open(_ recorder: Recorder) throws -> OpenReplica {
+            try ReplicaDirectory(nodeDirectory: "/node", owner: owner).open(
+                ledgerExecutor: other, tableExecutor: thread, writerExecutor: other, snapshotExecutor: other, handlers: recorder.handlers,
+                medium: machine.medium, random: { 1 })
+        }
+        let first = try open(Recorder())
+        let entries =
+            log(through: 2000) + [entry(2001, .request("HSET hash a 1 b 2")), set(2002, "long", String(repeating: "x", count: 500_000))]
+        first.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(2002)))
+        first.table.apply(entries)
+        first.close()
+        self.machine = machine
+        replica = try open(recorder)
+        table.read([.request("GET key2")])
+        thread.allowsReads.store(true, ordering: .relaxed)
+    }
+
+    deinit { replica.close() }
+
+    private func inline(_ line: String) -> Outcome? { table.answerInline(.request(line), at: ReadPoint()) }
+
+    @Test(arguments: ["GET key900", "GET key900x", "EXISTS key900", "HGETALL hash", "HGET hash a", "MGET key2 key900"])
+    func anInlineReadTakesOnlyWhatTheKernelHas(line: String) throws {
+        machine.vfs.refusal = { .pending(offset: $0) }
+        #expect(inline(line) == nil)
+        machine.vfs.refusal = { _ in nil }
+        let answer = try #require(inline(line))
+        thread.allowsReads.store(false, ordering: .relaxed)
+        table.read([.request(line)])
+        #expect(recorder.seen.answers.dropFirst() == [answer])
+        #expect((answer == .value(nil)) == (line == "GET key900x"))
+    }
+
+    @Test func aLongValueIsLeftToTheThread() {
+        #expect(inline("GET long") == nil)
+        table.read([.request("GET long")])
+        #expect(recorder.seen.answers.last == .value(bytes(String(repeating: "x", count: 500_000))))
+    }
+
+    @Test func cachedKeysAndEntriesPassAReadThatWaitsForTheDisk() {
+        machine.vfs.refusal = { .pending(offset: $0) }
+        table.read([.request("GET key900"), .request("GET key2")])
+        table.apply([set(2003, "key2", "new")])
+        thread.runDelayed()
+        #expect(inline("GET key2") == .value(bytes("new")))
+        #expect(recorder.seen.answers.count == 1)
+        machine.vfs.refusal = { _ in nil }
+        thread.runDelayed()
+        #expect(recorder.seen.answers.dropFirst() == [.value(bytes("value900")), .value(bytes("new"))])
+    }
+
+    @Test(arguments: [true, false]) func theThreadWaitsForAPageThatDoesNotComeByItself(isPending: Bool) {
+        machine.vfs.refusal = { isPending ? .pending(offset: $0) : .needsWait }
+        table.read([.request("GET key900")])
+        for _ in 0..<(isPending ? 1000 : 0) { thread.runDelayed() }
+        #expect(recorder.seen.answers.last == .value(bytes("value900")))
+    }
+
+    @Test(arguments: [true, false]) func waitingReadsAskForTheirPagesTogether(isOneRead: Bool) {
+        var offsets: Set<Int64> = []
+        // The upper pages of the trees are at hand then.
+        _ = inline("MGET key1000 key1999")
+        machine.vfs.refusal = {
+            offsets.insert($0)
+            return .pending(offset: $0)
+        }
+        let keys = (1...10).map { "key\(190 * $0)" }
+        table.read(isOneRead ? [.request("MGET " + keys.joined(separator: " "))] : keys.map { .request("PFCOUNT \($0)") })
+        #expect(offsets.count >= 5)
+    }
+
+    @Test(arguments: [1, 10]) func entriesAskForTheirPagesTogether(runLength: Int) throws {
+        var offsets: Set<Int64> = []
+        machine.vfs.refusal = { offsets.insert($0).inserted ? .pending(offset: $0) : nil }
+        let entries = (1...10).map { entry(2002 + $0, .request("APPEND key\(190 * $0) !")) }
+        try thread.hold { for start in stride(from: 0, to: 10, by: runLength) { table.apply(Array(entries[start..<start + runLength])) } }
+        #expect(offsets.count >= 8)
+        for number in 1...10 { #expect(inline("GET key\(190 * number)") == .value(bytes("value\(190 * number)!"))) }
+    }
+}
