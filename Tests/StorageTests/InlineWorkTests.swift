@@ -262,6 +262,18 @@ import Testing
         #expect(cached(62...70) > 4)
     }
 
+    @Test func anIdleTableKeepsTheBatchThatItsFileLacks() throws {
+        let table = try open(budget: CacheBudget(byteCount: 1 << 30))
+        let long = String(repeating: "x", count: 1_100_000)
+        try replicas.executor.hold {
+            table.apply([set(101, "key2", long)])
+            for _ in 0..<10 { thread.runDelayed() }
+            table.read([.get(key: bytes("key2"))])
+            thread.run()
+            #expect(recorder.lastAnswer == .value(bytes(long)))
+        }
+    }
+
     @Test func aStaleHintHidesNoRow() throws {
         let table = try open { $0.cachedBytesMax = 4000 }
         for number in 2...100 { _ = isReadAtOnce("key\(number)", "value\(number)", from: table) }
