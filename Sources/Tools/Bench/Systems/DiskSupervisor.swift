@@ -108,7 +108,7 @@ private final class Launcher {
     private final class Inbox: Sendable {
         let job: Mutex<(@Sendable () -> Void)?> = Mutex(nil)
         /// A signal without a job ends the thread.
-        let posted: DispatchSemaphore = DispatchSemaphore(value: 0)
+        let posted = DispatchSemaphore(value: 0)
 
         func next() -> (@Sendable () -> Void)? {
             posted.wait()
@@ -116,7 +116,7 @@ private final class Launcher {
         }
     }
 
-    private let inbox: Inbox = Inbox()
+    private let inbox = Inbox()
 
     init() {
         Thread.detachNewThread { [inbox] in

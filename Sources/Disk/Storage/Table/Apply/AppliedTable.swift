@@ -46,10 +46,10 @@ struct AppliedTable: ~Copyable {
     private var flushes: [(slot: Slot, then: @Sendable () -> Void)] = []
     /// Set while the copy for a snapshot waits for its last batch. It gets that batch's slot.
     var snapshotSeal: (@Sendable (Slot) -> Void)?
-    private var expiry: ExpiryReports = ExpiryReports()
+    private var expiry = ExpiryReports()
     /// Work that arrived while nothing could be applied, in order.
     var backlog: [TableWork] = []
-    var waitingReads: WaitingReads = WaitingReads()
+    var waitingReads = WaitingReads()
     private let readWorkMax: Int
     private(set) var recorder: ApplyRecorder
     private var reportedWantsStep: Bool = false

@@ -7,7 +7,7 @@ import DecreeShardState
 /// Turns what happens to deferred commands within an entry into `AppliedCommand`s. Confined to the table's thread.
 final class ApplyRecorder {
     private let node: NodeID
-    let longReads: LongReadViews = LongReadViews()
+    let longReads = LongReadViews()
     /// False while the log is replayed: those commands have no clients.
     var isAnswering: Bool = false
     private var late: [AppliedCommand] = []
