@@ -11,6 +11,8 @@ let strict: [SwiftSetting] =
         .enableUpcomingFeature("MemberImportVisibility"),
         // The run-time checks take a tenth of a read's CPU. Debug builds keep them.
         .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release)),
+        // Otherwise each copy of a struct with more than four words looks up its type at run time.
+        .unsafeFlags(["-Xfrontend", "-disable-type-layout"], .when(configuration: .release)),
     ] + (Context.environment["WARNINGS_AS_ERRORS"] == "1" ? [.treatAllWarnings(as: .error)] : [])
 
 /// For targets through which no data flows. To optimize them would take several times as long as to compile them.
