@@ -6,23 +6,21 @@ import Testing
     private var flow = ClientFlow(outstandingMax: 2, waitingInputBytesMax: 100)
 
     /// Nil where the next request may be taken.
-    private mutating func pause(hasNext: Bool = false, owedReplies: Int = 0) -> ClientFlow.Pause? {
-        let reason = flow.reasonToPause(hasNext: hasNext, owedReplies: owedReplies)
+    private mutating func pause(owedReplies: Int = 0) -> ClientFlow.Pause? {
+        let reason = flow.reasonToPause(awaitsOtherKind: false, owedReplies: owedReplies)
         flow.pauses(for: reason ?? .input)
         return reason
     }
 
-    @Test mutating func aCommandOfTheOtherKindWaitsForThoseUnderWay() {
-        let begun = [flow.begin(.mutation), flow.begin(.mutation), flow.begin(.query)]
-        #expect(begun == [true, true, false])
-        var pauses = [pause(hasNext: true)]
-        flow.completed()
-        pauses.append(pause(hasNext: true))
-        flow.completed()
-        pauses.append(pause(hasNext: true))
-        #expect(pauses == [.kind, .kind, nil])
-        let hasBegun = flow.begin(.query)
-        #expect(hasBegun)
+    @Test func aCommandOfTheOtherKindWaitsForThoseInFlight() {
+        var order = PipelineOrder()
+        var begun = [order.begin(.mutation, sequence: 0), order.begin(.mutation, sequence: 1), order.begin(.query, sequence: 2)]
+        for _ in 0..<2 {
+            order.completed()
+            begun.append(order.begin(.query, sequence: 2))
+        }
+        #expect(begun == [true, true, false, false, true])
+        #expect(flow.reasonToPause(awaitsOtherKind: true, owedReplies: 0) == .kind)
     }
 
     @Test mutating func aTurnTakesSoManyRequestsAndNoMore() {
@@ -41,8 +39,7 @@ import Testing
     @Test mutating func whoIsRefusedEverythingWaitsAMoment() {
         flow.received()
         flow.took()
-        _ = flow.begin(.query)
-        flow.completed(isRefused: true)
+        flow.refused()
         let waits = [flow.readCompleted(), flow.readCompleted()]
         #expect(waits == [true, false])
         #expect(!flow.mayRead(waitingBytes: 0) { true })

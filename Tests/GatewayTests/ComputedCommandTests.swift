@@ -1,3 +1,4 @@
+import DecreeRESP
 import DecreeCommands
 import DecreeGateway
 import DecreeReplica
@@ -128,7 +129,7 @@ import Testing
         let search = ["GEOSEARCH", "a", "FROMLONLAT", "10", "50", "BYRADIUS", "1", "KM", "COUNT", "1"]
         try client.send(request(search))
         let procedures = client.service.requests.compactMap { if case .command(.mutation(.procedure(let sent))) = $0 { sent } else { nil } }
-        #expect(procedures.map(\.requests) == (memberCount > 512 ? [[search.map { Array($0.utf8) }]] : []))
+        #expect(procedures.map { $0.requests.map(\.all) } == (memberCount > 512 ? [[search.map { Array($0.utf8) }]] : []))
         #expect(procedures.allSatisfy { $0.database.number == 2 && $0.keys == [$0.database.stored(Array("a".utf8))] })
     }
 
@@ -174,7 +175,7 @@ import Testing
         let result = try ScriptShard(requestTimeout: 600_000).evaluate(script).result
         #expect(Command.mutation(.transaction(result.transaction)).byteCount < 500_000)
         var rows = MemoryRows()
-        for write in result.transaction.writes { _ = try StateMachine().perform(write.erased, slot: 1, on: &rows) }
+        for write in result.transaction.writes { _ = try Interpreter().perform(write.erased, slot: 1, on: &rows) }
         let logged = try #require(try rows.value(of: Array("h".utf8)))
         #expect(try logged == result.written.first?.row?.string().bytes)
     }
@@ -203,6 +204,8 @@ import Testing
         try client.send(request(["PFMERGE", "a1", "a2"]))
         let words = ["PFMERGE", "a1", "a2"].map { Array($0.utf8) }
         #expect(
-            client.service.requests == [.command(.mutation(.procedure(Procedure(requests: [words], keys: Array(words.dropFirst())))))])
+            client.service.requests == [
+                .command(.mutation(.procedure(Procedure(requests: [CopiedArguments(words)], keys: Array(words.dropFirst())))))
+            ])
     }
 }

@@ -118,10 +118,12 @@ import Testing
         #expect(sent == [expected])
     }
 
-    @Test func atAWitnessAReadWaitsForTheWrites() throws {
+    @Test(arguments: [(UInt16(4), ["write"]), (UInt16(5), ["write", "1 logged"])])
+    func atAWitnessAReadJoinsTheWritesFromTheFifthLevelOn(level: UInt16, expected: [String]) throws {
         client.service.isWitness = true
+        client.service.knownLevel = level
         try client.send(lines("SET a 1;GET a"))
-        #expect(sent == ["write"])
+        #expect(sent == expected)
     }
 
     @Test func fewReadsEnterTheLogWhileTheirRepliesMayBeLarge() throws {

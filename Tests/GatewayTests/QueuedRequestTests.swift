@@ -1,3 +1,4 @@
+import DecreeRESP
 import DecreeGateway
 import DecreeRouting
 import DecreeRows
@@ -7,7 +8,9 @@ import Testing
 /// Requests of a transaction that change what its later requests mean.
 @Suite struct QueuedRequestTests {
     private func procedure(_ lines: [String]) -> Procedure {
-        Procedure(requests: lines.map { $0.split(separator: " ").map { Array($0.utf8) } }, isTransaction: true, keys: [], position: .first)
+        Procedure(
+            requests: lines.map { $0.split(separator: " ").map { Array($0.utf8) } }.map(CopiedArguments.init), isTransaction: true,
+            keys: [], position: .first)
     }
 
     @Test func aProcedureFollowsTheSelectOfItsTransactionAndNotThatOfAScript() throws {

@@ -1,3 +1,4 @@
+import DecreeRESP
 import DecreeCommands
 import DecreeGateway
 import DecreeReplica
@@ -60,7 +61,9 @@ import Testing
         let shard = try ScriptShard()
         shard.engine.use(try Users(text: "user a on nopass ~a +@all -del")) { _, _ in Issue.record("a question is no denial") }
         let requests = [["EVAL", "return redis.acl_check_cmd(\(command))", "0"].map { Array($0.utf8) }]
-        #expect(try shard.reply(try shard.run(Procedure(requests: requests, keys: [], user: Array("a".utf8)))).hasPrefix(reply))
+        #expect(
+            try shard.reply(try shard.run(Procedure(requests: requests.map(CopiedArguments.init), keys: [], user: Array("a".utf8))))
+                .hasPrefix(reply))
     }
 }
 

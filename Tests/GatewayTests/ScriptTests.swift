@@ -1,3 +1,4 @@
+import DecreeRESP
 import DecreeCommands
 import DecreeGateway
 import DecreeHashing
@@ -27,7 +28,9 @@ private final class RowsInMemory: ProcedureRows {
 
     init(_ table: [[UInt8]: FoundRow]) { self.table = table }
 
-    func find(_ keys: [[UInt8]], completion: @escaping ([FoundRow?]?) -> Void) { completion(keys.map { table[$0] }) }
+    func find(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void) {
+        completion(keys.map { FetchedRow(row: table[$0], time: 0) })
+    }
 
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void) {
         switch query {
@@ -52,7 +55,12 @@ private final class TickingThread: ScriptThread {
     private let tick: Int64
     private let time = Atomic<Int64>(0)
 
-    init(tick: TimeAmount) { self.tick = tick.nanoseconds }
+    let clockReadTime: TimeAmount
+
+    init(tick: TimeAmount, clockReadTime: TimeAmount = .zero) {
+        self.tick = tick.nanoseconds
+        self.clockReadTime = clockReadTime
+    }
 
     var now: NIODeadline { .uptimeNanoseconds(UInt64(time.add(tick, ordering: .relaxed).newValue)) }
 
@@ -96,7 +104,8 @@ struct ScriptShard {
     }
 
     func evaluate(_ script: String, _ words: String...) throws -> (reply: String, result: ProcedureResult) {
-        let result = try run(Procedure(requests: [(["EVAL", script] + (words.isEmpty ? ["0"] : words)).map { Array($0.utf8) }], keys: []))
+        let result = try run(
+            Procedure(requests: [CopiedArguments((["EVAL", script] + (words.isEmpty ? ["0"] : words)).map { Array($0.utf8) })], keys: []))
         return (try reply(result), result)
     }
 
@@ -142,7 +151,8 @@ struct ScriptShard {
         let script = "redis.call('SET', KEYS[1], 'x') redis.call('SELECT', 0) return {KEYS[1], redis.call('GET', 'a')}"
         let result = try ScriptShard().run(
             Procedure(
-                requests: [["EVAL", script, "1", "a"].map { Array($0.utf8) }], database: other, keys: [other.stored(Array("a".utf8))]))
+                requests: [CopiedArguments(["EVAL", script, "1", "a"].map { Array($0.utf8) })], database: other,
+                keys: [other.stored(Array("a".utf8))]))
         #expect(try ScriptShard().reply(result) == "*2\r\n$1\r\na\r\n$1\r\n5\r\n")
         #expect(result.written.map(\.key) == [other.stored(Array("a".utf8))])
     }
@@ -232,7 +242,7 @@ struct ScriptShard {
     ])
     func functionsOfALibraryAreCalledByName(words: [String], reply: String) throws {
         let shard = try ScriptShard()
-        #expect(try shard.reply(try shard.run(Procedure(requests: [words.map { Array($0.utf8) }], keys: []))) == reply)
+        #expect(try shard.reply(try shard.run(Procedure(requests: [CopiedArguments(words.map { Array($0.utf8) })], keys: []))) == reply)
     }
 
     /// The clock stands still, so only the steps can stop these.
@@ -244,7 +254,7 @@ struct ScriptShard {
     func onTheTablesThreadAScriptHasABudget(script: String, isDone: Bool) throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .zero))
         let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).quick)
-        let procedure = Procedure(requests: [["EVAL", script, "0"].map { Array($0.utf8) }], keys: [])
+        let procedure = Procedure(requests: [CopiedArguments(["EVAL", script, "0"].map { Array($0.utf8) })], keys: [])
         let result = port.run(procedure, rows: QuickRows(over: MemoryRows(), at: 1_000, stepsMax: 10_000))
         #expect((result?.isStopped == false) == isDone)
     }
@@ -253,12 +263,20 @@ struct ScriptShard {
         let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1)))
         let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).quick)
         func isDone(_ script: String, stepsMax: Int) -> Bool {
-            let procedure = Procedure(requests: [["EVAL", script, "0"].map { Array($0.utf8) }], keys: [])
+            let procedure = Procedure(requests: [CopiedArguments(["EVAL", script, "0"].map { Array($0.utf8) })], keys: [])
             return port.run(procedure, rows: QuickRows(over: MemoryRows(), at: 1_000, stepsMax: stepsMax)) != nil
         }
         let calling = "return redis.call('PING')"
         #expect(!isDone(calling, stepsMax: 10_000) && isDone(calling, stepsMax: 1_000_000))
         #expect(isDone("return 1", stepsMax: 10_000), "a read that has finished keeps its result")
+    }
+
+    @Test(arguments: [(25, false), (1000, true)]) func aSlowMachineHasMoreTimeForAStep(nanoseconds: Int64, isDone: Bool) throws {
+        let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1), clockReadTime: .nanoseconds(nanoseconds)))
+        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).quick)
+        let request = CopiedArguments(["EVAL", "return redis.call('PING')", "0"].map { Array($0.utf8) })
+        let result = port.run(Procedure(requests: [request], keys: []), rows: QuickRows(over: MemoryRows(), at: 1_000, stepsMax: 10_000))
+        #expect((result != nil) == isDone)
     }
 
     @Test func aSourceThatComesWithACallIsKeptButNotLoaded() throws {
@@ -277,7 +295,7 @@ struct ScriptShard {
         shard.engine.use(try Users(text: "user a on nopass ~a +@all -del")) { _, user in denied.withLock { $0.append(user) } }
         func reply(_ script: String, by user: String) throws -> String {
             let requests = [["EVAL", "return redis.pcall(\(script))", "0"].map { Array($0.utf8) }]
-            return try shard.reply(try shard.run(Procedure(requests: requests, keys: [], user: Array(user.utf8))))
+            return try shard.reply(try shard.run(Procedure(requests: requests.map(CopiedArguments.init), keys: [], user: Array(user.utf8))))
         }
         #expect(try reply("'GET', 'a'", by: "a") == "$1\r\n5\r\n")
         #expect(try reply("'GET', 'text'", by: "a") == "-NOPERM No permissions to access a key\r\n")
@@ -291,7 +309,9 @@ struct ScriptShard {
         shard.engine.use(try Users(text: "user a on nopass ~* +eval +select|1 +get|a")) { _, _ in }
         for (call, expected) in [("'SELECT', 1", "+OK"), ("'SELECT', 2", "-NOPERM"), ("'GET', 'a'", "$1"), ("'GET', 'text'", "-NOPERM")] {
             let requests = [["EVAL", "return redis.pcall(\(call))", "0"].map { Array($0.utf8) }]
-            #expect(try shard.reply(try shard.run(Procedure(requests: requests, keys: [], user: Array("a".utf8)))).hasPrefix(expected))
+            #expect(
+                try shard.reply(try shard.run(Procedure(requests: requests.map(CopiedArguments.init), keys: [], user: Array("a".utf8))))
+                    .hasPrefix(expected))
         }
     }
 
@@ -304,7 +324,8 @@ struct ScriptShard {
             try shard.run(
                 Procedure(
                     watched: [WatchedKey(key: Array("a".utf8), modifiedSlot: watched)],
-                    requests: requests.map { $0.map { Array($0.utf8) } }, isTransaction: true, keys: [Array("b".utf8)]))
+                    requests: requests.map { $0.map { Array($0.utf8) } }.map(CopiedArguments.init), isTransaction: true,
+                    keys: [Array("b".utf8)]))
         }
         let done = try result(watched: 7)
         #expect(try shard.reply(done) == "*5\r\n+OK\r\n:2\r\n-NOSCRIPT No matching script. Please use EVAL.\r\n$1\r\n2\r\n+PONG\r\n")
@@ -381,7 +402,7 @@ struct ScriptShard {
         client.service.knownLevel = 2
         try client.send(request(name, "return 1", "1", "a", "b"))
         let words = [name, "return 1", "1", "a", "b"].map { Array($0.utf8) }
-        #expect(try procedure(client) == Procedure(requests: [words], keys: [words[3]]))
+        #expect(try procedure(client) == Procedure(requests: [CopiedArguments(words)], keys: [words[3]]))
     }
 
     /// Below feature level 3.

@@ -166,7 +166,7 @@ private let exchanges: [Exchange] = [
     ) throws {
         let client = try TestClient()
         try client.send(request(["BITOP", operation, "d"] + Array(repeating: "a", count: 1_000)))
-        guard case .command(.mutation(.write(.other(let operation))))? = client.service.requests.first else {
+        guard case .command(.mutation(.write(let write)))? = client.service.requests.first, case let operation = write.operation else {
             return #expect(Bool(false), "a mutation")
         }
         #expect(operation.keyUses.dropFirst().count == count)

@@ -32,7 +32,7 @@ import Testing
 
         func reportChanges(_ isWanted: Bool) {}
         func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {}
-        func run(_ command: Command, rows: any CrossShardRows, completion: @escaping (CrossShardResult?) -> Void) {}
+        func run(_ command: Command, rows: any ProcedureRows, completion: @escaping (CrossShardResult?) -> Void) {}
         func statusJSON(completion: @escaping (String) -> Void) {}
         func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void) {}
     }

@@ -33,7 +33,7 @@ import Testing
     }
 
     @Test func theCorrectedWriteNeedsItsLevel() {
-        let write = Corrections.applied(to: SetString(key: [1], timeToLive: .unchanged), atLevel: 3)
+        let write = Corrections.applied(to: SetString(key: [1], timeToLive: .unchanged).erased, atLevel: 3).operation
         let bytes = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .write(write)).bytes
         #expect(SessionCommand.isReadable(bytes, atLevel: 3) && !SessionCommand.isReadable(bytes, atLevel: 2))
     }

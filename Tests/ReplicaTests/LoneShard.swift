@@ -151,7 +151,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         if let procedurePort { return procedurePort.run(procedure, at: time, rows: rows, completion: completion) }
         let key = procedure.keys[0]
         rows.find([key]) { [unowned self] found in
-            let row = found?.first ?? nil
+            let row = found?.first?.row
             running.append(
                 (
                     key, row,

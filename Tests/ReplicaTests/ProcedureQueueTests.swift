@@ -1,3 +1,4 @@
+import DecreeRESP
 import DecreeCommands
 import DecreePaxos
 import DecreeReplica
@@ -6,7 +7,7 @@ import DecreeShardState
 import Testing
 
 @Suite struct ProcedureQueueTests {
-    private let procedure = Mutation.procedure(Procedure(requests: [[[1]]], keys: [[7]]))
+    private let procedure = Mutation.procedure(Procedure(requests: [CopiedArguments([[1]])], keys: [[7]]))
 
     /// Shows the table's number, and counts the answers to procedures.
     private final class Client {

@@ -1,3 +1,4 @@
+import DecreeRESP
 import DecreeCommandFixtures
 import DecreeCommands
 import DecreePaxos
@@ -10,7 +11,7 @@ import Testing
 /// Scripts without Lua. Each answers what it has found at its key: a string, the length of a collection, or "-".
 struct Scripts: QuickProcedurePort {
     func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {
-        let (name, key) = (String(decoding: procedure.requests[0][0], as: UTF8.self), procedure.keys[0])
+        let (name, key) = (String(decoding: procedure.requests[0].all[0], as: UTF8.self), procedure.keys[0])
         defer { if key == bytes("late") { rows.chargeFinished(1 << 40) } }
         if name == "constant" {
             return ProcedureResult(transaction: Transaction(conditions: [], commands: [], reply: key), written: [], deletesAll: false)
@@ -33,7 +34,7 @@ struct Scripts: QuickProcedurePort {
 }
 
 func script(_ name: String, _ key: String, _ position: Procedure.Position? = .first) -> Procedure {
-    Procedure(requests: [[bytes(name), bytes(name)]], keys: [bytes(key)], position: position)
+    Procedure(requests: [CopiedArguments([bytes(name), bytes(name)])], keys: [bytes(key)], position: position)
 }
 
 /// A leader with both sessions of its own node open, and one of node 9, whose messages the test writes.
@@ -293,6 +294,32 @@ private final class Leader {
         leader.hear(.twoPhase(.abort(first)), 4, after: 0)
         leader.shard.run(for: .milliseconds(60))
         #expect(leader.replies == ["-", "1", "2"] && leader.outcomes(3) == [.done] && leader.shard.running.isEmpty)
+    }
+
+    /// The scripts need many jobs, and the second lock would pass those that one job leaves.
+    @Test func noLockPassesScriptsThatHaveWaited() throws {
+        var limits = ShardLimits()
+        limits.procedureStepsMax = 2000
+        let leader = try Leader(limits: limits)
+        let first = TransactionID(number: 1, coordinator: 7)
+        let keys = Footprint([bytes("k")], isExclusive: true)
+        leader.hear(.twoPhase(.lock(first, keys, milliseconds: 60_000)), 2, after: 0)
+        leader.send(Array(repeating: .procedure(script("increment", "k")), count: 200))
+        leader.hear(.twoPhase(.lock(TransactionID(number: 2, coordinator: 7), keys, milliseconds: 60_000)), 3, after: 0)
+        leader.hear(.twoPhase(.abort(first)), 4, after: 0)
+        leader.shard.run(for: .milliseconds(60))
+        #expect(leader.replies.count == 200)
+        #expect(leader.outcomes(3) == [.done])
+    }
+
+    @Test func aNodeWithoutATableMayReadMoreInTheLogThanAWriteAnswers() throws {
+        var limits = ShardLimits()
+        limits.remoteOutcomeBytesMax = 1000
+        let leader = try Leader(limits: limits)
+        let large = String(repeating: "x", count: 2000)
+        leader.send(set("large", large))
+        leader.hear(.transaction(Transaction(conditions: [], commands: [.query(.get(key: bytes("large")))])), 2, after: 0)
+        #expect(leader.outcomes(2) == [.transaction([.value(bytes(large))])])
     }
 
     /// The second script waits for the lock before the first one is sent again. Then both are in one job, which leaves out the second.

@@ -67,7 +67,7 @@ import Testing
 
     @Test func theNewOperationNeedsItsLevelAlsoInATransaction() throws {
         let write = try #require(Command.mutation(read()).operation as? any WriteOperation)
-        let again = Mutation.write(Corrections.applied(to: write, atLevel: 3))
+        let again = Mutation.write(Corrections.applied(to: write.erased, atLevel: 3))
         #expect(again.neededLevel == 3 && read().neededLevel == 2)
         #expect(Mutation.transaction(Transaction(conditions: [], commands: [.mutation(again)])).neededLevel == 3)
     }

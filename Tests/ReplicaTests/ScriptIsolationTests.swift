@@ -1,3 +1,4 @@
+import DecreeRESP
 import DecreeCommandFixtures
 import DecreeCommands
 import DecreePaxos
@@ -43,7 +44,7 @@ private final class Leader: ProcedurePort {
     func text(of source: Procedure.Source) -> Bytes? { source.text }
 
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
-        current = Run(name: String(decoding: procedure.requests[0][0], as: UTF8.self), time: time, rows: rows, completion: completion)
+        current = Run(name: String(decoding: procedure.requests[0].all[0], as: UTF8.self), time: time, rows: rows, completion: completion)
     }
 
     func settle() { shard.run(for: .milliseconds(20)) }
@@ -61,7 +62,9 @@ private final class Leader: ProcedurePort {
     }
 
     func sendScript(_ name: String, key: String, at position: Procedure.Position? = nil, connection: UInt64? = nil) {
-        send(name, .procedure(Procedure(requests: [[bytes(name)]], keys: [bytes(key)], position: position)), connection: connection)
+        send(
+            name, .procedure(Procedure(requests: [CopiedArguments([bytes(name)])], keys: [bytes(key)], position: position)),
+            connection: connection)
     }
 
     func lock(_ key: String, number: UInt64) {
@@ -83,7 +86,7 @@ private final class Leader: ProcedurePort {
     /// Nil if the script gets no answer.
     @discardableResult func find(_ key: String) -> [FoundRow?]? {
         var found: [FoundRow?]?
-        current?.rows.find([bytes(key)]) { found = $0 }
+        current?.rows.find([bytes(key)]) { found = $0?.map(\.row) }
         settle()
         for row in found ?? [] { current?.expected.append(ExpectedRow(key: bytes(key), content: row?.content, expiresAt: row?.expiresAt)) }
         return found
@@ -199,7 +202,7 @@ private final class Leader: ProcedurePort {
         leader.send("write", set("late", "new"))
         leader.sendScript("script", key: "k", at: .amongCommands)
         var found: [FoundRow?]?
-        leader.current?.rows.find([bytes("late")]) { found = $0 }
+        leader.current?.rows.find([bytes("late")]) { found = $0?.map(\.row) }
         leader.settle()
         #expect(found == nil)
         leader.shard.releaseCommits()

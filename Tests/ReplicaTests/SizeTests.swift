@@ -1,3 +1,4 @@
+import DecreeRESP
 import DecreeCommandFixtures
 import DecreeCommands
 import DecreePaxos
@@ -46,7 +47,7 @@ import Testing
         let library = FunctionLibrary(name: key, source: bytes(1000), functions: [])
         let mutations: [Mutation] = [
             .transaction(Transaction(conditions: [], commands: Array(repeating: .mutation(entry), count: 14))),
-            .changeLibraries(.load([library], .append)), .procedure(Procedure(requests: [[bytes(1000)]], keys: [key])),
+            .changeLibraries(.load([library], .append)), .procedure(Procedure(requests: [CopiedArguments([bytes(1000)])], keys: [key])),
         ]
         for mutation in mutations {
             guard case .failed(.tooLarge(let text))? = shard.ask(mutation) else {

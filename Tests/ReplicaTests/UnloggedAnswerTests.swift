@@ -1,3 +1,4 @@
+import DecreeRESP
 import DecreeCommands
 import DecreePaxos
 import DecreeReplica
@@ -27,7 +28,8 @@ import Testing
 
     private func send(_ positions: Procedure.Position...) {
         for position in positions {
-            let procedure = Procedure(requests: [[[1]]], sources: [.init(hash: [1], text: [2])], keys: [], position: position)
+            let procedure = Procedure(
+                requests: [CopiedArguments([[1]])], sources: [.init(hash: [1], text: [2])], keys: [], position: position)
             clients.execute(.mutation(.procedure(procedure)), of: .node) { [unowned self] in replies.append($0) }
         }
         answer(1, .done)

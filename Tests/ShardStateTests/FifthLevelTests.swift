@@ -55,8 +55,8 @@ import Testing
         var rows = StagedRows(over: table.rows, limit: WorkLimit(800))
         let (command, budget) = (try Command(request: words(line)), AnswerBudget(byteCount: 10_000))
         #expect(throws: AnswerTooLarge.self) {
-            if case .query(let query) = command { _ = try StateMachine().answer(query, from: rows, at: 0, budget: budget) }
-            if let write = command.write { _ = try StateMachine().perform(write, slot: 0, on: &rows, budget: budget) }
+            if case .query(let query) = command { _ = try Interpreter().answer(query, from: rows, at: 0, budget: budget) }
+            if let write = command.write { _ = try Interpreter().perform(write, slot: 0, on: &rows, budget: budget) }
         }
     }
 

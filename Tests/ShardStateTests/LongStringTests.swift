@@ -75,7 +75,7 @@ struct LongStringTests {
         try base.put(bytes("k"), Bytes(repeating: 0, count: 100 * Work.bytesOfUnit), slot: 1)
         let limit = WorkLimit(1000, countsWholeStrings: isEarlier)
         var rows = StagedRows(over: base, limit: limit)
-        _ = try StateMachine().perform(try #require(Command.mutation(.request(line)).write), slot: 2, on: &rows)
+        _ = try Interpreter().perform(try #require(Command.mutation(.request(line)).write), slot: 2, on: &rows)
         #expect(1000 - limit.room == (isEarlier ? 214 : 18) + (line.hasPrefix("EXPIRE") ? Work.lookUp : 0))
     }
 }

@@ -1,3 +1,4 @@
+import DecreeRESP
 import DecreeCommands
 import DecreeHashing
 import DecreeRows
@@ -40,10 +41,11 @@ import Testing
     @Test(arguments: [nil, Procedure.Position.first, .amongCommands])
     func aProcedureIsReadAsItWasWritten(position: Procedure.Position?) throws {
         let sources = [Procedure.Source(hash: bytes("hash"), text: bytes("text"))]
-        var procedure = Procedure(requests: [["EVALSHA_RO", "hash", "0"].map(bytes)], sources: sources, keys: [], position: position)
+        var procedure = Procedure(
+            requests: [CopiedArguments(["EVALSHA_RO", "hash", "0"].map(bytes))], sources: sources, keys: [], position: position)
         if position != .first { procedure.tracker = 77 }
         if position == nil { procedure = procedure.withSourcesInRequests }
-        #expect(procedure.requests[0].prefix(2) == (position == nil ? ["EVAL_RO", "text"] : ["EVALSHA_RO", "hash"]).map(bytes)[...])
+        #expect(procedure.requests[0].all.prefix(2) == (position == nil ? ["EVAL_RO", "text"] : ["EVALSHA_RO", "hash"]).map(bytes)[...])
         for sent in [procedure] + (position == nil ? [] : [procedure.firstAttempt]) {
             let command = SessionCommand(session: .none, sequence: 1, answeredBelow: 1, mutation: .procedure(sent))
             #expect(try SessionCommand(bytes: command.bytes) == command)
@@ -75,7 +77,7 @@ import Testing
     /// The leader puts the effects in its place. If it ever failed to, every replica would still do the same.
     @Test func aProcedureInTheLogDoesNothing() throws {
         var shard = try Shard()
-        let procedure = Procedure(requests: [[bytes("SET"), bytes("a"), bytes("1")]], keys: [bytes("a")])
+        let procedure = Procedure(requests: [CopiedArguments([bytes("SET"), bytes("a"), bytes("1")])], keys: [bytes("a")])
         #expect(try shard.run(.procedure(procedure)) == .transaction(nil))
         #expect(try shard.value("a") == nil)
     }

@@ -66,7 +66,7 @@ import Testing
     ]
 
     @Test(arguments: recorded) func aHistoryLeavesTheRecordedElements(seed: UInt64, elements: UInt64, _: Int) throws {
-        #expect(try digest(seed: seed) { try StateMachine().perform($0, slot: 1, on: &$1) } == elements)
+        #expect(try digest(seed: seed) { try Interpreter().perform($0, slot: 1, on: &$1) } == elements)
     }
 
     /// The work decides whether a transaction takes steps. A pop stages its changes once more, over the limited rows.
@@ -75,8 +75,8 @@ import Testing
         let found: UInt64 = try digest(seed: seed) { write, rows in
             var limited: StagedRows = StagedRows(over: rows, limit: limit)
             var above: StagedRows = StagedRows(over: limited)
-            _ = try StateMachine().perform(write, slot: 1, on: &above)
-            let outcome: Outcome = try StateMachine().perform(write, slot: 1, on: &limited)
+            _ = try Interpreter().perform(write, slot: 1, on: &above)
+            let outcome: Outcome = try Interpreter().perform(write, slot: 1, on: &limited)
             try limited.changes.commit(to: &rows, slot: 1)
             return outcome
         }

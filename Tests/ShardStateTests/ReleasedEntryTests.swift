@@ -99,10 +99,8 @@ import Testing
 
     @Test(arguments: [SetString(key: [1], value: [2, 3]), SetString(key: [1], condition: .ifEqual([4]))])
     func aSetAnswersLikeAnyOtherWrite(set: SetString) {
-        let (direct, boxed) = (set.erased, AnyWrite.other(set))
-        #expect(direct.byteCount == boxed.byteCount && direct.firstKey == boxed.firstKey && direct.routedKeys == boxed.routedKeys)
-        #expect(direct.isFlush == boxed.isFlush && direct.mayAnswerManyElements == boxed.mayAnswerManyElements)
-        #expect(direct.hasProcedureFallback == boxed.hasProcedureFallback)
+        #expect(set.erased.byteCount == set.byteCount)
+        #expect(set.erased.routedKeys == set.routedKeys)
     }
 
     /// The log holds the elements, and not the 12 KiB of registers that they change.

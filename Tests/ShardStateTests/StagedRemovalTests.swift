@@ -33,7 +33,7 @@ import Testing
     }
 
     @Test func removingTheFrontOfASortedSetReadsEachMemberAFewTimes() throws {
-        let machine = StateMachine()
+        let machine = Interpreter()
         let members = (0..<1_000).map { Array("\($0)".utf8) }
         var rows = MemoryRows()
         let add = try Command(request: words("ZADD ranking") + members.flatMap { [$0, $0] }).operation
@@ -47,7 +47,7 @@ import Testing
 
     @discardableResult private func run(_ line: String, _ rest: [Bytes] = [], on rows: inout some Rows) throws -> Outcome {
         let write = try #require(try Command(request: words(line) + rest).operation as? any WriteOperation)
-        return try StateMachine().perform(write.erased, slot: 1, on: &rows)
+        return try Interpreter().perform(write.erased, slot: 1, on: &rows)
     }
 
     private func queue(of count: Int) throws -> MemoryRows {

@@ -77,7 +77,7 @@ extension Mutation {
         guard let blank = Catalog.write(kind, isCollection: false) else { preconditionFailure("a write of kind \(kind)") }
         do {
             return try ByteReader.reading(writer.bytes) { (reader) throws(CodingError) in
-                .write(try blank.decoded(from: &reader, firstKey: key))
+                .write(try blank.operation.decodedRest(from: &reader, key: key))
             }
         } catch { preconditionFailure("valid operands for a write of kind \(kind): \(error)") }
     }

@@ -10,5 +10,7 @@ import Testing
 
     @Test func noCommandIsRefusedWithoutFaults() { expectProgress(.contention, seed: 4) }
 
+    @Test func pipelinesAreServedAtEveryNode() { expectProgress(.pipelines, seed: 4) }
+
     @Test func aLostShardHoldsUpOnlyItsOwnClients() { expectProgress(.lostShard, seed: 5) }
 }

@@ -1,3 +1,4 @@
+import DecreeRows
 import DecreeStorage
 import Testing
 

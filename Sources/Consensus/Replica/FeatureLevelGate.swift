@@ -36,8 +36,8 @@ final class FeatureLevelGate {
     var deadline: Instant { waiting.first.map { min($0.until, raisedAt) } ?? .distantFuture }
 
     /// Whether a command has to wait. All commands behind a waiting one wait too, since commands take effect in their order.
-    func holds(_ command: Command, _ status: GroupStatus) -> Bool {
-        !waiting.isEmpty || status.level < .newest && Self.neededLevel(command) > status.level.rawValue
+    func holds(_ command: @autoclosure () -> Command, _ status: GroupStatus) -> Bool {
+        !waiting.isEmpty || status.level < .newest && Self.neededLevel(command()) > status.level.rawValue
     }
 
     /// Tables of the first release do not count the keys of other databases. The second release lists an escaped key with its escape, and

@@ -8,7 +8,9 @@ extension ShardLimits {
     /// Writes the limits of its answer and its work into the command. A node with a table gets the answer from there, so no message has to carry it.
     func add(to command: inout [UInt8], of origin: NodeID, in configuration: Configuration?, at level: FeatureLevel) {
         let hasTable = configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
-        let bytesMax = hasTable ? Outcome.bytesMax + Outcome.excessBytes : remoteOutcomeBytesMax
+        // A pipeline's reads may answer as much as other reads. A limit below that of tables tells the leader to compute a long answer.
+        let isRead: Bool = !hasTable && level >= .v5 && SessionCommand.isReadOnly(command)
+        let bytesMax = hasTable ? Outcome.bytesMax + Outcome.excessBytes : isRead ? remoteAnswerBytesMax - 1 : remoteOutcomeBytesMax
         SessionCommand.add(
             answerBytesMax: UInt32(clamping: bytesMax), workMax: entryWorkMax, rules: EntryRules(level: level.rawValue), to: &command)
     }

@@ -90,7 +90,9 @@ package final class ShardServer: CommandExecutor {
         transactions = TransactionRecovery(shard: settings.shard.name, timing: timing, requestTimeout: settings.cluster.requestTimeout)
         proposals = ClientProposals(settings, replica, transactions, procedures: procedures, table: table, loopback: loopback)
         queries = ClientQueries(settings, replica, transactions, backups, changes, clients: clients, loopback: loopback)
-        localProcedures = procedures?.quick.map { [replica, clients] in LocalProcedures(port: $0, replica, table: table, clients: clients) }
+        localProcedures = procedures.flatMap { [replica, clients] port in
+            port.quick.map { LocalProcedures(port: $0, port.history, replica, table: table, clients: clients) }
+        }
         operatorTasks = OperatorTasks(
             shard: settings.shard.name, replica, hashes, backups, transactions, changes, clients: clients, timing: timing)
         connectParts()

@@ -120,10 +120,7 @@ void ScriptMachineDestroy(ScriptMachine *machine) {
 typedef struct {
     const char *name;
     ScriptBytes source;
-    const ScriptBytes *keys;
-    size_t keyCount;
-    const ScriptBytes *arguments;
-    size_t argumentCount;
+    ScriptOperands operands;
     enum { script, compilation, library, functionCall } kind;
     /// Of a call.
     const char *function;
@@ -176,9 +173,9 @@ static void pushStrings(lua_State *lua, const ScriptBytes *strings, size_t count
 static void pushEnvironment(lua_State *lua, const Run *run) {
     if (run->kind == script) {
         lua_rawgeti(lua, LUA_REGISTRYINDEX, scriptGlobalsKey);
-        pushStrings(lua, run->keys, run->keyCount);
+        pushStrings(lua, run->operands.all, run->operands.keyCount);
         lua_setfield(lua, -2, "KEYS");
-        pushStrings(lua, run->arguments, run->argumentCount);
+        pushStrings(lua, run->operands.all + run->operands.keyCount, run->operands.count - run->operands.keyCount);
         lua_setfield(lua, -2, "ARGV");
         lua_pop(lua, 1);
     }
@@ -277,8 +274,8 @@ static int performRun(lua_State *lua) {
             writeError(machine, "ERR Function not found", 22);
             return 0;
         }
-        pushStrings(lua, run->keys, run->keyCount);
-        pushStrings(lua, run->arguments, run->argumentCount);
+        pushStrings(lua, run->operands.all, run->operands.keyCount);
+        pushStrings(lua, run->operands.all + run->operands.keyCount, run->operands.count - run->operands.keyCount);
         argumentCount = 2;
     }
     lua_rawgeti(lua, LUA_REGISTRYINDEX, describeErrorKey);
@@ -344,27 +341,25 @@ static ScriptEnd perform(ScriptMachine *machine, Run *run, int respVersion) {
 }
 
 ScriptEnd ScriptMachineRun(
-    ScriptMachine *machine, const char *name, ScriptBytes source, const ScriptBytes *keys, size_t keyCount,
-    const ScriptBytes *arguments, size_t argumentCount, int respVersion
+    ScriptMachine *machine, const char *name, ScriptBytes source, ScriptOperands operands, int respVersion
 ) {
-    Run run = {name, source, keys, keyCount, arguments, argumentCount, script, NULL};
+    Run run = {name, source, operands, script, NULL};
     return perform(machine, &run, respVersion);
 }
 
 ScriptEnd ScriptMachineCompile(ScriptMachine *machine, const char *name, ScriptBytes source) {
-    Run run = {name, source, NULL, 0, NULL, 0, compilation, NULL};
+    Run run = {name, source, {NULL, 0, 0}, compilation, NULL};
     return perform(machine, &run, 2);
 }
 
 ScriptEnd ScriptMachineLoadLibrary(ScriptMachine *machine, const char *name, ScriptBytes source) {
-    Run run = {name, source, NULL, 0, NULL, 0, library, NULL};
+    Run run = {name, source, {NULL, 0, 0}, library, NULL};
     return perform(machine, &run, 2);
 }
 
 ScriptEnd ScriptMachineCallFunction(
-    ScriptMachine *machine, const char *name, ScriptBytes source, const char *function, const ScriptBytes *keys, size_t keyCount,
-    const ScriptBytes *arguments, size_t argumentCount, int respVersion
+    ScriptMachine *machine, const char *name, ScriptBytes source, const char *function, ScriptOperands operands, int respVersion
 ) {
-    Run run = {name, source, keys, keyCount, arguments, argumentCount, functionCall, function};
+    Run run = {name, source, operands, functionCall, function};
     return perform(machine, &run, respVersion);
 }

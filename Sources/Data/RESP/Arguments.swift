@@ -1,21 +1,28 @@
-/// A request's arguments, as they lie in the receive buffer. There is at least one, and the first is the command's name. They are valid only
-/// while the request is handled: copy what you keep.
+/// A request's arguments, as they lie in the receive buffer or on Lua's stack. There is at least one, and the first is the command's name. They
+/// are valid only while the request is handled: copy what you keep.
 @usableFromInline package struct Arguments {
-    @usableFromInline let bytes: UnsafeRawBufferPointer
-    @usableFromInline let spans: [ArgumentSpan]
+    @usableFromInline let all: UnsafeBufferPointer<UnsafeRawBufferPointer>
 
-    init(bytes: UnsafeRawBufferPointer, spans: [ArgumentSpan]) {
-        self.bytes = bytes
-        self.spans = spans
+    @inlinable init(_ all: UnsafeBufferPointer<UnsafeRawBufferPointer>) { self.all = all }
+
+    /// The bytes that `argument` returns have to stay where they are while `body` runs.
+    @inlinable @inline(__always) package static func lend<Result, Failure>(
+        count: Int, _ argument: (Int) -> UnsafeRawBufferPointer, to body: (Arguments) throws(Failure) -> Result
+    ) throws(Failure) -> Result {
+        try withUnsafeTemporaryAllocation(of: UnsafeRawBufferPointer.self, capacity: count) { (all) throws(Failure) in
+            for index in 0..<count { all.initializeElement(at: index, to: argument(index)) }
+            return try body(Arguments(UnsafeBufferPointer(rebasing: all[..<count])))
+        }
     }
 
-    @inlinable package var count: Int { spans.count }
+    @inlinable package var count: Int { all.count }
+    package var byteCount: Int { all.reduce(0) { $0 + $1.count } }
 
-    package func dropFirst(_ count: Int) -> Arguments { Arguments(bytes: bytes, spans: Array(spans.dropFirst(count))) }
+    package func dropFirst(_ count: Int) -> Arguments { Arguments(UnsafeBufferPointer(rebasing: all.dropFirst(count))) }
 
     @inlinable package subscript(index: Int) -> UnsafeRawBufferPointer {
-        let span = spans[index]
-        return UnsafeRawBufferPointer(rebasing: bytes[Int(span.start)..<Int(span.start) + Int(span.count)])
+        precondition(index >= 0 && index < count, "a command reads only the arguments that it has")
+        return all[index]
     }
 
     package func copy(_ index: Int) -> [UInt8] { [UInt8](self[index]) }
@@ -47,45 +54,6 @@
 extension UInt8 {
     /// An ASCII letter in upper case; any other byte as it is.
     @inlinable package var uppercased: UInt8 { UInt8(ascii: "a") <= self && self <= UInt8(ascii: "z") ? self - 32 : self }
-}
-
-/// A request's arguments, copied out of the receive buffer.
-package struct CopiedArguments: Sendable {
-    private let bytes: [UInt8]
-    private let spans: [ArgumentSpan]
-
-    package init(_ arguments: Arguments) { self.init(count: arguments.count) { arguments[$0] } }
-
-    package init(count: Int, argument: (Int) -> UnsafeRawBufferPointer) {
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity((0..<count).reduce(0) { $0 + argument($1).count })
-        spans = (0..<count).map { index in
-            let start = bytes.count
-            bytes += argument(index)
-            return ArgumentSpan(start: UInt32(start), count: UInt32(bytes.count - start))
-        }
-        self.bytes = bytes
-    }
-
-    package init(_ arguments: [[UInt8]]) {
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(arguments.reduce(0) { $0 + $1.count })
-        spans = arguments.map { argument in
-            bytes += argument
-            return ArgumentSpan(start: UInt32(bytes.count - argument.count), count: UInt32(argument.count))
-        }
-        self.bytes = bytes
-    }
-
-    package var all: [[UInt8]] { with { arguments in (0..<arguments.count).map(arguments.copy) } }
-
-    package var byteCount: Int { bytes.count }
-
-    package func with<Result, Failure>(_ body: (Arguments) throws(Failure) -> Result) throws(Failure) -> Result {
-        try bytes.withUnsafeBufferPointer { (bytes) throws(Failure) in
-            try body(Arguments(bytes: UnsafeRawBufferPointer(bytes), spans: spans))
-        }
-    }
 }
 
 /// The reason why a request is refused before anything is done for it.

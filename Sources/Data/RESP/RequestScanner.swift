@@ -4,9 +4,9 @@ package struct ProtocolError: Error, Hashable {
 }
 
 /// The position of an argument, relative to the first byte of the buffer behind its `Arguments`.
-@usableFromInline struct ArgumentSpan: Sendable {
-    @usableFromInline let start: UInt32
-    @usableFromInline let count: UInt32
+struct ArgumentSpan: Sendable {
+    let start: UInt32
+    let count: UInt32
 }
 
 /// Finds the arguments of one request in place. It remembers how far it has read, so that a request that arrives in many pieces is scanned
@@ -14,7 +14,7 @@ package struct ProtocolError: Error, Hashable {
 ///
 ///     request = "*" count CRLF { "$" length CRLF bytes CRLF }   an array of bulk strings, or
 ///               words LF                                        an inline command
-package struct RequestScanner: Sendable {
+@usableFromInline package struct RequestScanner: Sendable {
     package enum Progress {
         /// The rest has not arrived yet.
         case incomplete
@@ -105,11 +105,23 @@ package struct RequestScanner: Sendable {
     }
 
     /// Passes on the arguments of a complete request. `bytes` must be those that were given to `scan`.
-    package func withArguments<Result>(in bytes: UnsafeRawBufferPointer, _ body: (Arguments) -> Result) -> Result {
-        if let inlineBytes {
-            return inlineBytes.withUnsafeBytes { body(Arguments(bytes: $0, spans: spans)) }
-        }
-        return body(Arguments(bytes: bytes, spans: spans))
+    @inlinable package func withArguments<Result>(in bytes: UnsafeRawBufferPointer, _ body: (Arguments) -> Result) -> Result {
+        var result: Result?
+        visitArguments(in: bytes) { result = body($0) }
+        guard let result else { preconditionFailure("the arguments are visited once") }
+        return result
+    }
+
+    /// A generic result would cost each request a look-up of its type.
+    @usableFromInline func visitArguments(in bytes: UnsafeRawBufferPointer, _ body: (Arguments) -> Void) {
+        if let inlineBytes { return inlineBytes.withUnsafeBytes { lendArguments(in: $0, to: body) } }
+        return lendArguments(in: bytes, to: body)
+    }
+
+    @inline(__always) private func lendArguments(in bytes: UnsafeRawBufferPointer, to body: (Arguments) -> Void) {
+        Arguments.lend(
+            count: spans.count,
+            { UnsafeRawBufferPointer(start: bytes.baseAddress?.advanced(by: Int(spans[$0].start)), count: Int(spans[$0].count)) }, to: body)
     }
 
     package mutating func reset() {

@@ -28,7 +28,9 @@
         if remaining > 0 { throw .trailingBytes(remaining) }
     }
 
-    @inlinable package mutating func read<Number: FixedWidthInteger>(_ type: Number.Type = Number.self) throws(CodingError) -> Number {
+    @inlinable @inline(__always) package mutating func read<Number: FixedWidthInteger>(_ type: Number.Type = Number.self)
+        throws(CodingError) -> Number
+    {
         let start = try advance(MemoryLayout<Number>.size)
         return Number(littleEndian: buffer.loadUnaligned(fromByteOffset: start, as: Number.self))
     }
@@ -41,6 +43,10 @@
     }
 
     @inlinable package mutating func readVarint() throws(CodingError) -> UInt64 {
+        if position < buffer.count, buffer[position] < 0x80 {
+            position &+= 1
+            return UInt64(buffer[position &- 1])
+        }
         var number: UInt64 = 0
         var shift: UInt64 = 0
         while true {
@@ -94,6 +100,7 @@
 
     @inlinable package mutating func readList<Item>(_ item: (inout ByteReader) throws(CodingError) -> Item) throws(CodingError) -> [Item] {
         let count = try readCount()
+        guard count > 0 else { return [] }
         var items: [Item] = []
         // An item may take far more memory than bytes.
         items.reserveCapacity(min(count, 1024))
@@ -102,7 +109,7 @@
     }
 
     /// Skips `count` bytes and returns where they start.
-    @inlinable mutating func advance(_ count: Int) throws(CodingError) -> Int {
+    @inlinable @inline(__always) mutating func advance(_ count: Int) throws(CodingError) -> Int {
         guard count <= remaining else { throw .truncated }
         let start = position
         position += count

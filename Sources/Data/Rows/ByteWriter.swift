@@ -34,6 +34,8 @@
     /// Writes only the bytes: the reader must know their number.
     @inlinable package mutating func write(raw value: [UInt8]) { storage.append(contentsOf: value) }
 
+    @inlinable package mutating func write(view: UnsafeRawBufferPointer) { storage.append(contentsOf: view) }
+
     /// Writes the length as a varint, then the bytes.
     @inlinable package mutating func write(counted value: [UInt8]) {
         writeVarint(UInt64(value.count))

@@ -129,6 +129,11 @@ extension [UInt8] {
             }
             for index in (0..<numberCount).reversed() {
                 var rest: UInt64 = number(index)
+                while rest >= 100_000_000 {
+                    start -= 8
+                    text.storeBytes(of: EightDigits.text(of: rest % 100_000_000).littleEndian, toByteOffset: start, as: UInt64.self)
+                    rest /= 100_000_000
+                }
                 repeat {
                     prepend(UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: rest % 10))
                     rest /= 10
@@ -142,15 +147,20 @@ extension [UInt8] {
     /// Returns the offset of the first byte that is neither a digit nor a space, or `count`.
     @inline(__always) fileprivate func forEachNumber(_ body: (UInt64) -> Void) -> Int {
         var number: UInt64 = 0
-        for offset in indices {
-            let byte: UInt8 = self[offset]
-            if byte == UInt8(ascii: " ") {
-                body(number)
-                number = 0
-            } else {
-                guard UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte else { return offset }
-                number = number &* 10 &+ UInt64(byte - UInt8(ascii: "0"))
+        var offset: Int = 0
+        while offset < count {
+            while let part = withUnsafeBytes({ EightDigits.number(in: $0, at: offset) }) {
+                number = number &* 100_000_000 &+ part
+                offset &+= 8
             }
+            while offset < count, case let digit = self[offset] &- UInt8(ascii: "0"), digit < 10 {
+                number = number &* 10 &+ UInt64(digit)
+                offset &+= 1
+            }
+            guard offset < count else { break }
+            guard self[offset] == UInt8(ascii: " ") else { return offset }
+            body(exchange(&number, with: 0))
+            offset &+= 1
         }
         body(number)
         return count

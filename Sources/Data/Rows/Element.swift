@@ -1,4 +1,5 @@
 import DecreeHashing
+import Glibc
 
 /// A row of a collection. Its subkey names it within the collection, and orders it there. The first byte of a subkey says what the row is.
 package struct Element: Hashable, Sendable {
@@ -41,16 +42,31 @@ package struct ElementRange: Hashable, Sendable {
 
     /// The part of the range after `subkey`, in the range's direction.
     package func following(_ subkey: [UInt8]) -> ElementRange {
-        isReversed ? ElementRange(from: lower, to: subkey, isReversed: true) : ElementRange(from: subkey + [0], to: upper)
+        isReversed ? ElementRange(from: lower, to: subkey, isReversed: true) : ElementRange(from: subkey.appending(0), to: upper)
     }
 
     /// The part up to a subkey and with it, in the range's direction.
     package func through(_ subkey: [UInt8]) -> ElementRange {
-        isReversed ? ElementRange(from: subkey, to: upper, isReversed: true) : ElementRange(from: lower, to: subkey + [0])
+        isReversed ? ElementRange(from: subkey, to: upper, isReversed: true) : ElementRange(from: lower, to: subkey.appending(0))
     }
 }
 
 extension [UInt8] {
+    /// Does what `==` does, which compares the bytes one by one.
+    package func isSame(as other: [UInt8]) -> Bool { count == other.count && memcmp(self, other, count) == 0 }
+
+    package func isSame(as other: UnsafeRawBufferPointer) -> Bool {
+        count == other.count && other.baseAddress.map { memcmp(self, $0, count) == 0 } ?? true
+    }
+
+    /// Does what `+ [byte]` does, with one allocation.
+    package func appending(_ byte: UInt8) -> [UInt8] {
+        [UInt8](headCount: count + 1, []) { head in
+            withUnsafeBytes { head.copyMemory(from: $0) }
+            head[count] = byte
+        }
+    }
+
     /// By bytes, and a prefix comes first: SQLite's order of blobs.
     package func precedes(_ other: [UInt8]) -> Bool {
         withUnsafeBytes { left in

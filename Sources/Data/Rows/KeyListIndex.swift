@@ -2,17 +2,17 @@
 package struct KeyListIndex: Sendable {
     private static let unindexedMax: Int = 8
 
-    private var positions: [Key: Int] = [:]
+    private var positions: [HashedKey: Int] = [:]
 
     package init() {}
 
-    package func position(of wanted: Key, among count: Int, key: (Int) -> Key) -> Int? {
-        count <= Self.unindexedMax ? (0..<count).first { key($0) == wanted } : positions[wanted]
+    @inline(__always) package func position(of wanted: Key, among count: Int, key: (Int) -> Key) -> Int? {
+        count <= Self.unindexedMax ? (0..<count).first { key($0).isSame(as: wanted) } : positions[HashedKey(wanted)]
     }
 
     /// Call it after each new key.
     package mutating func update(count: Int, key: (Int) -> Key) {
         guard count > Self.unindexedMax else { return }
-        for position in positions.count..<count { positions[key(position)] = position }
+        for position in positions.count..<count { positions[HashedKey(key(position))] = position }
     }
 }

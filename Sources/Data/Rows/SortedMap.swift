@@ -22,6 +22,15 @@ package struct SortedMap: Sendable {
             self.starts = starts
         }
 
+        /// Most maps belong to one transaction, and get a few entries.
+        init(_ first: Entry) {
+            self.init([], starts: [])
+            entries.reserveCapacity(2)
+            starts.reserveCapacity(2)
+            entries.append(first)
+            starts.append(first.key.leadingNumber)
+        }
+
         mutating func set(_ value: Value, at offset: Int) { entries[offset].value = value }
 
         mutating func insert(_ entry: Entry, at offset: Int) {
@@ -48,7 +57,7 @@ package struct SortedMap: Sendable {
     }
 
     private var blocks: [Block] = []
-    /// What the last key of each block begins with.
+    /// What the last key of each block begins with. The last block needs none, so a small map allocates nothing here.
     private var ends: [UInt64] = []
     package private(set) var count = 0
     /// How many of the entries have gone.
@@ -69,7 +78,7 @@ package struct SortedMap: Sendable {
     private func entry(of key: [UInt8], at position: Position) -> Entry? {
         guard position.block < blocks.count, start(at: position) == key.leadingNumber else { return nil }
         let entry: Entry = blocks[position.block].entries[position.offset]
-        return entry.key == key ? entry : nil
+        return entry.key.isSame(as: key) ? entry : nil
     }
 
     /// Returns the earlier value, if there was one.
@@ -77,8 +86,7 @@ package struct SortedMap: Sendable {
     package mutating func update(_ value: Value, for key: [UInt8]) -> Value? {
         add(1, of: (key, value))
         guard !blocks.isEmpty else {
-            blocks = [Block([(key, value)], starts: [key.leadingNumber])]
-            ends = [key.leadingNumber]
+            blocks = [Block((key, value))]
             return nil
         }
         var position = position(notBelow: key)
@@ -104,7 +112,7 @@ package struct SortedMap: Sendable {
         blocks[position.block].remove(at: position.offset)
         if blocks[position.block].entries.isEmpty {
             blocks.remove(at: position.block)
-            ends.remove(at: position.block)
+            if !ends.isEmpty { ends.remove(at: min(position.block, ends.count - 1)) }
         } else {
             noteEnd(of: position.block)
         }
@@ -122,11 +130,13 @@ package struct SortedMap: Sendable {
     private mutating func split(_ block: Int, at offset: Int) {
         let count = blocks[block].entries.count
         blocks.insert(blocks[block].removeRest(from: offset == count - 1 ? offset : count / 2), at: block + 1)
-        ends.insert(ends[block], at: block + 1)
+        ends.insert(0, at: block)
         noteEnd(of: block)
     }
 
-    private mutating func noteEnd(of block: Int) { ends[block] = blocks[block].starts[blocks[block].starts.count - 1] }
+    private mutating func noteEnd(of block: Int) {
+        if block < ends.count { ends[block] = blocks[block].starts[blocks[block].starts.count - 1] }
+    }
 
     // MARK: Order
 
@@ -136,7 +146,7 @@ package struct SortedMap: Sendable {
         let block = Self.firstIndex(in: ends, notBelow: start) { blocks[$0].entries[blocks[$0].entries.count - 1].key.precedes(key) }
         guard block < blocks.count else { return Position(block: block, offset: 0) }
         let offset = Self.firstIndex(in: blocks[block].starts, notBelow: start) { blocks[block].entries[$0].key.precedes(key) }
-        return Position(block: block, offset: offset)
+        return offset < blocks[block].starts.count ? Position(block: block, offset: offset) : Position(block: block + 1, offset: 0)
     }
 
     /// `isBelow` decides between equal numbers.
@@ -144,8 +154,8 @@ package struct SortedMap: Sendable {
         var low = 0
         var high = numbers.count
         while low < high {
-            let middle = (low + high) / 2
-            if numbers[middle] < number || numbers[middle] == number && isBelow(middle) { low = middle + 1 } else { high = middle }
+            let middle = (low &+ high) >> 1
+            if numbers[middle] < number || numbers[middle] == number && isBelow(middle) { low = middle &+ 1 } else { high = middle }
         }
         return low
     }

@@ -30,6 +30,7 @@ package struct StagedChanges: Sendable {
             if replaces { rows[index].replaces = true }
             return
         }
+        if rows.isEmpty { rows.reserveCapacity(4) }
         rows.append(Change(key: key, row: row, replaces: replaces))
         indexes.update(count: rows.count) { [rows] in rows[$0].key }
     }

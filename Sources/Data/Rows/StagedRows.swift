@@ -190,6 +190,7 @@ extension StagedRows {
 
     package mutating func putElement(_ value: [UInt8], at subkey: [UInt8], of collection: UInt64) throws {
         try limit?.spend(Work.write + Work.ofBytes(value.count))
+        if changes.elements.isEmpty { changes.elements.reserveCapacity(3) }
         changes.elements[collection, default: SortedMap()].update(value, for: subkey)
         unshareGaps()
         gaps?.put(subkey, of: collection)

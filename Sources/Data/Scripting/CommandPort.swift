@@ -4,11 +4,11 @@ package import DecreeRows
 package import DecreeShardState
 
 /// What scripts need of the gateway's command table and of its ACLs.
-package protocol CommandPort: Sendable {
+package protocol CommandPort: AnyObject, Sendable {
     /// The command with this name, regardless of subcommands.
     func description(of name: UnsafeRawBufferPointer) -> CommandDescription?
     /// The command or subcommand that a request names; nil if there is none. Throws if the arguments can't be the command's.
-    func command(of arguments: Arguments) throws(RequestError) -> (description: CommandDescription, role: ScriptRole?)?
+    func command(of arguments: Arguments) throws(RequestError) -> (flags: [CommandDescription.Flag], role: ScriptRole?)?
     /// Nil if the user may send the request. With `logs`, a denial enters the ACL log.
     func denial(of arguments: Arguments, in database: Database, user: String, logs: Bool) -> RequestError?
     /// For a command whose role is `node`.

@@ -6,20 +6,22 @@ import DecreeShardState
 /// Carries out a command, or a transaction without scripts, on the rows of several shards.
 struct CrossShardRun {
     private let source: FetchedRows
-    private let machine: StateMachine
+    private let interpreter: Interpreter
     private let found: FoundRows
     private var rows: StagedRows
     private var writes: [any WriteOperation] = []
     /// For each key, the events of the pops since another write has used it. They may be those of several clients (`KeyLines`).
     private var popEvents: [Key: [KeyEvent]] = [:]
 
-    init(_ source: FetchedRows, valueBytesMax: Int) {
-        (self.source, machine, found) = (source, StateMachine(valueBytesMax: valueBytesMax), FoundRows(at: 0, source: source))
+    init(_ source: FetchedRows, _ interpreter: Interpreter) {
+        self.source = source
+        self.interpreter = interpreter
+        found = FoundRows(at: 0, source: .fetched(source))
         rows = StagedRows(over: found)
     }
 
     mutating func result(of command: Command) throws -> CrossShardResult {
-        guard let whole = command.asTransaction, try source.areUnchanged(whole.conditions) else {
+        guard let whole = command.asTransaction, try RowSource.fetched(source).areUnchanged(whole.conditions) else {
             return CrossShardResult(outcome: .transaction(nil), writes: [])
         }
         var answers = TransactionAnswers(bytesMax: Transaction.readBytesMax)
@@ -34,10 +36,10 @@ struct CrossShardRun {
 
     private mutating func outcome(of command: Command, budget: AnswerBudget) throws -> Outcome {
         rows.time = try source.time(for: command) ?? rows.time
-        try found.findPatternKeys(of: command, on: rows, machine)
+        try found.findPatternKeys(of: command, on: rows, interpreter)
         guard let write = command.write else {
             guard case .query(let query) = command else { return .done }
-            return try machine.answer(query, from: rows, at: rows.time, budget: budget)
+            return try interpreter.answer(query, from: rows, at: rows.time, budget: budget)
         }
         writes.append(write.operation)
         if let flush = write.operation as? Flush {
@@ -45,7 +47,7 @@ struct CrossShardRun {
             popEvents = [:]
             return .done
         }
-        let outcome: Outcome = try machine.perform(write, slot: 0, on: &rows, budget: budget)
+        let outcome: Outcome = try interpreter.perform(write, slot: 0, on: &rows, budget: budget)
         if let pop = write.operation as? any PopOperation {
             guard let key = pop.source(of: outcome) else { return outcome }
             popEvents[key, default: []] += try rows.state(of: key) == nil ? pop.events(forRemoved: key) : pop.events(for: key)

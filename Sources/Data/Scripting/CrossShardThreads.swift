@@ -19,11 +19,12 @@ final class CrossShardThreads: CrossShardPort {
         self.eventLoop = eventLoop
     }
 
+    var history: ScriptHistory { engine.history }
     var killCount: Int { engine.killCount.load(ordering: .relaxed) }
 
-    func run(_ command: Command, rows: any CrossShardRows, completion: @escaping (CrossShardResult?) -> Void) {
+    func run(_ command: Command, rows: any ProcedureRows, completion: @escaping (CrossShardResult?) -> Void) {
         waiting.append { [self] thread in
-            engine.run(command, NIOLoopBound(rows, eventLoop: eventLoop), on: eventLoop, thread).assumeIsolated().whenSuccess {
+            engine.run(command, rows, on: eventLoop, thread).assumeIsolated().whenSuccess {
                 [self] result in
                 idle.append(thread)
                 startNext()

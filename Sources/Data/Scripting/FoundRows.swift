@@ -6,7 +6,7 @@ import DecreeShardState
 /// The rows that a procedure has read, each from the shard when it is first needed.
 final class FoundRows: ReadableRows {
     let time: UInt64
-    private let source: any RowSource
+    private let source: RowSource
     /// What must still hold when the log has the procedure's effects.
     private(set) var all: [ProcedureResult.KeyRow] = []
     private var index: KeyListIndex = KeyListIndex()
@@ -18,7 +18,7 @@ final class FoundRows: ReadableRows {
     /// One read should not keep a shard's table busy for long.
     private static let keysAtOnce: Int = 256
 
-    init(at time: UInt64, source: any RowSource) {
+    init(at time: UInt64, source: RowSource) {
         self.time = time
         self.source = source
     }
@@ -27,25 +27,25 @@ final class FoundRows: ReadableRows {
 
     /// Reads all at once those of these keys that are not known yet.
     func find(_ keys: [[UInt8]]) throws {
-        let missing: [Key] = all.isEmpty ? keys : keys.filter { position(of: $0) == nil }
-        guard !missing.isEmpty else { return }
-        for (key, row) in zip(missing, try source.find(missing)) where position(of: key) == nil {
-            all.append((key, row.flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }))
+        try source.fetched?.fetch(keys)
+        if all.isEmpty { all.reserveCapacity(keys.count) }
+        for key in keys where position(of: key) == nil {
+            all.append((key, try source.row(of: key).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }))
             index.update(count: all.count) { all[$0].key }
         }
     }
 
     /// Reads together the keys that the patterns of a `SORT` name, since each would cost a round trip. A trial takes them for absent, and so shows
     /// which they are. A second one has the weights, and shows the results.
-    func findPatternKeys(of command: Command, on staged: StagedRows, _ machine: StateMachine) throws {
+    func findPatternKeys(of command: Command, on staged: StagedRows, _ interpreter: Interpreter) throws {
         guard command.operation?.hasKeyPatterns == true else { return }
         try find(command.usedKeys)
         defer { missed = nil }
         for _ in 0..<2 {
             missed = []
             var copy: StagedRows = staged
-            if let write = command.write { _ = try machine.perform(write, slot: 0, on: &copy) }
-            if case .query(let query) = command { _ = try machine.answer(query, from: copy, at: copy.time) }
+            if let write = command.write { _ = try interpreter.perform(write, slot: 0, on: &copy) }
+            if case .query(let query) = command { _ = try interpreter.answer(query, from: copy, at: copy.time) }
             let keys: [Key] = missed ?? []
             for start in stride(from: 0, to: keys.count, by: Self.keysAtOnce) { try find(Array(keys[start...].prefix(Self.keysAtOnce))) }
         }

@@ -17,21 +17,20 @@ final class ProcedureRun {
     private var budget: AnswerBudget { AnswerBudget(byteCount: engine.memoryMax) }
     /// First those of the shard, then those that other shards may get from it. Nil for a run across shards.
     private let keys: [KeyRange]?
-    private let source: any RowSource
+    private let source: RowSource
     let engine: ScriptEngine
     private let machine: ScriptMachine
-    private let stateMachine: StateMachine
 
     /// The scripts that the client's node knows, by their hashes.
     private lazy var sources: [Bytes: Procedure.Source] = Dictionary(procedure.sources.map { ($0.hash, $0) }) { first, _ in first }
 
     private let found: FoundRows
     private var rows: StagedRows
-    private var mutations: [Mutation] = []
+    private var writes: [Command] = []
     private var publications: [Publication] = []
     /// Only for a client that tracks keys.
     private var readKeys: Set<Key> = []
-    /// The approximate size of `mutations` and `publications`.
+    /// The approximate size of `writes` and `publications`.
     private var effectByteCount: Int = 0
     private var deletesAll = false
     /// For each database that a run across shards has emptied by itself: how many keys `rows` had added to it by then.
@@ -62,18 +61,17 @@ final class ProcedureRun {
     private static let costlyReadSteps: Int = 6000
     private static let bytesOfStep: Int = 16
     /// Steps say little about the cost of some commands and instructions. So time counts as steps too.
-    private static let nanosecondsOfStep: Int64 = 25
+    /// A step lasts as long as a read of the clock, within these bounds. So a script takes the same way under an emulator or a profiler.
+    private static let nanosecondsOfStep: ClosedRange<Int64> = 25...2500
     /// A key that is wrongly taken for absent may keep a script in a loop.
     private static let dryRunTimeMax: TimeAmount = .milliseconds(250)
 
-    init(_ procedure: Procedure, at time: UInt64, keys: [KeyRange]?, rows: any RowSource, engine: ScriptEngine, machine: ScriptMachine) {
+    init(_ procedure: Procedure, at time: UInt64, keys: [KeyRange]?, rows: RowSource, engine: ScriptEngine, machine: ScriptMachine) {
         self.procedure = procedure
-
         self.keys = keys
         source = rows
         self.engine = engine
         self.machine = machine
-        stateMachine = StateMachine(valueBytesMax: engine.parser.valueBytesMax)
         found = FoundRows(at: time, source: rows)
         self.rows = StagedRows(over: found)
         startedAt = engine.thread.now
@@ -83,51 +81,51 @@ final class ProcedureRun {
     /// Nil if the rows could not be read.
     func result() -> ProcedureResult? {
         do {
-            try source.charge(Self.requestSteps)
+            try source.quick?.charge(Self.requestSteps)
             try found.find(procedure.keys)
             guard try source.areUnchanged(procedure.watched) else {
                 return ended(with: procedure.replyVersion >= 3 ? "_\r\n" : "*-1\r\n")
             }
         } catch { return nil }
         let version = ProtocolVersion(rawValue: Int64(procedure.replyVersion)) ?? .resp2
-        var reply = ByteBuffer()
-        if procedure.isTransaction { reply.writeNumber("*", Int64(procedure.requests.count)) }
+        var reply: Bytes = procedure.isTransaction ? Bytes("*\(procedure.requests.count)\r\n".utf8) : []
         database = procedure.database
         for (index, request) in procedure.requests.enumerated() {
-            reply.write(CopiedArguments(request).with { carryOut($0, version: version) }, as: version)
+            let own: Bytes = request.with { carryOut($0, version: version) }.bytes(as: version)
+            if reply.isEmpty { reply = own } else { reply += own }
             // A procedure that has come to its end is not stopped for its time.
             if index + 1 < procedure.requests.count { _ = shouldStop(after: Self.requestSteps) }
             if isUnavailable { return nil }
             if needsOtherShard {
                 return ProcedureResult(transaction: Self.effects(answering: Procedure.needsOtherShardReply), written: [], deletesAll: false)
             }
-            try? checkMemory(reply.readableBytes)
+            try? checkMemory(reply.count)
             if let stopReason { return ended(with: "-ERR \(stopReason): nothing was written\r\n") }
         }
         let elapsed: TimeAmount = engine.thread.now - startedAt
-        if mutations.isEmpty {
-            source.chargeFinished(stepsDue(0, after: elapsed))
+        if writes.isEmpty {
+            source.quick?.chargeFinished(stepsDue(0, after: elapsed))
         } else {
             guard charge(0, after: elapsed) else { return nil }
         }
         // A script can answer with any error, and its node must not take that for a sign to run it again.
-        var bytes: Bytes = reply.withUnsafeReadableBytes { Bytes($0) }
-        if bytes == Procedure.needsOtherShardReply { bytes[bytes.count - 3] = UInt8(ascii: ".") }
-        let answer: ProcedureReply = ProcedureReply(
-            publications: publications,
-            reads: procedure.tracker.map { ProcedureReply.Reads(tracker: $0, keys: readKeys.sorted { $0.lexicographicallyPrecedes($1) }) },
-            reply: bytes)
-        let effects = Transaction(
-            conditions: procedure.watched, commands: mutations.map { .mutation($0) },
-            reply: answer.bytes)
-        let all = found.all
+        if reply == Procedure.needsOtherShardReply { reply[reply.count - 3] = UInt8(ascii: ".") }
+        return result(answering: reply)
+    }
+
+    private func result(answering reply: Bytes) -> ProcedureResult {
+        let reads = procedure.tracker.map { ProcedureReply.Reads(tracker: $0, keys: readKeys.sorted { $0.precedes($1) }) }
+        let answer = ProcedureReply(publications: publications, reads: reads, reply: reply)
+        let effects = Transaction(conditions: procedure.watched, commands: writes, reply: answer.bytes)
+        let isQuick: Bool = source.quick != nil
         let result = ProcedureResult(
-            transaction: effects, found: all,
-            written: rows.changedRows.map { key, row in (key, row.map { FoundRow(content: $0.content, expiresAt: $0.expiresAt) }) },
-            changes: rows.changes, deletesAll: deletesAll, featureLevel: source.featureLevel)
+            transaction: effects, found: found.all, written: isQuick ? [] : rows.changedRows.map { ($0, $1.map(FoundRow.init)) },
+            changes: isQuick && !writes.isEmpty ? rows.changes : nil, deletesAll: deletesAll, featureLevel: source.featureLevel)
         let bound = engine.parser.commandBytesMax
         // The exact size needs the hashes of long values.
-        let roughCount = all.reduce(Command.mutation(.transaction(effects)).byteCount) { $0 + $1.key.count + Self.expectedRowBytesMax }
+        let roughCount = found.all.reduce(Command.mutation(.transaction(effects)).byteCount) {
+            $0 + $1.key.count + Self.expectedRowBytesMax
+        }
         let byteCount = roughCount <= bound ? roughCount : Command.mutation(.transaction(result.transaction)).byteCount
         guard byteCount > bound else { return result }
         return ended(
@@ -148,11 +146,15 @@ final class ProcedureRun {
     private func charge(_ steps: Int, after elapsed: TimeAmount) -> Bool {
         let due: Int = stepsDue(steps, after: elapsed)
         chargedSteps += due
-        return (try? reading { try source.charge(due) }) != nil
+        do { try source.quick?.charge(due) } catch { isUnavailable = true }
+        return !isUnavailable
     }
 
     private func stepsDue(_ steps: Int, after elapsed: TimeAmount) -> Int {
-        max(steps, Int(elapsed.nanoseconds / Self.nanosecondsOfStep) - chargedSteps)
+        let bounds: ClosedRange<Int64> = Self.nanosecondsOfStep
+        guard elapsed.nanoseconds / bounds.lowerBound > chargedSteps + steps else { return steps }
+        let stepTime: Int64 = min(max(engine.thread.clockReadTime.nanoseconds, bounds.lowerBound), bounds.upperBound)
+        return max(steps, Int(elapsed.nanoseconds / stepTime) - chargedSteps)
     }
 
     private func ended(with reply: String) -> ProcedureResult {
@@ -205,7 +207,7 @@ final class ProcedureRun {
         switch parsed {
         case .get(let key): return ReplyForm.value.reply(to: try outcome(of: .get(key: key)))
         case .read(let read, let form): return form.reply(to: try outcome(of: .read(read.inScript)))
-        case .write(let write, let form): return form.reply(to: try outcome(of: write.operation))
+        case .write(let write, let form): return form.reply(to: try outcome(of: write))
         case .blocking(let command, _): return try perform(command)
         case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form):
             let listed: ListedKeys = ListedKeys(pattern: pattern, kind: kind, database: database)
@@ -219,27 +221,27 @@ final class ProcedureRun {
         }
     }
 
-    private func outcome(of write: any WriteOperation) throws(RequestError) -> Outcome {
+    private func outcome(of write: AnyWrite) throws(RequestError) -> Outcome {
         try begin(.mutation(.write(write)))
-        let write = Corrections.applied(to: write.anchored(at: time), atLevel: source.featureLevel)
-        let mutation: Mutation = .write(write)
-        if let computed = write.computed { return try outcome(ofEffects: computed) }
+        let write = Corrections.applied(to: write.hasTTL ? write.operation.anchored(at: time).erased : write, atLevel: source.featureLevel)
+        let command: Command = .mutation(.write(write))
+        if let computed = write.operation.computed { return try outcome(ofEffects: computed) }
         // Across shards, the log gets only the rows that the write has made.
         guard keys == nil || write.code.level <= source.featureLevel else {
             throw RequestError(ServiceFailure.below(FeatureLevel(rawValue: write.code.level)).errorText)
         }
-        let byteCount: Int = Command.mutation(mutation).byteCount
+        let byteCount: Int = command.byteCount
         try checkMemory(effectByteCount + byteCount)
         var staged = write
-        if let database = (write as? Flush)?.database {
+        if write.isFlush, let database = (write.operation as? Flush)?.database {
             // The rows that are staged here do not know which others there are. Across shards they become the effects, so they
             // must keep what was deleted in other databases.
             guard try sizes().allSatisfy({ $0.value == 0 || $0.key == database }), keys != nil else { return try empty(database) }
-            staged = Flush(database: nil)
+            staged = Flush(database: nil).erased
         }
         // Across shards the log gets rows instead of commands, and each shard takes what its level allows.
         let rules: EntryRules = keys == nil ? .newest : EntryRules(level: source.featureLevel)
-        let outcome = try reading { try stateMachine.perform(staged.erased, slot: 0, on: &rows, rules: rules, budget: budget) }
+        let outcome = try reading { try engine.interpreter.perform(staged, slot: 0, on: &rows, rules: rules, budget: budget) }
         if write.isFlush {
             deletesAll = true
             emptied = [:]
@@ -250,7 +252,8 @@ final class ProcedureRun {
             try checkMemory(outcome.byteCount)
             return outcome
         }
-        mutations.append(mutation)
+        if writes.isEmpty { writes.reserveCapacity(8) }
+        writes.append(command)
         effectByteCount += byteCount
         try checkMemory(outcome.byteCount)
         return outcome
@@ -263,7 +266,7 @@ final class ProcedureRun {
         }
         try reading { try found.flush(database, on: &rows) }
         emptied[database] = rows.added(to: database)
-        mutations.append(.write(Flush(database: database)))
+        writes.append(.mutation(.write(Flush(database: database))))
         return .done
     }
 
@@ -271,15 +274,15 @@ final class ProcedureRun {
     /// A short `PFADD` is logged itself, since its effect has up to 12 KiB.
     private func outcome(ofEffects write: any ComputedWrite) throws(RequestError) -> Outcome {
         let (result, effects): (Outcome, [any WriteOperation]) = try reading {
-            do { return try write.effects(on: rows, in: stateMachine.context(now: time)) } catch is WrongKind {
+            do { return try write.effects(on: rows, in: engine.interpreter.context(now: time)) } catch is WrongKind {
                 return (.failed(.wrongKind), [])
             }
         }
-        let before: (count: Int, byteCount: Int) = (mutations.count, effectByteCount)
-        for effect in effects { if case .failed(let failure) = try outcome(of: effect) { return .failed(failure) } }
+        let before: (count: Int, byteCount: Int) = (writes.count, effectByteCount)
+        for effect in effects { if case .failed(let failure) = try outcome(of: effect.erased) { return .failed(failure) } }
         let byteCount: Int = before.byteCount + Command.mutation(.write(write.erased)).byteCount
         if write.mayReplaceEffects, write.code.level <= source.featureLevel, byteCount < effectByteCount {
-            mutations.replaceSubrange(before.count..., with: [.write(write.erased)])
+            writes.replaceSubrange(before.count..., with: [.mutation(.write(write.erased))])
             effectByteCount = byteCount
         }
         return result
@@ -288,8 +291,8 @@ final class ProcedureRun {
     private func outcome(of query: Query) throws(RequestError) -> Outcome {
         try begin(.query(query))
         if procedure.tracker != nil { readKeys.formUnion(Command.query(query).keys.all) }
-        if case .read(let read) = query, !read.isLinear { try reading { try source.charge(Self.costlyReadSteps) } }
-        let outcome = try reading { try stateMachine.answer(query, from: rows, at: time, budget: budget) }
+        if case .read(let read) = query, !read.isLinear { try reading { try source.quick?.charge(Self.costlyReadSteps) } }
+        let outcome = try reading { try engine.interpreter.answer(query, from: rows, at: time, budget: budget) }
         try checkMemory(outcome.byteCount)
         return outcome
     }
@@ -304,17 +307,18 @@ final class ProcedureRun {
 
     private func begin(_ command: Command) throws(RequestError) {
         guard let keys else {
-            rows.time = try reading { try source.time(for: command) } ?? time
-            return try reading { try found.findPatternKeys(of: command, on: rows, stateMachine) }
+            rows.time = try reading { try source.fetched?.time(for: command) } ?? time
+            return try reading { try found.findPatternKeys(of: command, on: rows, engine.interpreter) }
         }
-        let named: [Key] = command.keys.all + command.patternKeys(among: keys.compactMap(\.upper))
         func isHere(_ key: [UInt8]) -> Bool { keys.contains { $0.contains(key) } }
+        if case .one(let key) = command.keys, isHere(key) { return }
+        let named: [Key] = command.keys.all + command.patternKeys(among: keys.compactMap(\.upper))
         guard named.isEmpty ? engine.shardCount.load(ordering: .relaxed) == 1 : named.allSatisfy(isHere) else {
             needsOtherShard = source.featureLevel >= FeatureLevel.v3.rawValue
             let which = named.first { !isHere($0) }.map { KeyText.quoted(Database.name(of: $0)) } ?? "a command for all keys"
             throw RequestError("CROSSSHARD the script runs in the shard of its keys, \(keys[0].text), and can't use \(which)")
         }
-        if named.count > 1, source.isRemote { try reading { try found.find(command.usedKeys) } }
+        if named.count > 1, source.fetched != nil { try reading { try found.find(command.usedKeys) } }
     }
 
     private func reading<Value>(_ body: () throws -> Value) throws(RequestError) -> Value {
@@ -381,13 +385,13 @@ final class ProcedureRun {
     private func run(_ call: Script.Call, _ reference: Script.Reference, _ version: ProtocolVersion) throws(RequestError) -> Reply {
         let source: Procedure.Source? =
             switch reference {
-            case .source: Procedure.Source(hash: SHA1.hexadecimal(call.source), text: call.source)
-            case .hash: procedure.sources.first?.hash == call.source ? procedure.sources.first : sources[call.source]
+            case .source: Procedure.Source(hash: SHA1.hexadecimal(Bytes(call.name)), text: Bytes(call.name))
+            case .hash: procedure.sources.first?.hash.isSame(as: call.name) == true ? procedure.sources.first : sources[Bytes(call.name)]
             }
         guard let source, let text = source.text else { throw .noScript }
         let script = try Script(checking: text)
         isReadOnly = call.isReadOnly || script.isReadOnly
-        return reply(machine.run(script.body, hash: source.hash, keys: call.keys, arguments: call.arguments, version: version, for: self))
+        return reply(machine.run(call, of: script.body, hash: source.hash, version: version, for: self))
     }
 
     /// `FCALL function count key … argument …`
@@ -395,9 +399,9 @@ final class ProcedureRun {
         -> Reply
     {
         let call = try Script.Call(function: arguments)
-        let name = String(decoding: call.source, as: UTF8.self).lowercased()
+        let name = String(decoding: call.name, as: UTF8.self).lowercased()
         guard case .values(let libraries) = try reading({ try source.answer(.libraries) }) else { throw .notAllowed }
-        try reading { try source.charge(libraries.reduce(0) { $0 + ($1?.count ?? 0) } / Self.bytesOfStep) }
+        try reading { try source.quick?.charge(libraries.reduce(0) { $0 + ($1?.count ?? 0) } / Self.bytesOfStep) }
         for library in libraries.lazy.compactMap({ $0.flatMap { try? FunctionLibrary(bytes: $0) } }) {
             guard let function = library.functions.first(where: { String(decoding: $0.name, as: UTF8.self).lowercased() == name }) else {
                 continue
@@ -406,10 +410,8 @@ final class ProcedureRun {
                 throw RequestError("ERR Can not execute a script with write flag using *_ro command.")
             }
             isReadOnly = function.isReadOnly
-            return reply(
-                machine.call(
-                    call.source, of: Script(library.source).body, hash: engine.hash(ofLibrary: library.source), keys: call.keys,
-                    arguments: call.arguments, version: version, for: self))
+            let hash: Bytes = engine.hash(ofLibrary: library.source)
+            return reply(machine.run(function: call, of: Script(library.source).body, hash: hash, version: version, for: self))
         }
         throw RequestError("ERR Function not found")
     }
@@ -427,7 +429,8 @@ final class ProcedureRun {
 
 extension ProcedureRun: ScriptCaller {
     func shouldStop(after steps: Int) -> Bool {
-        let elapsed: TimeAmount = engine.thread.now - startedAt - source.networkTime
+        // The wait for other nodes is not the procedure's own time.
+        let elapsed: TimeAmount = engine.thread.now - startedAt - (keys == nil ? source.fetched?.waitedTime ?? .zero : .zero)
         if keys == nil, source.hasGuessed {
             guessesSince = guessesSince ?? elapsed
             if elapsed - (guessesSince ?? elapsed) > Self.dryRunTimeMax { isUnavailable = true }
@@ -444,8 +447,7 @@ extension ProcedureRun: ScriptCaller {
     func call(_ arguments: Arguments, version: ProtocolVersion) -> Reply {
         do throws(RequestError) {
             // Lua asks for itself only after a thousand steps, and these may be calls.
-            let byteCount = (0..<arguments.count).reduce(0) { $0 + arguments[$1].count }
-            guard !shouldStop(after: Self.requestSteps + byteCount / Self.bytesOfStep) else { throw .unavailable }
+            guard !shouldStop(after: Self.requestSteps + arguments.byteCount / Self.bytesOfStep) else { throw .unavailable }
             return try call(arguments, version)
         } catch {
             return .error(error.text)
@@ -453,12 +455,11 @@ extension ProcedureRun: ScriptCaller {
     }
 
     private func call(_ arguments: Arguments, _ version: ProtocolVersion) throws(RequestError) -> Reply {
-        let commands = engine.commands
-        guard let named = commands.description(of: arguments[0]) else { throw RequestError("ERR Unknown Redis command called from script") }
-        guard named.takes(arguments.count) else { throw RequestError("ERR Wrong number of args calling Redis command from script") }
-        guard let (command, role) = try commands.command(of: arguments), !command.flags.contains(.noscript) else { throw .notAllowed }
+        guard let (flags, role) = try? engine.commands.command(of: arguments), !flags.contains(.noscript) else {
+            throw refusal(of: arguments)
+        }
         let publishes: Bool = if case .publish? = role { true } else { false }
-        guard !isReadOnly || !command.flags.contains(.write) && !publishes else {
+        guard !isReadOnly || !flags.contains(.write) && !publishes else {
             throw RequestError("ERR Write commands are not allowed from read-only scripts.")
         }
         // A script can catch the error and retry without end, so only its first denial is logged.
@@ -467,6 +468,15 @@ extension ProcedureRun: ScriptCaller {
             throw denial
         }
         return try perform(role, arguments, version)
+    }
+
+    private func refusal(of arguments: Arguments) -> RequestError {
+        guard let named = engine.commands.description(of: arguments[0]) else {
+            return RequestError("ERR Unknown Redis command called from script")
+        }
+        guard named.takes(arguments.count) else { return RequestError("ERR Wrong number of args calling Redis command from script") }
+        do { _ = try engine.commands.command(of: arguments) } catch { return error }
+        return .notAllowed
     }
 
     /// A script can do no more than the client that runs it.

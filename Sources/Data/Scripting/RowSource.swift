@@ -2,41 +2,51 @@ import DecreeCommands
 import DecreeReplica
 import DecreeRows
 import DecreeShardState
-import NIOCore
 
-/// Where a procedure gets its shard's rows. After a call has thrown, the run counts for nothing.
-protocol RowSource {
-    var featureLevel: UInt16 { get }
-    /// Whether each call is a trip to another thread, so that keys should be asked for together.
-    var isRemote: Bool { get }
-    /// How long the calls have waited for other nodes. That does not count as the procedure's own time.
-    var networkTime: TimeAmount { get }
-    /// Whether a key has been taken for absent without a read. The run is then thrown away.
-    var hasGuessed: Bool { get }
-    /// Nil for a key that does not exist. A row may have expired.
-    func find(_ keys: [Key]) throws -> [FoundRow?]
-    func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes?
-    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
-    /// Answers for all keys, for libraries and for watched keys.
-    func answer(_ query: Query) throws -> Outcome
-    /// Counts the procedure's own work. A step is about one instruction of Lua.
-    func charge(_ steps: Int) throws
-    /// The same for the last steps of a procedure that has written nothing. Its result is kept.
-    func chargeFinished(_ steps: Int)
-    /// Nil if the procedure's own time holds for the command.
-    func time(for command: Command) throws -> UInt64?
-}
+/// Where a procedure gets its rows. After a call has thrown, the run counts for nothing.
+enum RowSource {
+    /// The procedure runs beside the rows, within a budget of steps.
+    case quick(QuickRows)
+    /// The procedure has its own thread, and only time limits it.
+    case fetched(FetchedRows)
 
-extension RowSource {
-    var isRemote: Bool { true }
-    var networkTime: TimeAmount { .zero }
-    var hasGuessed: Bool { false }
+    var quick: QuickRows? { if case .quick(let rows) = self { rows } else { nil } }
+    var fetched: FetchedRows? { if case .fetched(let rows) = self { rows } else { nil } }
+    var hasGuessed: Bool { fetched?.hasGuessed ?? false }
 
-    func chargeFinished(_ steps: Int) {}
-    func time(for command: Command) -> UInt64? { nil }
+    var featureLevel: UInt16 {
+        switch self {
+        case .quick(let rows): rows.featureLevel
+        case .fetched(let rows): rows.featureLevel
+        }
+    }
+
+    /// Returns the key's row, which may have expired.
+    func row(of key: Key) throws -> FoundRow? {
+        switch self {
+        case .quick(let rows): try rows.row(of: key)
+        case .fetched(let rows): try rows.row(of: key)
+        }
+    }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        try elements(in: ElementRange(from: subkey, to: subkey + [0]), of: collection, limit: 1).first?.value
+        if let quick { return try quick.element(at: subkey, of: collection) }
+        return try elements(in: ElementRange(from: subkey, to: subkey.appending(0)), of: collection, limit: 1).first?.value
+    }
+
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
+        switch self {
+        case .quick(let rows): try rows.elements(in: range, of: collection, limit: limit)
+        case .fetched(let rows): try rows.elements(in: range, of: collection, limit: limit)
+        }
+    }
+
+    /// Answers for all keys, for libraries and for watched keys.
+    func answer(_ query: Query) throws -> Outcome {
+        switch self {
+        case .quick(let rows): try rows.answer(query)
+        case .fetched(let rows): try rows.answer(query)
+        }
     }
 
     func areUnchanged(_ watched: [WatchedKey]) throws -> Bool {
@@ -50,39 +60,3 @@ extension RowSource {
 
 /// The rows can't be read now. Their owner knows why.
 struct RowsUnavailable: Error {}
-
-extension QuickRows: RowSource {
-    var isRemote: Bool { false }
-
-    func find(_ keys: [Key]) throws -> [FoundRow?] { try keys.map(row) }
-}
-
-/// The rows of the event loop, for a thread that waits for them.
-struct WaitedRows: RowSource, Sendable {
-
-    let thread: any ScriptThread
-    let eventLoop: any EventLoop
-    let rows: NIOLoopBound<any ProcedureRows>
-    let featureLevel: UInt16
-
-    func find(_ keys: [Key]) throws -> [FoundRow?] {
-        try wait { (rows, completion: @escaping ([FoundRow?]?) -> Void) in rows.find(keys, completion: completion) }
-    }
-
-    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        guard let found = [Element](try answer(.elements(of: collection, range, limit: limit))) else { throw RowsUnavailable() }
-        return found
-    }
-
-    func answer(_ query: Query) throws -> Outcome {
-        try wait { (rows, completion: @escaping (Outcome?) -> Void) in rows.answer(query, completion: completion) }
-    }
-
-    /// Only time limits a procedure on its own thread.
-    func charge(_ steps: Int) {}
-
-    private func wait<Value: Sendable>(_ ask: @escaping @Sendable (any ProcedureRows, @escaping (Value?) -> Void) -> Void) throws -> Value {
-        guard let value: Value = thread.wait(on: eventLoop, { ask(rows.value, $0) }) else { throw RowsUnavailable() }
-        return value
-    }
-}

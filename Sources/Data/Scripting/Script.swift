@@ -42,12 +42,13 @@ package struct Script {
         }
     }
 
-    /// `EVAL source count key … argument …`
+    /// `EVAL source count key … argument …`. It is valid as long as its `Arguments`.
     package struct Call {
-        /// Or its hash, or a function's name.
-        package let source: [UInt8]
-        package let keys: [[UInt8]]
-        package let arguments: [[UInt8]]
+        /// The source, its hash, or a function's name.
+        package let name: UnsafeRawBufferPointer
+        package let keyCount: Int
+        /// The keys, and then the other arguments.
+        let operands: Arguments
         let isReadOnly: Bool
 
         package init(_ arguments: Arguments, _ reference: Reference) throws(RequestError) {
@@ -63,9 +64,9 @@ package struct Script {
         private init(_ arguments: Arguments, count: Int64, isReadOnly: Bool) throws(RequestError) {
             guard count <= arguments.count - 3 else { throw RequestError("ERR Number of keys can't be greater than number of args") }
             guard count >= 0 else { throw RequestError("ERR Number of keys can't be negative") }
-            source = arguments.copy(1)
-            keys = (3..<3 + Int(count)).map(arguments.copy)
-            self.arguments = (3 + Int(count)..<arguments.count).map(arguments.copy)
+            name = arguments[1]
+            keyCount = Int(count)
+            operands = arguments.dropFirst(3)
             self.isReadOnly = isReadOnly
         }
     }

@@ -1,13 +1,14 @@
 import DecreeHashing
+import DecreeRows
 import DequeModule
 import Synchronization
 
 /// The scripts that `EVALSHA` finds, by the hash of their source. Every node has those that any node was given since it started.
 package final class ScriptCache: Sendable {
     private struct State {
-        var sources: [[UInt8]: [UInt8]] = [:]
+        var sources: [HashedKey: [UInt8]] = [:]
         /// `EVAL` comes with the same source again and again, and a look-up costs a tenth of SHA-1.
-        var hashes: [[UInt8]: [UInt8]] = [:]
+        var hashes: [HashedKey: [UInt8]] = [:]
         var order: Deque<[UInt8]> = []
         var byteCount: Int = 0
     }
@@ -25,21 +26,21 @@ package final class ScriptCache: Sendable {
     package var hashes: [[UInt8]] { state.withLock { Array($0.order) } }
 
     /// `hash` is in lower case.
-    package func source(of hash: [UInt8]) -> [UInt8]? { state.withLock { $0.sources[hash] } }
+    package func source(of hash: [UInt8]) -> [UInt8]? { state.withLock { $0.sources[HashedKey(hash)] } }
 
     @discardableResult package func insert(_ source: [UInt8]) -> (hash: [UInt8], isNew: Bool) {
-        if let hash = state.withLock({ $0.hashes[source] }) { return (hash, false) }
+        if let hash = state.withLock({ $0.hashes[HashedKey(source)] }) { return (hash, false) }
         let hash = SHA1.hexadecimal(source)
         return state.withLock { state in
-            guard state.sources[hash] == nil else { return (hash, false) }
-            state.sources[hash] = source
-            state.hashes[source] = hash
+            guard state.sources[HashedKey(hash)] == nil else { return (hash, false) }
+            state.sources[HashedKey(hash)] = source
+            state.hashes[HashedKey(source)] = hash
             state.order.append(hash)
             state.byteCount += source.count
             while state.byteCount > Self.byteCountMax, state.order.count > 1,
-                let oldest = state.sources.removeValue(forKey: state.order.removeFirst())
+                let oldest = state.sources.removeValue(forKey: HashedKey(state.order.removeFirst()))
             {
-                state.hashes[oldest] = nil
+                state.hashes[HashedKey(oldest)] = nil
                 state.byteCount -= oldest.count
             }
             return (hash, true)

@@ -15,7 +15,9 @@ package final class ScriptEngine: Sendable {
     package let cache: ScriptCache = ScriptCache()
     /// Sources that clients can't name: libraries, and scripts that came with a call. The caller's node has decided that those exist.
     fileprivate let unlisted: ScriptCache = ScriptCache()
+    package let history = ScriptHistory()
     let parser: CommandParser
+    let interpreter: Interpreter
     let keysReplyMax: Int
     package let shardCount: Atomic<Int>
     /// A script that runs for longer is ended. The client's node waits for twice as long.
@@ -28,7 +30,7 @@ package final class ScriptEngine: Sendable {
     let makeThread: @Sendable () -> any ScriptThread
     private let idleMachines: Mutex<[SharedMachine]> = Mutex([])
     private let commandPort: Mutex<any CommandPort>
-    private let running = Atomic(0)
+    fileprivate let running = Atomic(0)
     /// Counts the requests to end what is running.
     let killCount = Atomic(0)
 
@@ -37,6 +39,7 @@ package final class ScriptEngine: Sendable {
         log: @escaping @Sendable (String) -> Void, thread: (any ScriptThread)?
     ) {
         self.parser = parser
+        interpreter = Interpreter(valueBytesMax: parser.valueBytesMax)
         self.keysReplyMax = keysReplyMax
         self.log = log
         commandPort = Mutex(commands)
@@ -75,36 +78,23 @@ package final class ScriptEngine: Sendable {
         return shared.machine.withLock { body($0) }
     }
 
-    fileprivate func run(_ procedure: Procedure, _ keys: [KeyRange], _ rows: QuickRows) -> ProcedureResult? {
-        withMachine { machine in
-            ProcedureRun(procedure, at: rows.time, keys: keys, rows: rows, engine: self, machine: machine).result()
-        }
+    fileprivate func run(_ procedure: Procedure, at time: UInt64, _ keys: [KeyRange], _ rows: RowSource) -> ProcedureResult? {
+        withMachine { ProcedureRun(procedure, at: time, keys: keys, rows: rows, engine: self, machine: $0).result() }
     }
 
-    fileprivate func run(_ procedure: Procedure, at time: UInt64, _ keys: [KeyRange], _ rows: WaitedRows) -> EventLoopFuture<
-        ProcedureResult?
-    > {
-        running.add(1, ordering: .relaxed)
-        return rows.thread.submit(for: rows.eventLoop) { [self] in
-            defer { running.subtract(1, ordering: .relaxed) }
-            return withMachine { machine in
-                ProcedureRun(procedure, at: time, keys: keys, rows: rows, engine: self, machine: machine).result()
-            }
-        }
-    }
-
-    func run(_ command: Command, _ rows: NIOLoopBound<any CrossShardRows>, on eventLoop: any EventLoop, _ thread: any ScriptThread)
+    func run(_ command: Command, _ rows: any ProcedureRows, on eventLoop: any EventLoop, _ thread: any ScriptThread)
         -> EventLoopFuture<CrossShardResult?>
     {
-        thread.submit(for: eventLoop) { [self] in
-            let source: FetchedRows = FetchedRows(rows, on: eventLoop, thread: thread)
+        thread.submit(over: rows, of: eventLoop) { [self] source in
             guard case .mutation(.procedure(let procedure)) = command else {
-                var run: CrossShardRun = CrossShardRun(source, valueBytesMax: parser.valueBytesMax)
+                var run = CrossShardRun(source, interpreter)
                 return try? run.result(of: command)
             }
             running.add(1, ordering: .relaxed)
             defer { running.subtract(1, ordering: .relaxed) }
-            return withMachine { ProcedureRun(procedure, at: 0, keys: nil, rows: source, engine: self, machine: $0).crossShardResult() }
+            return withMachine {
+                ProcedureRun(procedure, at: 0, keys: nil, rows: .fetched(source), engine: self, machine: $0).crossShardResult()
+            }
         }
     }
 
@@ -137,6 +127,7 @@ private final class ShardScripts: ProcedurePort, QuickProcedurePort {
     }
 
     var quick: (any QuickProcedurePort)? { self }
+    var history: ScriptHistory { engine.history }
     var killCount: Int { engine.killCount.load(ordering: .relaxed) }
 
     func use(keys next: [KeyRange]) { keys.withLock { $0 = next } }
@@ -147,11 +138,16 @@ private final class ShardScripts: ProcedurePort, QuickProcedurePort {
         return engine.unlisted.insert(text).hash == source.hash ? text : nil
     }
 
-    func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? { engine.run(procedure, keys.withLock { $0 }, rows) }
+    func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {
+        engine.run(procedure, at: rows.time, keys.withLock { $0 }, .quick(rows))
+    }
 
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
-        let rows = WaitedRows(
-            thread: thread, eventLoop: eventLoop, rows: NIOLoopBound(rows, eventLoop: eventLoop), featureLevel: rows.featureLevel)
-        engine.run(procedure, at: time, keys.withLock { $0 }, rows).assumeIsolated().whenSuccess(completion)
+        engine.running.add(1, ordering: .relaxed)
+        let result = thread.submit(over: rows, of: eventLoop) { [engine, keys = keys.withLock { $0 }] source in
+            defer { engine.running.subtract(1, ordering: .relaxed) }
+            return engine.run(procedure, at: time, keys, .fetched(source))
+        }
+        result.assumeIsolated().whenSuccess(completion)
     }
 }

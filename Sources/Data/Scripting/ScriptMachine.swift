@@ -39,7 +39,7 @@ final class ScriptMachine {
     /// The reply of the last call, where Lua finds it.
     private var callReply: ByteBuffer = ByteBuffer()
 
-    /// Between runs `callReply` keeps no more memory than this.
+    /// Between runs each of these two buffers keeps no more memory than this.
     private static let keptBytesMax: Int = 64 << 10
 
     init(memoryMax: Int) { self.memoryMax = memoryMax }
@@ -47,30 +47,17 @@ final class ScriptMachine {
     deinit { if let machine { ScriptMachineDestroy(machine) } }
 
     /// `hash` is the source's, in hexadecimal.
-    func run(
-        _ source: [UInt8], hash: [UInt8], keys: [[UInt8]], arguments: [[UInt8]], version: ProtocolVersion, for caller: any ScriptCaller
-    ) -> End {
+    func run(_ call: Script.Call, of source: [UInt8], hash: [UInt8], version: ProtocolVersion, for caller: any ScriptCaller) -> End {
         end(source, named: hash, for: caller) { machine, name, source in
-            withScriptBytes(keys + arguments) { all in
-                ScriptMachineRun(
-                    machine, name, source, all.baseAddress, keys.count, all.baseAddress?.advanced(by: keys.count), arguments.count,
-                    Int32(version.rawValue))
-            }
+            call.withOperands { ScriptMachineRun(machine, name, source, $0, Int32(version.rawValue)) }
         }
     }
 
     /// Runs a function of a library. `hash` is that of the library's source.
-    func call(
-        _ function: [UInt8], of source: [UInt8], hash: [UInt8], keys: [[UInt8]], arguments: [[UInt8]], version: ProtocolVersion,
-        for caller: any ScriptCaller
-    ) -> End {
+    func run(function call: Script.Call, of source: [UInt8], hash: [UInt8], version: ProtocolVersion, for caller: any ScriptCaller) -> End {
         end(source, named: Self.libraryPrefix + hash, for: caller) { machine, name, source in
-            withScriptBytes(keys + arguments) { all in
-                withName(function) { function in
-                    ScriptMachineCallFunction(
-                        machine, name, source, function, all.baseAddress, keys.count, all.baseAddress?.advanced(by: keys.count),
-                        arguments.count, Int32(version.rawValue))
-                }
+            withName([UInt8](call.name)) { function in
+                call.withOperands { ScriptMachineCallFunction(machine, name, source, function, $0, Int32(version.rawValue)) }
             }
         }
     }
@@ -99,12 +86,12 @@ final class ScriptMachine {
         self.caller = caller
         defer {
             self.caller = nil
-            output = []
+            output.removeAll(keepingCapacity: output.count <= Self.keptBytesMax)
             if callReply.capacity > Self.keptBytesMax { callReply = ByteBuffer() }
         }
         guard let machine = machine ?? makeMachine() else { return .outOfMemory }
         switch source.withUnsafeBytes({ source in withName(name) { run(machine, $0, ScriptBytes(source)) } }) {
-        case ScriptFinished: return .reply(output)
+        case ScriptFinished: return .reply(output.count > Self.keptBytesMax ? output : output.withUnsafeBytes { [UInt8]($0) })
         case ScriptStopped: return .stopped
         default:
             // What is left over may take all the memory that there is.
@@ -119,7 +106,7 @@ final class ScriptMachine {
             owner: Unmanaged.passUnretained(self).toOpaque(),
             call: { owner, arguments, count, version in ScriptMachine.at(owner).call(arguments, count, version) },
             mayCall: { owner, arguments, count in
-                CopiedArguments(arguments, count).with { ScriptMachine.at(owner).caller?.mayCall($0) ?? .denied }.rawValue
+                Arguments.lend(arguments, count) { ScriptMachine.at(owner).caller?.mayCall($0) ?? .denied }.rawValue
             },
             log: { owner, level, text in ScriptMachine.at(owner).caller?.log(level: Int(level), String(decoding: text.bytes, as: UTF8.self))
             },
@@ -141,7 +128,7 @@ final class ScriptMachine {
 
     private func call(_ arguments: UnsafePointer<ScriptBytes>?, _ count: Int, _ version: Int32) -> ScriptBytes {
         let version: ProtocolVersion = version == 3 ? .resp3 : .resp2
-        let reply: Reply = CopiedArguments(arguments, count).with { caller?.call($0, version: version) ?? .null }
+        let reply: Reply = Arguments.lend(arguments, count) { caller?.call($0, version: version) ?? .null }
         callReply.clear()
         callReply.write(reply, as: version)
         // The buffer's memory stays where it is until the next call.
@@ -165,24 +152,17 @@ extension ScriptBytes {
     fileprivate var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: start, count: count) }
 }
 
-extension CopiedArguments {
-    fileprivate init(_ arguments: UnsafePointer<ScriptBytes>?, _ count: Int) {
-        let all = UnsafeBufferPointer(start: arguments, count: count)
-        self.init(count: count) { all[$0].bytes }
+extension Arguments {
+    fileprivate static func lend<Result>(_ start: UnsafePointer<ScriptBytes>?, _ count: Int, to body: (Arguments) -> Result) -> Result {
+        lend(count: count, { UnsafeBufferPointer(start: start, count: count)[$0].bytes }, to: body)
     }
 }
 
-/// The strings one after the other in memory, for as long as `body` runs.
-private func withScriptBytes<Result>(_ strings: [[UInt8]], _ body: (UnsafeBufferPointer<ScriptBytes>) -> Result) -> Result {
-    var joined: [UInt8] = []
-    joined.reserveCapacity(strings.reduce(1) { $0 + $1.count })
-    for string in strings { joined += string }
-    return joined.withUnsafeBytes { whole in
-        var start = 0
-        let pieces = strings.map { string in
-            defer { start += string.count }
-            return ScriptBytes(UnsafeRawBufferPointer(rebasing: whole[start..<start + string.count]))
+extension Script.Call {
+    fileprivate func withOperands(_ body: (ScriptOperands) -> ScriptEnd) -> ScriptEnd {
+        withUnsafeTemporaryAllocation(of: ScriptBytes.self, capacity: operands.count + 1) { all in
+            for index in 0..<operands.count { all.initializeElement(at: index, to: ScriptBytes(operands[index])) }
+            return body(ScriptOperands(all: all.baseAddress, count: operands.count, keyCount: keyCount))
         }
-        return pieces.withUnsafeBufferPointer(body)
     }
 }

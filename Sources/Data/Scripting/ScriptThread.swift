@@ -1,10 +1,13 @@
+import DecreeReplica
 import Dispatch
 package import NIOCore
 
 /// Where a shard's slow scripts run, one after the other. The simulator has its own, on virtual time.
-package protocol ScriptThread: Sendable {
+package protocol ScriptThread: AnyObject, Sendable {
     /// The clock that limits how long a script runs.
     var now: NIODeadline { get }
+    /// How long it takes to read that clock, as a measure of the machine's speed.
+    var clockReadTime: TimeAmount { get }
 
     /// Runs `work` after everything that was submitted before.
     func submit<Value: Sendable>(for eventLoop: any EventLoop, _ work: @escaping @Sendable () -> Value) -> EventLoopFuture<Value>
@@ -13,10 +16,27 @@ package protocol ScriptThread: Sendable {
     func wait<Value: Sendable>(on eventLoop: any EventLoop, _ ask: @escaping @Sendable (@escaping (Value?) -> Void) -> Void) -> Value?
 }
 
-struct DispatchScriptThread: ScriptThread {
+extension ScriptThread {
+    package var clockReadTime: TimeAmount { .zero }
+
+    func submit<Value: Sendable>(
+        over rows: any ProcedureRows, of eventLoop: any EventLoop, _ work: @escaping @Sendable (FetchedRows) -> Value
+    ) -> EventLoopFuture<Value> {
+        let bound = NIOLoopBound(rows, eventLoop: eventLoop)
+        return submit(for: eventLoop) { [level = rows.featureLevel] in work(FetchedRows(bound, level: level, thread: self)) }
+    }
+}
+
+final class DispatchScriptThread: ScriptThread {
     private let queue = DispatchQueue(label: "scripts")
 
     var now: NIODeadline { .now() }
+
+    /// The thread may lose its core during one of the two reads.
+    var clockReadTime: TimeAmount {
+        let times: (NIODeadline, NIODeadline, NIODeadline) = (now, now, now)
+        return min(times.1 - times.0, times.2 - times.1)
+    }
 
     func submit<Value: Sendable>(for eventLoop: any EventLoop, _ work: @escaping @Sendable () -> Value) -> EventLoopFuture<Value> {
         let promise = eventLoop.makePromise(of: Value.self)

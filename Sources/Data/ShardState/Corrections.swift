@@ -10,8 +10,8 @@ package enum Corrections {
     package static let neededLevel: UInt16 = 3
 
     /// What a group at this feature level carries out for `write`.
-    package static func applied(to write: any WriteOperation, atLevel level: UInt16) -> any WriteOperation {
-        level >= neededLevel ? replacement(of: write) ?? write : write
+    package static func applied(to write: AnyWrite, atLevel level: UInt16) -> AnyWrite {
+        level >= neededLevel ? replacement(of: write)?.erased ?? write : write
     }
 
     /// The same for any command, at the needed level.
@@ -46,15 +46,15 @@ package enum Corrections {
     }
 
     /// Nil if it needs no correction.
-    private static func replacement(of write: any WriteOperation) -> (any WriteOperation)? {
-        if type(of: write) == SetString.self { return (write as? SetString)?.keepingAnyTTL }
-        guard type(of: write) == GroupRead.self, var read = write as? GroupRead, read.readsPending else { return nil }
+    private static func replacement(of write: AnyWrite) -> (any WriteOperation)? {
+        if write.code.number == SetString.kindWithTTL { return (write.operation as? SetString)?.keepingAnyTTL }
+        guard write.code.number == GroupRead.number, var read = write.operation as? GroupRead, read.readsPending else { return nil }
         read.countsRedelivery = true
         return read
     }
 
     private static func replacement(of mutation: Mutation) -> Mutation? {
-        if case .write(let write) = mutation { return replacement(of: write.operation).map { .write($0) } }
+        if case .write(let write) = mutation { return replacement(of: write).map { .write($0) } }
         // A script has its reply already, so its commands must do what they did when it ran.
         guard case .transaction(let transaction) = mutation, transaction.reply == nil else { return nil }
         let commands = transaction.commands.map { command -> Command in

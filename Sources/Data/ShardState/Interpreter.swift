@@ -1,8 +1,8 @@
-import DecreeCommands
-import DecreeRows
+package import DecreeCommands
+package import DecreeRows
 
 /// Says what commands do with a shard's rows, and with the replicated state beside them. `StateMachine` decides whether and when.
-struct Interpreter: Hashable, Sendable {
+package struct Interpreter: Hashable, Sendable {
     private(set) var libraries: FunctionLibraries
     private(set) var transfers: KeyTransfers
     var absentKeys: AbsentKeys
@@ -21,6 +21,11 @@ struct Interpreter: Hashable, Sendable {
         self.transfers = transfers
         self.absentKeys = absentKeys
         self.valueBytesMax = valueBytesMax
+    }
+
+    /// For a script's commands, which run on staged rows and need no other state.
+    package init(valueBytesMax: Int = StateMachine.valueBytesMax) {
+        self.init(libraries: FunctionLibraries(), transfers: KeyTransfers(), absentKeys: AbsentKeys(), valueBytesMax: valueBytesMax)
     }
 
     // MARK: Mutations
@@ -78,13 +83,15 @@ struct Interpreter: Hashable, Sendable {
         }
     }
 
-    /// A log, a transaction and a script all carry out writes through this.
-    func perform(_ write: AnyWrite, slot: UInt64, on rows: inout some Rows, rules: EntryRules? = nil, budget: AnswerBudget = .unlimited)
+    /// A log, a transaction and a script all carry out writes through this. After `AnswerTooLarge` they have to drop their staged rows.
+    package func perform(
+        _ write: AnyWrite, slot: UInt64, on rows: inout some Rows, rules: EntryRules? = nil, budget: AnswerBudget = .unlimited
+    )
         throws -> Outcome
     {
         var context = context(slot: slot, now: rows.time, budget: budget)
         if let rules { context.rules = rules }
-        do { return try write.apply(to: &rows, in: context) } catch is WrongKind { return .failed(.wrongKind) }
+        do { return try write.operation.apply(to: &rows, in: context) } catch is WrongKind { return .failed(.wrongKind) }
     }
 
     /// One step of a write. Nil if more have to follow.
@@ -100,7 +107,7 @@ struct Interpreter: Hashable, Sendable {
         }
     }
 
-    func context(slot: UInt64 = 0, now: UInt64, budget: AnswerBudget = .unlimited) -> OperationContext {
+    package func context(slot: UInt64 = 0, now: UInt64, budget: AnswerBudget = .unlimited) -> OperationContext {
         var context = OperationContext(
             slot: slot, now: now, valueBytesMax: valueBytesMax, isSecondLevel: isSecondLevel, rules: rules, answerBytesMax: answerBytesMax)
         // Earlier releases finish the answer, and the work that they count for it decides what the entry does.
@@ -145,7 +152,7 @@ struct Interpreter: Hashable, Sendable {
     // MARK: Queries
 
     /// Answers from the current rows. Throws only the errors of `rows`. `time` is the group's, and only counts for how long a key will live.
-    func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64 = 0, bytesMax: Int = Transaction.readBytesMax) throws
+    package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64 = 0, bytesMax: Int = Transaction.readBytesMax) throws
         -> Outcome
     {
         do { return try answer(query, from: rows, at: time, budget: AnswerBudget(byteCount: bytesMax)) } catch is AnswerTooLarge {
@@ -154,15 +161,25 @@ struct Interpreter: Hashable, Sendable {
     }
 
     /// Answers a part of a transaction or a script, which `AnswerTooLarge` ends as a whole.
-    func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64, budget: AnswerBudget) throws -> Outcome {
+    package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64, budget: AnswerBudget) throws -> Outcome {
         guard transfers.servesAll || transfers.serves(.query(query), rules: rules) else { return .failed(.keysElsewhere) }
         do { return try answerServed(query, from: rows, at: time, budget) } catch is WrongKind { return .failed(.wrongKind) }
     }
 
     private func answerServed(_ query: Query, from rows: some ReadableRows, at time: UInt64, _ budget: AnswerBudget) throws -> Outcome {
         switch query {
-        case .get(let key): return .value(try rows.value(of: key))
-        case .read(let read): return try read.answer(from: rows, in: context(now: max(time, rows.time), budget: budget))
+        case .get(let key): .value(try rows.value(of: key))
+        case .read(let read): try read.answer(from: rows, in: context(now: max(time, rows.time), budget: budget))
+        default: try answerOfShard(query, from: rows, at: time, budget)
+        }
+    }
+
+    /// Each call looks up the type of its `Keyspace`, which the reads of named keys are spared.
+    @inline(never) private func answerOfShard(_ query: Query, from rows: some ReadableRows, at time: UInt64, _ budget: AnswerBudget) throws
+        -> Outcome
+    {
+        switch query {
+        case .get, .read: return try answerServed(query, from: rows, at: time, budget)
         case .scan(let after, let count, let pattern, let kind, let database):
             return try keyspace(rows).page(after: after, count: count, pattern: pattern, kind, in: database)
         case .count: return .integer(keyspace(rows).size(of: .first))
@@ -211,7 +228,7 @@ struct Interpreter: Hashable, Sendable {
 
     private mutating func perform(_ transaction: Transaction, slot: UInt64, on rows: inout some Rows, limit: WorkLimit?) throws -> Outcome {
         let preconditions = transaction.preconditions
-        guard try holds(transaction.conditions, in: rows), try transaction.expected.allSatisfy({ try $0.holds(in: rows) }) else {
+        guard try holds(transaction.conditions, in: rows), try transaction.findsExpected(in: rows) else {
             return preconditions == nil ? .transaction(nil) : .failed(.outOfOrder)
         }
         if let preconditions, try !holds(preconditions, transaction.expected, in: rows) { return .failed(.outOfOrder) }
@@ -226,7 +243,7 @@ struct Interpreter: Hashable, Sendable {
     /// Checks the conditions of a shard's part of a transaction across shards, and finds its results. It changes nothing.
     func vote(on part: Transaction, of command: SessionCommand, slot: UInt64, over rows: some Rows) throws -> Vote {
         guard try holds(part.conditions, in: rows) else { return .refused(.transaction(nil)) }
-        guard try part.expected.allSatisfy({ try $0.holds(in: rows) }),
+        guard try part.findsExpected(in: rows),
             try part.preconditions.map({ try holds($0, part.expected, in: rows) }) ?? true
         else { return .conflict }
         if part.reply != nil { return .prepared(slot: slot, outcomes: []) }
@@ -289,7 +306,7 @@ struct Interpreter: Hashable, Sendable {
                     }
                 // A later command may delete the key again.
                 if case .mutation(let mutation) = command { try absentKeys.forgetWritten(by: mutation, in: staged) }
-                try answers.append(outcome, isCounted: isAnswered)
+                if isAnswered { try answers.append(outcome) }
             }
         } catch is AnswerTooLarge {
             return (.failed(.answersTooLarge), nil)
@@ -298,7 +315,7 @@ struct Interpreter: Hashable, Sendable {
     }
 
     private func answer(_ transaction: Transaction, from rows: some ReadableRows, at time: UInt64) throws -> Outcome {
-        guard try holds(transaction.conditions, in: rows), try transaction.expected.allSatisfy({ try $0.holds(in: rows) }) else {
+        guard try holds(transaction.conditions, in: rows), try transaction.findsExpected(in: rows) else {
             return .transaction(nil)
         }
         var answers = TransactionAnswers(bytesMax: Transaction.readBytesMax, rules: rules)
@@ -317,9 +334,8 @@ struct Interpreter: Hashable, Sendable {
 
     private func holds(_ preconditions: Preconditions, _ expected: [ExpectedRow], in rows: some ReadableRows) throws -> Bool {
         if wasClockReset, preconditions.time > rows.time { return false }
-        for (query, digest) in [(Query.keySet, preconditions.keySet), (Query.libraries, preconditions.libraries)] {
-            if let digest, try Preconditions.digest(of: answer(query, from: rows)) != digest { return false }
-        }
+        if let digest = preconditions.keySet, try Preconditions.digest(of: answer(.keySet, from: rows)) != digest { return false }
+        if let digest = preconditions.libraries, try Preconditions.digest(of: answer(.libraries, from: rows)) != digest { return false }
         // Another client may have seen that a field is gone which the script has still found. A hash's row does not show that.
         guard preconditions.time < rows.time else { return true }
         for row in expected where try rows.state(of: row.key)?.kind == .hash {

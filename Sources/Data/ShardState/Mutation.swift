@@ -8,12 +8,12 @@ package enum Mutation: Sendable {
     indirect case transaction(Transaction)
     /// The leader writes its effects into the log instead. In the log it would have none.
     indirect case procedure(Procedure)
-    case changeLibraries(LibraryChange)
+    indirect case changeLibraries(LibraryChange)
     indirect case transfer(TransferCommand)
     indirect case twoPhase(TwoPhaseCommand)
     /// Removes those of the keys that have expired. The leader proposes it, without a session. Without keys it only advances the log's time.
     /// From feature level 4 on it `skipsUsed` keys, which a deferred command or a transaction has. Before that, their removal waits for them.
-    case removeExpired(keys: [Key], skipsUsed: Bool = false)
+    indirect case removeExpired(keys: [Key], skipsUsed: Bool = false)
     /// Refuses those of these deferred commands that have not begun, and wait only for locks. Their node sends it when they are overdue.
     case cancel([CommandID])
     /// Gives versions to keys that `WATCH` has found absent, and returns them. The leader proposes it.
@@ -28,9 +28,9 @@ package enum Mutation: Sendable {
     case openSession(timeToLive: UInt64)
     case keepSession
     /// A quorum's tables had this hash at this slot. A replica whose table had another hash has gone wrong, and rebuilds its table.
-    case compareTables(slot: UInt64, hash: UInt64)
+    indirect case compareTables(slot: UInt64, hash: UInt64)
     /// The same for the hash of the table's rows alone, at any recent slot.
-    case compareRows(slot: UInt64, hash: UInt64)
+    indirect case compareRows(slot: UInt64, hash: UInt64)
 
     package static func write(_ operation: some WriteOperation) -> Mutation { .write(operation.erased) }
 
@@ -186,7 +186,7 @@ package enum Mutation: Sendable {
     /// Writes what follows the kind and the first key.
     func writeRest(to writer: inout ByteWriter) {
         switch self {
-        case .write(let write): write.writeRest(to: &writer)
+        case .write(let write): write.operation.writeRest(to: &writer)
         case .transaction(let transaction): transaction.write(to: &writer)
         case .procedure(let procedure): procedure.write(to: &writer)
         case .changeLibraries(let change): change.write(to: &writer)
@@ -250,7 +250,7 @@ package enum Mutation: Sendable {
         let isCollection = kind == Kind.collection.rawValue
         let number = isCollection ? try reader.read(UInt8.self) : kind
         guard let blank = Catalog.write(number, isCollection: isCollection) else { throw .unknownKind(number) }
-        return try blank.decoded(from: &reader, firstKey: firstKey)
+        return try blank.operation.decodedRest(from: &reader, key: firstKey)
     }
 }
 

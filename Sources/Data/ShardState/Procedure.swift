@@ -1,4 +1,5 @@
 package import DecreeCommands
+package import DecreeRESP
 package import DecreeRows
 
 /// Requests that the shard's leader carries out before the log has them: scripts, and transactions with scripts in them. The log gets a
@@ -41,7 +42,7 @@ package struct Procedure: Hashable, Sendable {
     /// What the client has watched.
     package let watched: [WatchedKey]
     /// Each with its arguments, as the client has sent them.
-    package private(set) var requests: [[[UInt8]]]
+    package private(set) var requests: [CopiedArguments]
     /// Each script once, however often it is called.
     package var sources: [Source]
     /// The database that the client has selected.
@@ -65,7 +66,8 @@ package struct Procedure: Hashable, Sendable {
     package var needsFourthLevel: Bool = false
 
     package init(
-        watched: [WatchedKey] = [], requests: [[[UInt8]]], sources: [Source] = [], database: Database = .first, isTransaction: Bool = false,
+        watched: [WatchedKey] = [], requests: [CopiedArguments], sources: [Source] = [], database: Database = .first,
+        isTransaction: Bool = false,
         replyVersion: UInt8 = 2, keys: [[UInt8]], user: [UInt8]? = nil, position: Position? = nil
     ) {
         self.user = user
@@ -80,7 +82,7 @@ package struct Procedure: Hashable, Sendable {
     }
 
     /// The hash of its script, or the name of its function. Nil for a transaction.
-    package var name: Bytes? { isTransaction ? nil : requests.first?.dropFirst().first }
+    package var name: Bytes? { isTransaction ? nil : sources.first?.hash ?? requests.first?.with { $0.count > 1 ? $0.copy(1) : nil } }
 
     /// What a leader is sent first. If it lacks a script, it refuses, and the next attempt has the sources.
     package var firstAttempt: Procedure {
@@ -97,9 +99,10 @@ package struct Procedure: Hashable, Sendable {
         procedure.sources = []
         procedure.position = nil
         procedure.tracker = nil
-        procedure.requests = requests.map { request in
-            guard request[0].starts(with: "EVALSHA".utf8), request.count > 1, let text = texts[request[1]] ?? nil else { return request }
-            return [Bytes("EVAL".utf8) + request[0].dropFirst("EVALSHA".utf8.count), text] + request.dropFirst(2)
+        procedure.requests = requests.map { copy in
+            let request: [Bytes] = copy.all
+            guard request[0].starts(with: "EVALSHA".utf8), request.count > 1, let text = texts[request[1]] ?? nil else { return copy }
+            return CopiedArguments([Bytes("EVAL".utf8) + request[0].dropFirst("EVALSHA".utf8.count), text] + request.dropFirst(2))
         }
         return procedure
     }
@@ -113,7 +116,7 @@ extension Procedure {
 
     var byteCount: Int {
         let requested = requests.reduce((tracker == nil ? 20 : 28) + (user?.count ?? 0)) { sum, request in
-            request.reduce(sum + 5) { $0 + $1.count + 3 }
+            sum + 5 + request.byteCount + 3 * request.count
         }
         let withSources = sources.reduce(requested) { $0 + $1.hash.count + ($1.text?.count ?? 0) + 6 }
         return watched.reduce(keys.reduce(withSources) { $0 + $1.count + 3 }) { $0 + $1.key.count + 11 }
@@ -125,7 +128,7 @@ extension Procedure {
         writer.write(optional: user)
         writer.write(list: keys)
         watched.write(to: &writer)
-        writer.write(list: requests) { $0.write(list: $1) }
+        writer.write(list: requests) { $1.write(to: &$0) }
         guard let position else { return }
         writer.write(position.rawValue)
         writer.write(UInt8(isFirstAttempt ? 1 : 0) | (tracker == nil ? 0 : 2))
@@ -143,8 +146,7 @@ extension Procedure {
         let user = try reader.readOptional()
         let keys = try reader.readList()
         let watched = try [WatchedKey](from: &reader)
-        let requests = try reader.readList { (reader) throws(CodingError) in try reader.readList() }
-        guard !requests.contains(where: \.isEmpty) else { throw .malformed("a request without a name") }
+        let requests = try reader.readList(CopiedArguments.init(from:))
         self.init(
             watched: watched, requests: requests, database: database, isTransaction: flags & 1 == 1, replyVersion: version, keys: keys,
             user: user)
@@ -156,6 +158,27 @@ extension Procedure {
         isFirstAttempt = options & 1 != 0
         if options & 2 != 0 { tracker = try reader.read() }
         sources = try reader.readList { (item) throws(CodingError) in Source(hash: try item.readCounted(), text: try item.readOptional()) }
+    }
+}
+
+extension CopiedArguments {
+    fileprivate func write(to writer: inout ByteWriter) {
+        writer.writeVarint(UInt64(count))
+        with { arguments in
+            for index in 0..<count {
+                writer.writeVarint(UInt64(arguments[index].count))
+                writer.write(view: arguments[index])
+            }
+        }
+    }
+
+    fileprivate init(from reader: inout ByteReader) throws(CodingError) {
+        let count: Int = try reader.readCount()
+        guard count > 0 else { throw .malformed("a request without a name") }
+        var checked: ByteReader = reader
+        var byteCount: Int = 0
+        for _ in 0..<count { byteCount += try reader.readView(reader.readCount()).count }
+        self.init(count: count, byteCount: byteCount) { _, copy in (try? checked.readView(checked.readCount())).map(copy) }
     }
 }
 

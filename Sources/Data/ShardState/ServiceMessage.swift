@@ -20,8 +20,8 @@ package enum ServiceMessage: Hashable, Sendable {
     case queryRefused(token: UInt64, Refusal)
     /// The answer has `byteCount` bytes, which is more than a message may have.
     case answerTooLarge(token: UInt64, byteCount: UInt64)
-    case snapshotWanted(SnapshotRequest)
-    case snapshotChunk(SnapshotChunk)
+    indirect case snapshotWanted(SnapshotRequest)
+    indirect case snapshotChunk(SnapshotChunk)
     /// The sender has no snapshot at the requested slot or above, and is not making one. Another replica may have one.
     case snapshotUnavailable
     /// Tells the leader the hash of a follower's table at one slot. `isCopy`: the table came from a peer, and no quorum has had the same
@@ -38,7 +38,7 @@ package enum ServiceMessage: Hashable, Sendable {
     case changesWanted
     /// What an applied command has changed; nil if any key may have changed. The numbers ascend by one, so that the receiver notices a gap. An
     /// answer without changes has the number of the message before it.
-    case changes(number: UInt64, KeyChanges?)
+    indirect case changes(number: UInt64, KeyChanges?)
 }
 
 package enum Refusal: Hashable, Sendable {

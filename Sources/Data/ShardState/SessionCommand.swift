@@ -91,10 +91,8 @@ extension SessionCommand: ByteForm {
         writer.write(kind)
         writer.writeBigEndian(isKeyLong ? 0 : UInt16(key.count))
         if !isKeyLong { writer.write(raw: key) }
-        writer.write(session.rawValue)
-        writer.write(sequence)
-        writer.write(answeredBelow)
-        writer.write(previous)
+        let numbers = (session.rawValue.littleEndian, sequence.littleEndian, answeredBelow.littleEndian, previous.littleEndian)
+        withUnsafeBytes(of: numbers) { writer.write(view: $0) }
         if isKeyLong { writer.write(counted: key) }
         mutation.writeRest(to: &writer)
         if let answerBytesMax, Self.hasAnswerLimit(kind: kind) { writer.write(answerBytesMax) }
@@ -164,6 +162,11 @@ extension SessionCommand: ByteForm {
 
     /// Whether the leader has to carry the command out, instead of proposing it as it is.
     package static func isProcedure(_ bytes: [UInt8]) -> Bool { bytes.count > 1 && bytes[1] == Mutation.Kind.procedure.rawValue }
+
+    /// Whether it is a transaction that only reads.
+    package static func isReadOnly(_ bytes: [UInt8]) -> Bool {
+        bytes.count > 1 && bytes[1] == Mutation.Kind.transaction.rawValue && !needsRoom(bytes)
+    }
 
     /// Whether it is the lock or the prepare of a transaction across shards.
     package static func takesLocks(_ bytes: [UInt8]) -> Bool {

@@ -30,6 +30,7 @@ package struct StateMachine: Hashable, Sendable {
     package var libraries: FunctionLibraries { interpreter.libraries }
     package var transfers: KeyTransfers { interpreter.transfers }
     package var absentKeys: AbsentKeys { interpreter.absentKeys }
+    package var areAllKeysFree: Bool { deferred.isIdle && interpreter.transfers.servesAll }
     package var clockOffset: ClockOffset { deferred.clockOffset }
 
     /// The sessions that changed since the last call. They have to be written in the same transaction as the rows.
@@ -264,26 +265,12 @@ package struct StateMachine: Hashable, Sendable {
         try interpreter.perform(command, slot: slot, on: &rows)
     }
 
-    /// A script carries out its writes through this. After `AnswerTooLarge` it has to drop its staged rows.
-    package func perform(
-        _ write: AnyWrite, slot: UInt64, on rows: inout some Rows, rules: EntryRules = .newest, budget: AnswerBudget = .unlimited
-    ) throws -> Outcome {
-        try interpreter.perform(write, slot: slot, on: &rows, rules: rules, budget: budget)
-    }
-
     /// The shard's time at `groupTime`. Nil unless a `GET` of the key may go straight to the rows. It is mutating so that the caller does not
     /// copy the machine.
     package mutating func time(ofReading key: Key, at groupTime: UInt64) -> UInt64? {
         guard deferred.isIdle || !deferred.lock(.get(key: key)), interpreter.transfers.serves(key) else { return nil }
         return clockOffset.shardTime(of: groupTime)
     }
-
-    /// A script reads through this. It throws `AnswerTooLarge` once the budget is spent.
-    package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64, budget: AnswerBudget) throws -> Outcome {
-        try interpreter.answer(query, from: rows, at: time, budget: budget)
-    }
-
-    package func context(slot: UInt64 = 0, now: UInt64) -> OperationContext { interpreter.context(slot: slot, now: now) }
 
     /// Answers from the current rows, which `DeferredCommands.lock` has to allow. Throws only the errors of `rows`. `time` is the shard's, and
     /// only counts for how long a key will live.

@@ -28,7 +28,11 @@ package struct Transaction: Hashable, Sendable {
     }
 
     package func with(preconditions: Preconditions) -> Transaction {
-        Transaction(conditions: conditions, expected: expected, commands: [.query(.preconditions(preconditions))] + commands, reply: reply)
+        var all: [Command] = []
+        all.reserveCapacity(commands.count + 1)
+        all.append(.query(.preconditions(preconditions)))
+        all += commands
+        return Transaction(conditions: conditions, expected: expected, commands: all, reply: reply)
     }
 
     var neededLevel: UInt16 { commands.reduce(expected.reduce(2) { max($0, $1.neededLevel) }) { max($0, $1.neededLevel) } }
@@ -37,8 +41,16 @@ package struct Transaction: Hashable, Sendable {
 
     var keys: CommandKeys {
         // A script must not count on the rows that are left of keys which have moved. Release 0.2.0 applies its effects all the same.
-        let named = conditions.map(\.key) + commands.flatMap(\.keys.all) + (preconditions == nil ? [] : expected.map(\.key))
+        var named: [Key] = conditions.map(\.key)
+        named.reserveCapacity(named.count + commands.count + expected.count)
+        for command in commands { if case .one(let key) = command.keys { named.append(key) } else { named += command.keys.all } }
+        if preconditions != nil { for row in expected { named.append(row.key) } }
         return named.isEmpty ? .none : .several(named)
+    }
+
+    func findsExpected(in rows: some ReadableRows) throws -> Bool {
+        for row in expected where try !row.holds(in: rows) { return false }
+        return true
     }
 
     /// The first key of the first mutation that has one, by which the log shows the transaction.
@@ -101,7 +113,7 @@ package struct ExpectedRow: Hashable, Sendable {
         case .collection(var collection):
             if collection.id >= firstProvisionalID { collection.id = 0 }
             return collection.summary.bytes(followedBy: 1 + collection.kind.rawValue)
-        case .string(let value) where value.count <= 64: return value.bytes + [0]
+        case .string(let value) where value.count <= 64: return value.bytes.appending(0)
         case .string(let value) where level >= 4 && value.count >= digestedBytesMin:
             return [value.digest.littleEndian, UInt64(value.count).littleEndian].withUnsafeBytes { Bytes($0) } + [digestTag]
         case .string(let value): return SHA1.hash(value.bytes) + withUnsafeBytes(of: UInt64(value.count).littleEndian) { Array($0) } + [1]
@@ -121,7 +133,8 @@ package struct ExpectedRow: Hashable, Sendable {
             collection.id = 0
             found = .collection(collection)
         }
-        return ExpectedRow(key: key, content: found, expiresAt: state?.expiresAt, atLevel: neededLevel) == self
+        guard let found, let content else { return found == nil && content == nil && state?.expiresAt == expiresAt }
+        return state?.expiresAt == expiresAt && Self.bytes(of: found, atLevel: neededLevel).isSame(as: content)
     }
 }
 

@@ -138,7 +138,7 @@ package struct Statement: ~Copyable {
         return try body(UnsafeRawBufferPointer(start: start, count: Int(sqlite3_column_bytes(pointer, column))))
     }
 
-    private borrowing func failure(_ code: Int32) -> StorageError {
+    @inline(never) private borrowing func failure(_ code: Int32) -> StorageError {
         StorageError(SQLiteError(code: code, database: sqlite3_db_handle(pointer)), path: path)
     }
 

@@ -110,6 +110,7 @@ extension Reply {
     package static func request(_ words: [String]) -> [UInt8] { strings(words.map { Array($0.utf8) }).bytes(as: .resp2) }
 
     package func bytes(as version: ProtocolVersion) -> [UInt8] {
+        if case .written(let bytes) = self { return bytes }
         var buffer = ByteBuffer()
         buffer.write(self, as: version)
         return Array(buffer.readableBytesView)

@@ -7,7 +7,7 @@ import DecreeSharding
 
 /// A request that the shard's leader runs: a script, a function, or a command that the log can't take.
 struct ProcedureRequest {
-    let words: [Bytes]
+    let words: CopiedArguments
     /// The script that `words` name by its hash.
     var source: Procedure.Source?
     let keys: [Key]
@@ -16,7 +16,7 @@ struct ProcedureRequest {
 /// What the gateway has to do for a request. Large cases are boxed, so that an action is cheap to copy.
 enum Action {
     /// `orElse` is the request, if the read may turn out to need a procedure.
-    indirect case query(ServiceRequest, ReplyForm, orElse: [Bytes]? = nil)
+    indirect case query(ServiceRequest, ReplyForm, orElse: CopiedArguments? = nil)
     indirect case mutation(Mutation, ReplyForm)
     indirect case blocked(BlockedRequest)
     /// Remembers which command wrote these keys last.

@@ -1,21 +1,6 @@
 /// Whether a client's connection takes its next request, waits, or is done. A plain value: `ClientHandler` tells it what happens on the channel,
 /// and does what it says.
 package struct ClientFlow {
-    /// Neighbouring commands of one kind are under way together. One of another kind waits for all of them.
-    package enum Kind {
-        case query
-        /// A write, or a command that goes through the log to keep its order with writes (`PipelineOrder`).
-        case mutation
-        /// A script, or a transaction with scripts, in a pipeline that has nothing else.
-        case procedure
-        /// A write of several shards, without scripts. `PipelineOrder` hands neighbours over together.
-        case crossShard
-        /// `SCAN`, `DBSIZE` or `RANDOMKEY`, where a read of named keys could overtake it.
-        case keyspace
-        /// Waits for all earlier commands, and all later ones wait for it.
-        case alone
-    }
-
     /// Why no further request is being taken.
     package enum Pause {
         /// There is no whole request.
@@ -32,19 +17,10 @@ package struct ClientFlow {
         case end
     }
 
-    /// A leader runs scripts one after the other. More of one client would use up their timeouts in its queue, and those of other clients.
-    private static let proceduresMax: Int = 96
-
     private let outstandingMax: Int
     private let waitingInputBytesMax: Int
 
     package private(set) var pause = Pause.input
-    /// Of the commands that are under way.
-    var kind = Kind.query
-    /// How many of those are procedures.
-    var procedureCount: Int = 0
-    /// Commands with the service.
-    package private(set) var underway = 0
     /// Requests behind this one are not looked at.
     package private(set) var isLastTaken = false
     /// The client sends no more.
@@ -88,12 +64,10 @@ package struct ClientFlow {
     package mutating func beginBatch() { takenBefore = takenCount }
 
     /// Nil where nothing but a lack of room for replies can keep the next request from being looked at.
-    /// - Parameter hasNext: it has been read already, and waited.
-    package func reasonToPause(hasNext: Bool, owedReplies: Int) -> Pause? {
+    package func reasonToPause(awaitsOtherKind: Bool, owedReplies: Int) -> Pause? {
         if takenCount - takenBefore >= outstandingMax { return .yielding }
         if isLastTaken { return .end }
-        if hasNext, underway > 0 { return .kind }
-        if procedureCount >= Self.proceduresMax { return .outstanding }
+        if awaitsOtherKind { return .kind }
         return owedReplies >= outstandingMax ? .outstanding : nil
     }
 
@@ -102,22 +76,11 @@ package struct ClientFlow {
 
     package mutating func took() { takenCount += 1 }
 
-    /// False where the command has to wait for those of the other kind.
-    package mutating func begin(_ kind: Kind) -> Bool {
-        guard underway == 0 || kind == self.kind && kind != .alone else { return false }
-        self.kind = kind
-        underway += 1
-        return true
-    }
-
     package mutating func waitsForOtherKind() {
         if pause == .input { pause = .kind }
     }
 
-    package mutating func completed(isRefused: Bool = false) {
-        underway -= 1
-        if isRefused { refusedCount += 1 }
-    }
+    package mutating func refused() { refusedCount += 1 }
 
     // MARK: Reading and closing
 

@@ -7,7 +7,7 @@ package import NIOCore
 
 /// One client's connection: handles the events of its channel, and applies backpressure to its requests and replies.
 ///
-///     bytes → RequestReader → ActionDispatcher → PipelineOrder → CommandService
+///     bytes → RequestReader → ActionDispatcher → CommandSender → CommandService
 ///                   └→ ImmediateReads ─┐                             │ completions, in any order
 ///     socket ← ReplyOutput ← ReplyWriter (in order)  ←───────────────┘
 ///
@@ -19,18 +19,6 @@ package final class ClientHandler: ChannelDuplexHandler {
     package typealias OutboundIn = ByteBuffer
     package typealias OutboundOut = ByteBuffer
 
-    /// Work on a request that continues elsewhere. Later requests have to see its effects, so none is taken until it ends.
-    enum Barrier {
-        /// The worker parses a long request.
-        case parsing
-        /// The gateway collects a reply, for example from all event loops.
-        case gatheredReply
-        /// A transaction has requests that need the connection, and these have not run yet.
-        case transaction
-        /// The rest of the input is for another node.
-        case relay
-    }
-
     let gateway: Gateway
     let reader: RequestReader
     let replies: ReplyWriter
@@ -38,15 +26,16 @@ package final class ClientHandler: ChannelDuplexHandler {
         updateMemoryAccount()
         return hasRoom(for: $0)
     }
-    private(set) lazy var order: PipelineOrder = PipelineOrder(self)
-    private(set) lazy var transactions: TransactionExecutor = TransactionExecutor(self)
     /// Nil until the gateway has admitted the connection.
     private(set) var interpreter: CommandInterpreter?
 
-    var flow: ClientFlow
+    private(set) var connection: ConnectionID = .node
+    private(set) var flow: ClientFlow
+    var order = PipelineOrder()
     var waiting: WaitingRequests = WaitingRequests()
-    var barrier: Barrier?
-    var relay: NodeRelay?
+    /// The rest of the input is for another node.
+    private(set) var isRelaying: Bool = false
+    private var relay: NodeRelay?
 
     /// Nil once the connection has released its resources.
     private var context: ChannelHandlerContext?
@@ -71,6 +60,8 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     var isOpen: Bool { context != nil }
     var client: ClientState? { interpreter?.client }
+    var sender: CommandSender { CommandSender(handler: self) }
+    private var hasBarrier: Bool { replies.barrier != nil || reader.isParsing || isRelaying }
 
     // MARK: - Events of the channel
 
@@ -84,6 +75,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         if let client = gateway.admit(self, context.channel) {
             interpreter = CommandInterpreter(gateway: gateway, client: client)
             replies.client = client
+            connection = client.connection
         } else {
             end(with: "ERR max number of clients reached")
             process()
@@ -157,7 +149,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         schedule.beginProcessing()
         guard isOpen else { return }
         takeRequests()
-        order.release()
+        sender.sendDue()
         flush()
         updateMemoryAccount()
         // The flush may have closed the connection.
@@ -216,7 +208,8 @@ package final class ClientHandler: ChannelDuplexHandler {
         reads.forgetLease()
         var isWaiting: Bool = waiting.next != nil
         requests: repeat {
-            let limit: ClientFlow.Pause? = flow.reasonToPause(hasNext: isWaiting, owedReplies: replies.ring.count)
+            let limit: ClientFlow.Pause? = flow.reasonToPause(
+                awaitsOtherKind: isWaiting && order.inFlight > 0, owedReplies: replies.ring.count)
             flow.pauses(for: limit ?? pauseForOtherWork ?? pauseForMemory ?? .input)
             guard flow.pause == .input else { break }
             let waited: RequestReader.Taken? = isWaiting ? waiting.next.take().map(RequestReader.Taken.action) : nil
@@ -229,17 +222,42 @@ package final class ClientHandler: ChannelDuplexHandler {
             case .action(let action):
                 reads.forgetLease()
                 // A client that has closed its side may be gone, and would lose the next element that comes.
-                dispatcher.dispatch(flow.isInputClosed ? action.withoutWaiting : action)
+                start(flow.isInputClosed ? action.withoutWaiting : action, dispatcher)
                 isWaiting = waiting.next != nil
             }
         } while !isWaiting
-        if isWaiting || barrier != nil { flow.waitsForOtherKind() }
+        if isWaiting || hasBarrier { flow.waitsForOtherKind() }
         if reader.bufferedBytes == 0 || flow.isLastTaken { reader.discardInput() }
+    }
+
+    private func start(_ action: Action, _ dispatcher: ActionDispatcher) {
+        guard !gateway.pauses(action) else {
+            waiting.next = action
+            return gateway.scheduler.pause(self)
+        }
+        flow.took()
+        replies.beginAction(of: dispatcher.client)
+        switch dispatcher.dispatch(action) {
+        case .started: break
+        case .waits: waiting.next = action
+        case .last: flow.takeNoMore()
+        case .relays: isRelaying = true
+        case .blocks(let command):
+            waiting.beginBlocking(command)
+            command.begin(for: dispatcher.client)
+        }
+        replies.endAction(isDeferred: waiting.next != nil)
+    }
+
+    func relayOpened(_ opened: NodeRelay) {
+        guard isOpen else { return opened.close() }
+        relay = opened
+        opened.send(reader.takeInput())
     }
 
     /// No request is taken after a blocked command: AUTH would change the user for whom that command waits.
     private var pauseForOtherWork: ClientFlow.Pause? {
-        if barrier != nil || waiting.blocked != nil || !replies.admitsCommand { return .outstanding }
+        if hasBarrier || order.isFull || waiting.blocked != nil || !replies.admitsCommand { return .outstanding }
         return gateway.loop.all.isAnyBehind ? .yielding : nil
     }
 
@@ -277,7 +295,7 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// The estimated size of the replies to commands in flight. Idle workers must not use up the room of other clients, so a blocked
     /// command does not count.
-    private var expectedBytes: Int { waiting.blocked == nil ? flow.underway * account.estimate.bytes : 0 }
+    private var expectedBytes: Int { waiting.blocked == nil ? order.inFlight * account.estimate.bytes : 0 }
 
     /// Reports the connection's buffered requests and replies to the node's totals.
     private func updateMemoryAccount() {
@@ -319,7 +337,7 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// Completes a command with a reply that the gateway has made. The size of that reply says nothing about the next ones.
     func completed(_ sequence: Int, withOwnReply reply: Reply) {
-        flow.completed()
+        order.completed()
         fill(sequence, .reply(reply), reply.byteCount, isQuery: true)
     }
 
@@ -331,11 +349,9 @@ package final class ClientHandler: ChannelDuplexHandler {
         {
             return work.encode(answer, for: slot) { [self] in completed(sequence, .encoded($0), isQuery: isQuery) }
         }
-        if case .service(.failed(.busy)) = answer { flow.completed(isRefused: true) } else { flow.completed() }
-        answered(sequence, answer, answer.byteCount, isQuery: isQuery)
-    }
-
-    func answered(_ sequence: Int, _ answer: ReplyRing.Answer, _ byteCount: Int, isQuery: Bool) {
+        if case .service(.failed(.busy)) = answer { flow.refused() }
+        order.completed()
+        let byteCount: Int = answer.byteCount
         observeReply(byteCount, isQuery: isQuery)
         fill(sequence, answer, byteCount, isQuery: isQuery)
     }
@@ -368,7 +384,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     }
 
     func fill(_ sequence: Int, _ answer: ReplyRing.Answer) {
-        guard isOpen else { return order.releaseCrossShard() }
+        guard isOpen else { return sender.sendDue() }
         scheduleProcessing()
         replies.fill(sequence, answer)
     }
@@ -464,6 +480,6 @@ package final class ClientHandler: ChannelDuplexHandler {
         waiting.next = nil
         updateMemoryAccount()
         stall.cancel()
-        order.releaseCrossShard()
+        sender.sendDue()
     }
 }

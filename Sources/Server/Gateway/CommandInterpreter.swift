@@ -64,10 +64,10 @@ final class CommandInterpreter {
             let action = Action(parsed, isLocal: client.readsLocally)
             guard parsed.hasProcedureFallback else { return action }
             if let keys = gateway.keysForProcedure(parsed, isInTransaction: false) {
-                return .procedure(ProcedureRequest(words: CopiedArguments(arguments).all, keys: keys))
+                return .procedure(ProcedureRequest(words: CopiedArguments(arguments), keys: keys))
             }
             guard case .query(let request, let form, _) = action else { return action }
-            return .query(request, form, orElse: CopiedArguments(arguments).all)
+            return .query(request, form, orElse: CopiedArguments(arguments))
         }
         guard let handler = command.handler else { throw .wrongArity(command.name) }
         do { return try handler(arguments, client, gateway) } catch { throw RequestError(thrown: error) }

@@ -2,6 +2,7 @@ package import DecreeCommands
 package import DecreeLoops
 import DecreePaxos
 import DecreeRESP
+import DecreeReplica
 package import DecreeRouting
 import DecreeRows
 package import DecreeScripting
@@ -48,7 +49,6 @@ package final class Gateway: LoopMember {
     /// How often shards have reported missed changes since all caches were emptied for that. Nil if that was not just now.
     var missedChangesCount: Int?
     package let scripts: ScriptRegistry
-    var localScripts: LocalScripts = LocalScripts()
     /// Sends a message to the gateways of all other nodes.
     let broadcast: (Broadcast) -> Void
     /// Only the first loop has one. A node without one broadcasts its messages, as older releases do.
@@ -95,7 +95,7 @@ package final class Gateway: LoopMember {
     /// Has to be called at once when the service has got new shards.
     package func shardsChanged() {
         clock.shardCount = service.shardCount
-        localScripts.forget()
+        scripts.history.removeAll()
         scripts.engine?.shardCount.store(service.shardCount, ordering: .relaxed)
     }
 

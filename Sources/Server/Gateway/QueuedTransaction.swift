@@ -59,7 +59,7 @@ struct QueuedTransaction {
     mutating func load(script source: Bytes) { if !isAborted { loadedScripts[SHA1.hexadecimal(source)] = source } }
 
     mutating func append(_ request: ProcedureRequest, sentAs sent: CopiedArguments) {
-        append(CopiedArguments(request.words), sentAs: sent, keys: request.keys, isScript: true)
+        append(request.words, sentAs: sent, keys: request.keys, isScript: true)
         guard let source = request.source, !isAborted, hashes.insert(source.hash).inserted else { return }
         sources.append(source)
         // `EVAL` has been counted with its source.

@@ -43,7 +43,7 @@ struct ReplyRing {
 
     private var slots: [Slot?] = []
     /// The sequence of the oldest reply owed. Sequences number a connection's slots from 0.
-    private var head = 0
+    private(set) var head = 0
     private(set) var count = 0
     /// The approximate size in memory of the answers that wait for earlier ones.
     private(set) var heldBytes = 0
@@ -71,9 +71,6 @@ struct ReplyRing {
 
     /// Nil if its answer has come.
     func waitingSlot(_ sequence: Int) -> Slot? { self[sequence].flatMap { $0.isWaiting ? $0 : nil } }
-
-    /// Whether all earlier replies have been written.
-    func isFirst(_ sequence: Int) -> Bool { count > 0 && sequence == head }
 
     /// Returns what has been answered.
     mutating func fill(_ sequence: Int, with answer: Answer) -> CommandUnderway? {

@@ -99,14 +99,14 @@ struct TransactionQueue {
 
     /// What the leader gets for a request if the transaction runs as a procedure, and what the client's node does after the commit. A `PING`
     /// stands in for a request that the leader does not need.
-    static func split(_ request: QueuedTransaction.Request) -> (words: [Bytes], own: QueuedTransaction.Part?) {
-        let ping: [Bytes] = [Bytes("PING".utf8)]
+    static func split(_ request: QueuedTransaction.Request) -> (words: CopiedArguments, own: QueuedTransaction.Part?) {
+        let ping = CopiedArguments([Bytes("PING".utf8)])
         if let error = request.error { return (ping, .reply(.error(error.text))) }
         let role: ScriptRole? = request.arguments.with { (try? CommandTable.command(of: $0))?.scriptRole }
         switch role {
         case nil, .node: return (ping, .other(request.arguments))
-        case .select: return (request.arguments.all, .other(request.arguments))
-        default: return (request.arguments.all, nil)
+        case .select: return (request.arguments, .other(request.arguments))
+        default: return (request.arguments, nil)
         }
     }
 

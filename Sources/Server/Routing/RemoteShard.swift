@@ -73,7 +73,8 @@ package final class RemoteShard {
 }
 
 extension RemoteShard: CommandExecutor {
-    package var featureLevel: UInt16 { 0 }
+    /// Only a leader of feature level 4 or later keeps this node informed.
+    package var featureLevel: UInt16 { clients.featureLevel >= .v4 ? clients.featureLevel.rawValue : 0 }
     package var waits: [Wait] { clients.waits }
 
     /// The leader's answer is never older than one from a table here would be.

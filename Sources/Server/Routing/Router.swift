@@ -314,7 +314,9 @@ package final class Router: CommandService {
         _ command: Command, at ordinal: Int, isLocal: Bool, connection: ConnectionID = .node, completion: @escaping (ServiceReply) -> Void
     ) {
         let executor = lanes[ordinal]
-        if case .mutation(.procedure(let procedure)) = command { return run(procedure, at: ordinal, connection, completion: completion) }
+        if case .mutation(.procedure(let procedure)) = command {
+            return run(command, naming: procedure.keys, at: ordinal, connection, completion: completion)
+        }
         guard command.concernsAllKeys else {
             return executor.execute(command, isLocal: isLocal, connection: connection, completion: completion)
         }
@@ -346,12 +348,13 @@ package final class Router: CommandService {
     }
 
     /// A shard refuses a script that uses any key which has moved. Another attempt helps only if the keys that the script names are among them.
-    private func run(_ procedure: Procedure, at ordinal: Int, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+    private func run(
+        _ script: Command, naming named: [Key], at ordinal: Int, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
+    ) {
         let executor = lanes[ordinal]
-        let named = procedure.keys
-        executor.execute(.mutation(.procedure(procedure)), isLocal: false, connection: connection) {
+        executor.execute(script, isLocal: false, connection: connection) {
             [hasMerges = cluster.history.hasMerges] reply in
-            guard reply == .keysElsewhere else { return completion(reply) }
+            guard case .outcome(.failed(.keysElsewhere)) = reply else { return completion(reply) }
             // Merges need the feature level at which the coordinator finds any key.
             guard !hasMerges else { return completion(.needsOtherShard) }
             executor.execute(.query(.transfers), isLocal: false) { answer in

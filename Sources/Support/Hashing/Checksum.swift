@@ -14,19 +14,12 @@ package enum Checksum {
     /// The state after all whole words, and the bytes that are left over.
     package static func words(of bytes: UnsafeRawBufferPointer, _ state: UInt64) -> (state: UInt64, tail: UInt64) {
         var state = state
-        var offset = 0
-        while offset + 8 <= bytes.count {
-            let word = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
-            state = fold(state ^ word, second)
-            offset += 8
-        }
-        var tail: UInt64 = 0
-        var shift: UInt64 = 0
-        while offset < bytes.count {
-            tail |= UInt64(bytes[offset]) << shift
-            shift += 8
-            offset += 1
-        }
+        let wordCount: Int = bytes.count >> 3
+        func word(at offset: Int) -> UInt64 { UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self)) }
+        for index in 0..<wordCount { state = fold(state ^ word(at: index &* 8), second) }
+        let tail: UInt64 =
+            wordCount > 0
+            ? word(at: bytes.count &- 8) >> (64 &- 8 &* (bytes.count & 7)) : bytes.reversed().reduce(0) { $0 << 8 | UInt64($1) }
         return (state, tail)
     }
 

@@ -68,14 +68,14 @@ extension Mutation {
     /// The name by which a client knows the mutation: its value, if it has one, since each value is written only once; otherwise the
     /// operation and its key.
     package var effectName: String? {
-        switch self {
-        case .write(.other(let write)) where write.increments: "increment of " + String(decoding: write.firstKey, as: UTF8.self)
-        case .write(.other(let delete as DeleteKeys)) where delete.keys.count == 1:
-            "delete of " + String(decoding: delete.keys[0], as: UTF8.self)
-        case .write(.other(let delete as DeleteIfEqual)):
+        if case .transaction(let transaction) = self, transaction.reply != nil {
+            return transaction.commands.lazy.compactMap { if case .mutation(let mutation) = $0 { mutation.effectName } else { nil } }.first
+        }
+        return switch Command.mutation(self).write?.operation {
+        case let write? where write.increments: "increment of " + String(decoding: write.firstKey, as: UTF8.self)
+        case let delete as DeleteKeys where delete.keys.count == 1: "delete of " + String(decoding: delete.keys[0], as: UTF8.self)
+        case let delete as DeleteIfEqual:
             "delete of \(String(decoding: delete.key, as: UTF8.self)) if \(String(decoding: delete.expected, as: UTF8.self))"
-        case .transaction(let transaction) where transaction.reply != nil:
-            transaction.commands.lazy.compactMap { if case .mutation(let mutation) = $0 { mutation.effectName } else { nil } }.first
         default: tag
         }
     }

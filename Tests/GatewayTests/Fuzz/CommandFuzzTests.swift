@@ -1,3 +1,4 @@
+import DecreeRESP
 import DecreeCommands
 import DecreeFuzzing
 import DecreeReplica
@@ -67,7 +68,8 @@ import Testing
                 CommandGrammar.request(from: fuzzer.isTrue(oneIn: 2) ? CommandGrammar.computed : CommandGrammar.data, &fuzzer)
             }
             fuzzer.willTry(requests.flatMap { request($0) })
-            let result = try shard.run(Procedure(requests: CommandGrammar.setup + requests, isTransaction: true, keys: []))
+            let result = try shard.run(
+                Procedure(requests: (CommandGrammar.setup + requests).map(CopiedArguments.init), isTransaction: true, keys: []))
             try fuzzer.require(isRESP(Array((result.transaction.reply ?? []).dropFirst())), "the reply is RESP")
         }
     }

@@ -1,3 +1,4 @@
+import DecreeRESP
 import DecreeFuzzing
 import DecreeReplica
 import DecreeShardState
@@ -57,7 +58,7 @@ import Testing
     private static func run(_ script: String, _ arguments: [[UInt8]], on shard: ScriptShard, _ fuzzer: inout Fuzzer) throws -> [UInt8] {
         let words = ["EVAL", script, "0"].map { Array($0.utf8) } + arguments
         fuzzer.willTry(request(words))
-        let result = try shard.run(Procedure(requests: [words], replyVersion: fuzzer.pick([2, 3]), keys: []))
+        let result = try shard.run(Procedure(requests: [CopiedArguments(words)], replyVersion: fuzzer.pick([2, 3]), keys: []))
         return Array((result.transaction.reply ?? []).dropFirst())
     }
 

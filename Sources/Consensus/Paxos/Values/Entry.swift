@@ -13,9 +13,9 @@ package struct Entry: Hashable, Sendable {
         /// Bytes that the core does not interpret.
         case command([UInt8])
         /// Governs the slots from α after this one on.
-        case configuration(Configuration)
+        indirect case configuration(Configuration)
         /// In force from this slot on.
-        case settings(ReplicatedSettings)
+        indirect case settings(ReplicatedSettings)
     }
 
     package init(ballot: Ballot, stamp: Stamp, content: Content) {

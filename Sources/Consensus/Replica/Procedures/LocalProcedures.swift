@@ -15,20 +15,14 @@ final class LocalProcedures {
         let completion: Completion
     }
 
-    /// A script that was no read skips twice as many calls each time.
-    private struct BackOff {
-        let length: Int
-        var callsLeft: Int
-    }
-
     private static let skippedCallsMax: Int = 255
-    private static let backOffsMax: Int = 1024
     private static let jobCountMax: Int = 64
     /// The leader is quicker than a table that takes longer.
     private static let waitMax: TimeSpan = .milliseconds(250)
     private static let returnTime: TimeSpan = .milliseconds(1000)
 
     private let port: any QuickProcedurePort
+    private let history: ScriptHistory
     private let replica: Replica
     private let table: any TablePort
     private let clients: any ClientPort
@@ -37,13 +31,12 @@ final class LocalProcedures {
     private var heads: Deque<(connection: ConnectionID, procedure: Procedure, since: Instant)> = []
     /// A job is void once its procedures have gone to the leader.
     private var job: (job: ReadingJob, isVoid: Bool)?
-    /// By a script's hash or a function's name. All transactions share one.
-    private var backOffs: [Bytes?: BackOff] = [:]
     /// When a script last went to the leader without having been tried.
     private var missedAt: Instant?
 
-    init(port: any QuickProcedurePort, _ replica: Replica, table: any TablePort, clients: any ClientPort) {
+    init(port: any QuickProcedurePort, _ history: ScriptHistory, _ replica: Replica, table: any TablePort, clients: any ClientPort) {
         self.port = port
+        self.history = history
         self.replica = replica
         self.table = table
         self.clients = clients
@@ -53,7 +46,7 @@ final class LocalProcedures {
 
     /// Returns false if the command has to go to the leader now.
     func takes(_ command: Command, of connection: ConnectionID, completion: @escaping Completion) -> Bool {
-        if lines[connection]?.append(Request(command: command, completion: completion)) != nil { return true }
+        if !lines.isEmpty, lines[connection]?.append(Request(command: command, completion: completion)) != nil { return true }
         guard case .mutation(.procedure(let procedure)) = command, connection.isClient else { return false }
         guard replica.isHolder, heads.count < replica.limits.proceduresMax else {
             missedAt = replica.timing.now
@@ -68,13 +61,13 @@ final class LocalProcedures {
     /// Whether the connection may be at the leader only because this replica could not read a moment ago. The return costs it a round trip.
     private func mayReturn(behind procedure: Procedure) -> Bool {
         guard procedure.position == .behindProcedures, let missedAt else { return false }
-        return replica.timing.now < missedAt + Self.returnTime && backOffs[procedure.name] == nil
+        return replica.timing.now < missedAt + Self.returnTime && history[procedure.name].backOff == nil
     }
 
     private func isWorthTrying(_ procedure: Procedure) -> Bool {
         guard replica.isHolder, job?.isVoid != true else { return false }
-        guard backOffs[procedure.name]?.callsLeft ?? 0 > 0 else { return true }
-        backOffs[procedure.name]?.callsLeft -= 1
+        guard history[procedure.name].backOff?.callsLeft ?? 0 > 0 else { return true }
+        history.update(procedure.name) { $0.backOff?.callsLeft -= 1 }
         return false
     }
 
@@ -104,7 +97,7 @@ final class LocalProcedures {
             guard let head = heads.popFirst() else { break }
             switch verdict {
             case .reply(let reply):
-                backOffs[head.procedure.name] = nil
+                history.update(head.procedure.name) { $0.backOff = nil }
                 answer(head.connection, with: reply)
             case .conflict: forwardAndResume(head.connection)
             case .noRead:
@@ -161,8 +154,9 @@ final class LocalProcedures {
     }
 
     private func backOff(_ name: Bytes?) {
-        let length: Int = backOffs[name].map { min(2 * $0.length + 1, Self.skippedCallsMax) } ?? 0
-        if backOffs.count >= Self.backOffsMax { backOffs = [:] }
-        backOffs[name] = BackOff(length: length, callsLeft: length)
+        history.update(name) { record in
+            let length: Int = record.backOff.map { min(2 * $0.length + 1, Self.skippedCallsMax) } ?? 0
+            record.backOff = (length, length)
+        }
     }
 }

@@ -62,14 +62,14 @@ final class LockedRows: ProcedureRows {
 
     // MARK: Rows
 
-    func find(_ keys: [Key], completion: @escaping ([FoundRow?]?) -> Void) {
+    func find(_ keys: [Key], completion: @escaping ([FetchedRow]?) -> Void) {
         guard let completion = begin(completion) else { return }
         claim(Footprint(keys, isExclusive: true))
         if !fetch(keys, completion) { waitCount += 1 }
     }
 
     /// Returns false if it has to wait.
-    @discardableResult private func fetch(_ keys: [Key], _ completion: @escaping ([FoundRow?]?) -> Void) -> Bool {
+    @discardableResult private func fetch(_ keys: [Key], _ completion: @escaping ([FetchedRow]?) -> Void) -> Bool {
         guard let unapplied = unappliedRows(of: keys) else {
             retry = { [self] in fetch(keys, completion) }
             return false
@@ -79,7 +79,7 @@ final class LockedRows: ProcedureRows {
             var rest: ArraySlice<FoundRow?> = stored[...]
             let rows: [FoundRow?] = keys.map { existing(unapplied[$0] ?? rest.removeFirst()) }
             for (key, row) in zip(keys, rows) { remember(row, of: key) }
-            completion(rows)
+            completion(rows.map { FetchedRow(row: $0, time: preconditions.time) })
         }
         return true
     }

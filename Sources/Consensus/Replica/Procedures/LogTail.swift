@@ -21,7 +21,7 @@ final class LogTail {
         /// The index of `entries.first`.
         var firstIndex: Int = 0
         var restartedAt: Int = 0
-        var byKey: [Key: KeyEntries] = [:]
+        var byKey: [HashedKey: KeyEntries] = [:]
         var lastFlush: Int = -1
         /// The commands of `entries`.
         var ids: Set<CommandID> = []
@@ -36,10 +36,13 @@ final class LogTail {
     fileprivate struct Entry {
         /// `Proposal.number`.
         let number: UInt64
-        let command: SessionCommand
+        let id: CommandID
+        /// Few entries are ever staged, and decoded ones would have to be freed on the event loop.
+        let bytes: [UInt8]
         /// The log's time when it is applied, unless the table's own is later.
         let time: UInt64
-        let keys: [Key]
+        let keys: [HashedKey]
+        let lockedKeys: [Key]
         var isStaged: Bool = false
         /// Staging it takes more steps than a script may use.
         var isTooLarge: Bool = false
@@ -49,6 +52,8 @@ final class LogTail {
     fileprivate struct KeyEntries {
         var lastStaged: Int = -1
         var unstaged: Deque<Int> = []
+
+        mutating func stageFirst() { lastStaged = unstaged.removeFirst() }
     }
 
     /// Removed elements pile up in a key that always has staged commands, and reads have to skip them. So staging begins again after this
@@ -56,10 +61,15 @@ final class LogTail {
     private static let entriesBetweenRestartsMin: Int = 256
 
     let table: StagedTable
+    let machine: StateMachine
+    /// No key is locked or has left. To ask the machine for each key would copy it.
+    let areAllKeysFree: Bool
     private let stepsMax: Int
     private var log: Log
 
-    init(_ memory: Memory, over rows: any ReadableRows, stepsMax: Int) {
+    init(_ memory: consuming Memory, over rows: any ReadableRows, _ machine: StateMachine, stepsMax: Int) {
+        self.machine = machine
+        areAllKeysFree = machine.areAllKeysFree
         log = memory.log
         table = StagedTable(memory.table, over: rows)
         self.stepsMax = stepsMax
@@ -72,10 +82,8 @@ final class LogTail {
 
     /// Whether a command will be carried out. A duplicate is not, and neither is a command behind one that is not.
     /// The leader has answered some of the session's procedures up to `unloggedUpTo` without an entry.
-    func isNext(_ id: CommandID, after previous: UInt64, answeredBelow: UInt64, unloggedUpTo: UInt64, _ sessions: Sessions)
-        -> Bool
-    {
-        guard let kept = sessions.session(id.session)?.kept else { return false }
+    func isNext(_ id: CommandID, after previous: UInt64, answeredBelow: UInt64, unloggedUpTo: UInt64) -> Bool {
+        guard let kept = machine.sessions.session(id.session)?.kept else { return false }
         let base: UInt64 = max(kept.base, answeredBelow)
         guard id.sequence >= base, kept[id.sequence] == nil, !log.ids.contains(id) else { return false }
         return previous < base || kept[previous] != nil || log.ids.contains(CommandID(session: id.session, sequence: previous))
@@ -86,22 +94,26 @@ final class LogTail {
     func pass(_ id: CommandID) { log.passedUpTo[id.session] = max(id.sequence, log.passedUpTo[id.session] ?? 0) }
 
     /// Even a command that is not carried out advances the log's time.
-    func append(_ command: SessionCommand, number: UInt64, isCarriedOut: Bool) {
+    func append(_ command: SessionCommand, as bytes: [UInt8], number: UInt64, isCarriedOut: Bool) {
         log.time = max(time, command.time)
         guard isCarriedOut else { return }
         if command.session != .none { log.ids.insert(command.id) }
         let index = log.firstIndex + log.entries.count
         if command.mutation.isFlush { log.lastFlush = index }
+        var lockedKeys: [Key] = []
         if case .twoPhase(let step) = command.mutation, case let locks = step.footprint {
             if locks.usesWholeDatabase { log.lastLockOfAllKeys = index }
-            for key in locks.keys { log.lastLocks[key] = index }
+            lockedKeys += locks.keys
+            for key in lockedKeys { log.lastLocks[key] = index }
         }
-        var keys: [Key] = []
-        for key in Self.keys(of: command.mutation) where log.byKey[key]?.unstaged.last != index {
+        var keys: [HashedKey] = []
+        let named: [Key] = Self.keys(of: command.mutation)
+        keys.reserveCapacity(named.count)
+        for key in named.lazy.map(HashedKey.init) where log.byKey[key]?.unstaged.last != index {
             log.byKey[key, default: KeyEntries()].unstaged.append(index)
             keys.append(key)
         }
-        log.entries.append(Entry(number: number, command: command, time: time, keys: keys))
+        log.entries.append(Entry(number: number, id: command.id, bytes: bytes, time: time, keys: keys, lockedKeys: lockedKeys))
     }
 
     /// None for a command that changes no row that a script can see.
@@ -117,17 +129,15 @@ final class LogTail {
     func forget(below number: UInt64) {
         while let entry = log.entries.first, entry.number < number {
             for key in entry.keys { forgetFirstEntry(of: key) }
-            log.ids.remove(entry.command.id)
-            if case .twoPhase(let step) = entry.command.mutation {
-                for key in step.footprint.keys where log.lastLocks[key] == log.firstIndex { log.lastLocks[key] = nil }
-            }
+            log.ids.remove(entry.id)
+            for key in entry.lockedKeys where log.lastLocks[key] == log.firstIndex { log.lastLocks[key] = nil }
             log.entries.removeFirst()
             log.firstIndex += 1
         }
         if log.firstIndex - log.restartedAt > max(Self.entriesBetweenRestartsMin, log.entries.count) { restart() }
     }
 
-    private func forgetFirstEntry(of key: Key) {
+    private func forgetFirstEntry(of key: HashedKey) {
         guard let position = log.byKey.index(forKey: key), log.byKey.values[position].lastStaged <= log.firstIndex else { return }
         table.forget(key)
         if log.byKey.values[position].unstaged.first == log.firstIndex { log.byKey.values[position].unstaged.removeFirst() }
@@ -154,17 +164,18 @@ final class LogTail {
     }
 
     /// Whether an unapplied command may change the key.
-    func concerns(_ key: Key) -> Bool { log.lastFlush >= log.firstIndex || log.byKey[key] != nil }
+    func concerns(_ key: HashedKey) -> Bool { log.lastFlush >= log.firstIndex || log.byKey[key] != nil }
 
     /// Stages the entries that name the key, and the earlier ones of the other keys that those name.
-    func stage(_ key: Key, _ machine: inout StateMachine) throws {
+    func stage(_ key: HashedKey) throws {
         guard log.lastFlush < log.firstIndex else { throw NeedsOwnThread() }
-        var wanted: [(key: Key, through: Int)] = [(key, .max)]
+        guard log.byKey[key]?.unstaged.isEmpty == false else { return }
+        var machine: StateMachine = machine
+        var wanted: [(key: HashedKey, through: Int)] = [(key, .max)]
         var indexes: [Int] = []
         while let (key, through) = wanted.popLast(), let position = log.byKey.index(forKey: key) {
             while let index = log.byKey.values[position].unstaged.first, index <= through {
-                log.byKey.values[position].unstaged.removeFirst()
-                log.byKey.values[position].lastStaged = index
+                log.byKey.values[position].stageFirst()
                 guard !log.entries[index - log.firstIndex].isStaged else { continue }
                 log.entries[index - log.firstIndex].isStaged = true
                 indexes.append(index)
@@ -193,7 +204,7 @@ final class LogTail {
         // A command may name a key that it has not looked at.
         guard log.entries[offset].keys.allSatisfy({ log.byKey[$0]?.unstaged.count == 1 }) else { return }
         log.entries[offset].isStaged = true
-        for key in log.entries[offset].keys { log.byKey[key] = KeyEntries(lastStaged: log.firstIndex + offset) }
+        for key in log.entries[offset].keys { log.byKey[key, default: KeyEntries()].stageFirst() }
         var rows = table
         rows.stepsLeft = .max / 2
         try changes.commit(to: &rows, slot: 0)
@@ -204,6 +215,7 @@ final class LogTail {
         rows.time = max(machine.clockOffset.shardTime(of: log.entries[offset].time), table.base.time)
         rows.stepsLeft = stepsMax
         defer { log.entries[offset].isTooLarge = rows.stepsLeft < 0 }
-        _ = try machine.perform(log.entries[offset].command, slot: 0, on: &rows)
+        guard let command = try? SessionCommand(bytes: log.entries[offset].bytes) else { throw NeedsOwnThread() }
+        _ = try machine.perform(command, slot: 0, on: &rows)
     }
 }

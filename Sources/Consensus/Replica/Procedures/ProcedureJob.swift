@@ -70,7 +70,7 @@ final class ProcedureJob: TableJob {
 
     func run(on rows: any ReadableRows, _ machine: StateMachine) throws {
         var run = Run(
-            tail: LogTail(takeResult().tail, over: rows, stepsMax: stepsMax), machine: machine, moment: moment, port: port,
+            tail: LogTail(takeResult().tail, over: rows, machine, stepsMax: stepsMax), moment: moment, port: port,
             stepsMax: stepsMax)
         let done = try run.result(of: items)
         result.withLock { $0 = done }
@@ -82,7 +82,6 @@ private struct Run {
     typealias Verdict = ProcedureJob.Verdict
 
     let tail: LogTail
-    let machine: StateMachine
     let moment: ProcedureJob.Moment
     let port: any QuickProcedurePort
     let stepsMax: Int
@@ -92,7 +91,7 @@ private struct Run {
 
     mutating func result(of items: [ProcedureJob.Item]) throws -> ProcedureJob.Result {
         tail.forget(below: moment.appliedBelow)
-        var verdicts: [UInt64: Verdict] = [:]
+        var verdicts = [UInt64: Verdict](minimumCapacity: items.count)
         var reached: UInt64 = 0
         for item in items {
             // Entries and reads wait for the table meanwhile.
@@ -108,7 +107,7 @@ private struct Run {
                 verdicts[item.number] = verdict
             } else if let command = try? SessionCommand(bytes: item.command), !isLeftOut(command.id, after: command.previous) {
                 let isCarriedOut: Bool = command.session == .none || isNext(command.id, command.previous, command.answeredBelow)
-                tail.append(command, number: item.number, isCarriedOut: isCarriedOut)
+                tail.append(command, as: item.command, number: item.number, isCarriedOut: isCarriedOut)
             }
         }
         return ProcedureJob.Result(tail: tail.memory, verdicts: verdicts, reached: reached)
@@ -121,16 +120,14 @@ private struct Run {
     }
 
     private func isNext(_ id: CommandID, _ previous: UInt64, _ answeredBelow: UInt64) -> Bool {
-        tail.isNext(id, after: previous, answeredBelow: answeredBelow, unloggedUpTo: moment.unloggedUpTo[id.session] ?? 0, machine.sessions)
+        tail.isNext(id, after: previous, answeredBelow: answeredBelow, unloggedUpTo: moment.unloggedUpTo[id.session] ?? 0)
     }
 
     private mutating func run(_ call: ProcedureCall, number: UInt64) throws -> Verdict {
-        let offset: ClockOffset = machine.clockOffset
+        let offset: ClockOffset = tail.machine.clockOffset
         let time = max(offset.shardTime(of: max(moment.time, tail.time)), tail.table.base.time)
         guard isNext(call.id, call.previous, call.answeredBelow) else {
-            let entry = call.entry(call.noEffects(), Preconditions(time: time), offset, at: .v3)
-            tail.append(entry, number: number, isCarriedOut: false)
-            return .entry(entry.bytes)
+            return append(call.entry(call.noEffects(), Preconditions(time: time), offset, at: .v3), number: number, isCarriedOut: false)
         }
         // The forecast was wrong for it once, and might be again.
         if !moment.conflicts.isEmpty, moment.conflicts.contains(call.id),
@@ -156,23 +153,27 @@ private struct Run {
             return call.procedure.isFirstAttempt ? .read(reply: Procedure.diskFullReply) { entry } : .entry(entry.bytes)
         }
         let entry = call.entry(result.transaction, rows.preconditions, offset, at: moment.level)
-        if !machine.deferred.isIdle || tail.takesLocks, case let used = Footprint(.mutation(entry.mutation)),
-            machine.deferred.overlap(used) || tail.willLock(used)
+        if !tail.areAllKeysFree || tail.takesLocks, case let used = Footprint(.mutation(entry.mutation)),
+            tail.machine.deferred.overlap(used) || tail.willLock(used)
         {
             return wait(call, for: used, number: number)
         }
-        tail.append(entry, number: number, isCarriedOut: true)
+        let verdict: Verdict = append(entry, number: number)
         // The next script will probably need these keys too.
         if rows.usesUnapplied, !result.effects.isReadOnly, let changes = result.changes { try tail.stageLast(changes) }
-        return .entry(entry.bytes)
+        return verdict
     }
 
     /// A script does not wait for a transaction whose decision is overdue.
     private func wait(_ call: ProcedureCall, for keys: Footprint, number: UInt64) -> Verdict {
-        guard machine.deferred.parts.stall(keys) else { return .locked(keys) }
-        let entry: SessionCommand = call.entry(answering: CommandFailure.undecided.errorText, at: .v3)
-        tail.append(entry, number: number, isCarriedOut: true)
-        return .entry(entry.bytes)
+        guard tail.machine.deferred.parts.stall(keys) else { return .locked(keys) }
+        return append(call.entry(answering: CommandFailure.undecided.errorText, at: .v3), number: number)
+    }
+
+    private func append(_ entry: SessionCommand, number: UInt64, isCarriedOut: Bool = true) -> Verdict {
+        let bytes: [UInt8] = entry.bytes
+        tail.append(entry, as: bytes, number: number, isCarriedOut: isCarriedOut)
+        return .entry(bytes)
     }
 
     /// Nil if the procedure needs an entry. An unapplied command may yet fail, so a reply without an entry must not rest on one.
@@ -191,7 +192,7 @@ private struct Run {
     private mutating func run(_ procedure: Procedure, at time: UInt64, showsOnlyApplied: Bool) throws
         -> (ProcedureResult?, QuickRows)
     {
-        let rows = QuickRows(tail, machine, at: time, showsOnlyApplied: showsOnlyApplied, stepsMax: stepsMax)
+        let rows = QuickRows(tail, at: time, showsOnlyApplied: showsOnlyApplied, stepsMax: stepsMax)
         rows.horizon = moment.horizon
         rows.featureLevel = moment.level.rawValue
         let result = port.run(procedure, rows: rows)

@@ -3,14 +3,24 @@ package import DecreeRows
 package import DecreeShardState
 package import DecreeSharding
 
+/// What all ports of a node's script engine share.
+package protocol ScriptPort: AnyObject {
+    var history: ScriptHistory { get }
+    /// How often `SCRIPT KILL` has been called.
+    var killCount: Int { get }
+}
+
+extension ScriptPort {
+    package var history: ScriptHistory { ScriptHistory() }
+    package var killCount: Int { 0 }
+}
+
 /// Carries out a shard's procedures.
-package protocol ProcedurePort: AnyObject {
+package protocol ProcedurePort: ScriptPort {
     /// Nil if all procedures have to take the way of `run`.
     var quick: (any QuickProcedurePort)? { get }
     /// The text of a script that has come as its hash; nil if this node does not have it. A text that has come along is kept.
     func text(of source: Procedure.Source) -> Bytes?
-    /// How often `SCRIPT KILL` has been called.
-    var killCount: Int { get }
     /// A procedure that uses another key than these needs another shard.
     func use(keys: [KeyRange])
     /// Runs a procedure on a thread of its own, one at a time. `time` is the group's, in milliseconds since 1970. Calls `completion` once, on the owner's thread. Nil if the rows could not be read,
@@ -19,8 +29,6 @@ package protocol ProcedurePort: AnyObject {
 }
 
 extension ProcedurePort {
-    package var killCount: Int { 0 }
-
     package func use(keys: [KeyRange]) {}
 }
 
@@ -30,14 +38,33 @@ package protocol QuickProcedurePort: Sendable {
     func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult?
 }
 
-/// The rows that a procedure on its own thread sees. All answers to one procedure are of one state. To be called on the owner's thread, one call at a time.
+/// The rows that a run on its own thread sees: those of the leader's shard, or those of all shards. The latter may be of a state that never
+/// existed, so no result counts before the coordinator has checked them. Calls come on the owner's thread, one at a time.
 package protocol ProcedureRows: AnyObject {
     /// The group's level, which decides what some commands do.
     var featureLevel: UInt16 { get }
-    /// Nil for a key that does not exist. Nil for all if they can't be read now.
-    func find(_ keys: [[UInt8]], completion: @escaping ([FoundRow?]?) -> Void)
+    /// The completion gets nil if the rows can't be read now.
+    func find(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void)
     /// Answers for the elements of a collection that `find` has returned, for all keys, for libraries and for watched keys. Nil as for `find`.
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void)
+}
+
+package struct FetchedRow: Sendable {
+    /// Nil if the key does not exist. No two collections of a run have the same number, whichever shards they are from.
+    package let row: FoundRow?
+    /// The time of the key's shard when the run first read there.
+    package let time: UInt64
+    /// All elements of a small collection, ascending.
+    package let elements: [Element]?
+    /// The row has not been read, and the run will be thrown away.
+    package let isGuess: Bool
+
+    package init(row: FoundRow?, time: UInt64, elements: [Element]? = nil, isGuess: Bool = false) {
+        self.row = row
+        self.time = time
+        self.elements = elements
+        self.isGuess = isGuess
+    }
 }
 
 package struct FoundRow: Hashable, Sendable {
@@ -61,16 +88,16 @@ package struct FoundRow: Hashable, Sendable {
     }
 }
 
-package struct ProcedureResult: Sendable {
+package final class ProcedureResult: Sendable {
     package typealias KeyRow = (key: Key, row: FoundRow?)
 
     /// The transaction without the rows that `found` adds.
     package let effects: Transaction
     private let found: [KeyRow]
     private let featureLevel: UInt16
-    /// The rows that it changes, as they are afterwards.
+    /// The rows that a run on its own thread changes, as they are afterwards.
     package let written: [KeyRow]
-    /// The same with their elements, if the port has them.
+    /// The changes of a quick run, with their elements.
     let changes: StagedChanges?
     /// It deletes all keys of the shard. Then `written` does not say everything.
     package let deletesAll: Bool
@@ -95,7 +122,7 @@ package struct ProcedureResult: Sendable {
     package var transaction: Transaction {
         let expected = found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt, atLevel: featureLevel) }
         return Transaction(
-            conditions: effects.conditions, expected: effects.expected + expected, commands: effects.commands, reply: effects.reply)
+            conditions: effects.conditions, expected: expected + effects.expected, commands: effects.commands, reply: effects.reply)
     }
 }
 

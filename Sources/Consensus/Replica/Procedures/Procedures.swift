@@ -11,14 +11,15 @@ import DecreeShardState
 final class Procedures {
     /// About 50 µs. The event loop serves nobody else meanwhile.
     private static let stepsAtOnceMax: Int = 5000
-    private static let readersMax: Int = 1024
     /// A run's time counts as steps, so a busy machine makes any script slow now and then. Each quick run makes up for a slow one.
     private static let slowRunsMax: Int = 8
     private static let conflictsMax: Int = 8192
-    /// If the quorum is far away, the first effects should be on their way while the next procedures run.
-    private static let farJobCountMax: Int = 8
+    /// If the quorum is far away, the first effects should be on their way while the next procedures run. Each job costs a pass
+    /// over the queue, so one takes at least a quarter of it.
+    private static let farJobCountMin: Int = 8
 
     private let port: any ProcedurePort
+    private let history: ScriptHistory
     private let replica: Replica
     private let table: any TablePort
     private let stepsMax: Int
@@ -39,11 +40,9 @@ final class Procedures {
     /// A node ignores an answer without an entry once it has sent the procedure again.
     private var retriedUpTo: [SessionID: UInt64] = [:]
 
-    /// The scripts and functions that were reads when they ran last, each with the number of slow runs that it may still have on the event loop.
-    private var readers: [Bytes: Int] = [:]
-
     init(port: any ProcedurePort, replica: Replica, table: any TablePort, requestTimeout: TimeSpan) {
         self.port = port
+        history = port.history
         self.replica = replica
         self.table = table
         stepsMax = replica.limits.procedureStepsMax
@@ -81,7 +80,8 @@ final class Procedures {
     /// Runs a procedure of this node on the event loop, if it will probably be a short read. Nil if it is none; nothing has happened then.
     /// It has no session, and no retry.
     func answerInline(_ procedure: Procedure) -> Outcome? {
-        guard let name = procedure.name, let slowRuns = readers[name], let quick = port.quick, let point = replica.leasedTable?.point,
+        guard let name = procedure.name, let slowRuns = history[name].slowRunsLeft, let quick = port.quick,
+            let point = replica.leasedTable?.point,
             point.time.time > 0
         else { return nil }
         return table.readInline(at: point) { applied, machine in
@@ -90,14 +90,14 @@ final class Procedures {
             rows.horizon = replica.horizon
             let result: ProcedureResult? = quick.run(procedure, rows: rows)
             if rows.isOverBudget {
-                readers[name] = slowRuns > 0 ? slowRuns - 1 : nil
+                history.update(name) { $0.slowRunsLeft = slowRuns > 0 ? slowRuns - 1 : nil }
             } else if slowRuns < Self.slowRunsMax, rows.failure == nil {
-                readers[name] = slowRuns + 1
+                history.update(name) { $0.slowRunsLeft = slowRuns + 1 }
             }
             guard let result, rows.failure == nil, !result.isStopped, result.effects.isReadOnly, rows.isLinearizable else {
                 // A cache miss says nothing about the next call.
                 let isNoRead: Bool = rows.failure is NeedsOwnThread ? !rows.isOverBudget : rows.failure == nil || rows.failure is KeysLocked
-                if isNoRead { readers[name] = nil }
+                if isNoRead { history.update(name) { $0.slowRunsLeft = nil } }
                 return nil
             }
             return .value(result.effects.reply)
@@ -163,7 +163,8 @@ final class Procedures {
         }
         // The table lacks what earlier leaders have left in the log.
         guard replica.status.isReadable else { return }
-        let proposals = replica.proposals.number(all: tail == nil, proceduresMax: replica.isQuorumNear ? .max : Self.farJobCountMax)
+        let countMax: Int = replica.isQuorumNear ? .max : max(Self.farJobCountMin, replica.proposals.runnableCount / 4)
+        let proposals = replica.proposals.number(all: tail == nil, proceduresMax: countMax)
         guard let first = replica.proposals.firstNumber, !proposals.isEmpty else { return }
         let moment = ProcedureJob.Moment(
             time: time, level: replica.status.level, appliedBelow: first, isTableCurrent: replica.isTableCurrent, horizon: replica.horizon,
@@ -222,8 +223,7 @@ final class Procedures {
         replica.proposals.unlogged.add(reply, of: call)
         replica.sessions.answeredWithoutEntry(call.id)
         unloggedUpTo[call.id.session] = max(call.id.sequence, unloggedUpTo[call.id.session] ?? 0)
-        if readers.count >= Self.readersMax { readers = [:] }
-        if let name = call.procedure.name, readers[name] == nil { readers[name] = 0 }
+        if let name = call.procedure.name { history.update(name) { $0.slowRunsLeft = $0.slowRunsLeft ?? 0 } }
         replica.onAnswer(.unlogged(call, reply))
         return true
     }

@@ -28,11 +28,12 @@ package final class QuickRows {
     private(set) var failure: (any Error)?
 
     private let tail: LogTail
-    private var machine: StateMachine
 
     /// With `showsOnlyApplied` the unapplied commands are ignored.
-    init(_ tail: LogTail, _ machine: StateMachine, at time: UInt64, showsOnlyApplied: Bool, stepsMax: Int) {
-        (self.tail, self.machine, self.time, preconditions) = (tail, machine, time, Preconditions(time: time))
+    init(_ tail: LogTail, at time: UInt64, showsOnlyApplied: Bool, stepsMax: Int) {
+        self.tail = tail
+        self.time = time
+        preconditions = Preconditions(time: time)
         tail.table.time = time
         tail.table.stepsLeft = stepsMax
         tail.table.showsOnlyBase = showsOnlyApplied
@@ -40,7 +41,7 @@ package final class QuickRows {
 
     /// Over rows that no unapplied command concerns.
     package convenience init(over rows: any ReadableRows, _ machine: StateMachine = StateMachine(), at time: UInt64, stepsMax: Int) {
-        self.init(LogTail(.empty, over: rows, stepsMax: stepsMax), machine, at: time, showsOnlyApplied: false, stepsMax: stepsMax)
+        self.init(LogTail(.empty, over: rows, machine, stepsMax: stepsMax), at: time, showsOnlyApplied: false, stepsMax: stepsMax)
     }
 
     /// A step is about one instruction of Lua.
@@ -60,12 +61,14 @@ package final class QuickRows {
     /// The row may have expired at `time`.
     package func row(of key: Key) throws -> FoundRow? {
         try noting {
-            guard machine.transfers.serves(key) else { throw NeedsOwnThread() }
-            guard !machine.deferred.write(key) else { throw KeysLocked(keys: Footprint([key], isExclusive: true)) }
+            guard tail.areAllKeysFree || tail.machine.transfers.serves(key) else { throw NeedsOwnThread() }
+            guard tail.areAllKeysFree || !tail.machine.deferred.write(key) else {
+                throw KeysLocked(keys: Footprint([key], isExclusive: true))
+            }
             if isOpen(CollectionOfOne(key)) { missesOpenWrite = true }
-            if !tail.table.showsOnlyBase, tail.concerns(key) {
+            if !tail.table.showsOnlyBase, case let hashed = HashedKey(key), tail.concerns(hashed) {
                 usesUnapplied = true
-                try tail.stage(key, &machine)
+                try tail.stage(hashed)
             }
             guard let row = try tail.table.row(of: key) else { return nil }
             if isDue(row.expiresAt, at: time) { usesExpiry = true }
@@ -88,12 +91,13 @@ package final class QuickRows {
         try noting {
             switch query {
             case .libraries:
-                let outcome = try machine.answer(query, from: tail.table)
+                let outcome = try tail.machine.answer(query, from: tail.table)
                 preconditions.libraries = Preconditions.digest(of: outcome)
                 return outcome
-            case .modifiedSlots(let keys) where !keys.contains(where: tail.concerns) && !machine.deferred.lock(query):
+            case .modifiedSlots(let keys)
+            where !keys.map(HashedKey.init).contains(where: tail.concerns) && !tail.machine.deferred.lock(query):
                 if isOpen(keys) { missesOpenWrite = true }
-                return try machine.answer(query, from: tail.table)
+                return try tail.machine.answer(query, from: tail.table)
             default: throw NeedsOwnThread()
             }
         }

@@ -10,7 +10,7 @@ final class StagedTable: Rows {
     /// What outlasts a job.
     struct Memory: Sendable {
         /// Nil for a key that will not exist.
-        fileprivate var rows: [Key: FoundRow?] = [:]
+        fileprivate var rows: [HashedKey: FoundRow?] = [:]
         fileprivate var elements: [UInt64: SortedMap] = [:]
         fileprivate var nextCollection: UInt64 = ExpectedRow.firstProvisionalID
     }
@@ -38,7 +38,7 @@ final class StagedTable: Rows {
     func reserveCollection() -> UInt64 { exchange(&memory.nextCollection, with: memory.nextCollection + 1) }
 
     /// The table has caught up with the key's staged commands.
-    func forget(_ key: Key) {
+    func forget(_ key: HashedKey) {
         if case .collection(let collection)? = memory.rows.removeValue(forKey: key)??.content { memory.elements[collection.id] = nil }
     }
 
@@ -57,7 +57,7 @@ final class StagedTable: Rows {
     /// Also a row that has expired after the base's time.
     func row(of key: Key) throws -> FoundRow? {
         try charge(Self.rowSteps)
-        if !showsOnlyBase, let row = memory.rows[key] { return row }
+        if !showsOnlyBase, !memory.rows.isEmpty, let row = memory.rows[HashedKey(key)] { return row }
         guard let state = try base.state(of: key), let content = try base.content(of: key, state) else { return nil }
         // Pages have their digest at hand, and a change copies few of them.
         if case .string(.flat(let value)) = content { try charge(value.count / Self.bytesOfStep) }
@@ -79,7 +79,9 @@ final class StagedTable: Rows {
     /// A staged row has no slot yet, and no client can have watched it.
     func state(of key: Key) throws -> KeyState? {
         try charge(Self.rowSteps)
-        let staged = memory.rows[key].map { row in row.map { KeyState(modifiedSlot: 0, expiresAt: $0.expiresAt, kind: $0.content.kind) } }
+        let staged = memory.rows[HashedKey(key)].map { row in
+            row.map { KeyState(modifiedSlot: 0, expiresAt: $0.expiresAt, kind: $0.content.kind) }
+        }
         return try (staged ?? base.state(of: key)).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }
     }
 
@@ -119,8 +121,8 @@ final class StagedTable: Rows {
         let keptBytes: Int = try value.isPaged && state(of: key)?.kind == nil ? length(of: key) ?? 0 : 0
         try charge(max(value.count - keptBytes, 0) / Self.bytesOfStep)
         let expiresAt = try instant(expiry, of: key)
-        forget(key)
-        memory.rows[key] = FoundRow(content: .string(value), expiresAt: expiresAt)
+        forget(HashedKey(key))
+        memory.rows[HashedKey(key)] = FoundRow(content: .string(value), expiresAt: expiresAt)
     }
 
     func put(_ key: Key, _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
@@ -131,7 +133,7 @@ final class StagedTable: Rows {
         if collection.kind == .hash, !collection.details.isEmpty {
             stored = Collection(kind: .hash, bytes: RowContent.collection(collection).row(expiresAt: expiresAt).value.bytes) ?? collection
         }
-        memory.rows[key] = FoundRow(content: .collection(stored), expiresAt: expiresAt)
+        memory.rows[HashedKey(key)] = FoundRow(content: .collection(stored), expiresAt: expiresAt)
     }
 
     private func instant(_ expiry: Expiry, of key: Key) throws -> UInt64? {
@@ -144,12 +146,12 @@ final class StagedTable: Rows {
 
     func remove(_ key: Key) throws -> Bool {
         let existed = try state(of: key) != nil
-        forget(key)
+        forget(HashedKey(key))
         release(key)
         return existed
     }
 
-    func release(_ key: Key) { memory.rows[key] = .some(nil) }
+    func release(_ key: Key) { memory.rows[HashedKey(key)] = .some(nil) }
 
     func putElement(_ value: Bytes, at subkey: Bytes, of collection: UInt64) throws {
         try charge(Self.elementSteps)

@@ -178,13 +178,16 @@ final class ProposalQueue {
     private func endWait(of proposal: Proposal) { if let waiter = waiting[proposal.id] { waiting.remove(waiter) } }
 
     /// Commands of other sessions need not wait for the procedures that a job had no time for. Those run next all the same.
+    /// No lock passes a script that has waited already: one transaction after the other would keep it from running.
     private func passProcedures(from start: Int) {
         guard let first = queued[start...].firstIndex(where: { $0.call != nil }), queued[first].number == 0 else { return }
         var passing: [Proposal] = []
         var passed: [Proposal] = []
         var sessions: Set<SessionID> = []
+        var barsLocks: Bool = false
         for proposal in queued[first...] {
-            if proposal.call != nil { sessions.insert(proposal.session) }
+            if proposal.call != nil, proposal.summary?.waitsSince != nil { barsLocks = true }
+            if proposal.call != nil || barsLocks && SessionCommand.takesLocks(proposal.command) { sessions.insert(proposal.session) }
             if sessions.contains(proposal.session) { passed.append(proposal) } else { passing.append(proposal) }
         }
         if !passing.isEmpty { queued.replaceSubrange(first..., with: passing + passed) }

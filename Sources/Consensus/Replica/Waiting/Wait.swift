@@ -1,3 +1,4 @@
+import DecreeHashing
 package import DecreePaxos
 package import DecreeRows
 
@@ -42,7 +43,7 @@ package struct Wait: Hashable, Sendable {
 }
 
 /// A client's connection to this node, by its `CLIENT ID`. The writes of one connection keep their order within a shard.
-package struct ConnectionID: Hashable, Sendable {
+package struct ConnectionID: CheaplyHashed, Sendable {
     package let rawValue: UInt64
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -52,5 +53,6 @@ package struct ConnectionID: Hashable, Sendable {
     /// Locked queries go through the log in their order, whichever connections they are from.
     package static let loggedQueries: ConnectionID = ConnectionID(rawValue: .max)
 
+    package var hashedBits: UInt64 { rawValue }
     package var isClient: Bool { self != .node && self != .loggedQueries }
 }

@@ -13,6 +13,13 @@ typedef struct {
     size_t count;
 } ScriptBytes;
 
+/// The first `keyCount` strings become KEYS, and the others ARGV.
+typedef struct {
+    const ScriptBytes *all;
+    size_t count;
+    size_t keyCount;
+} ScriptOperands;
+
 /// What a script needs of its surroundings. None of these functions may call the machine.
 typedef struct {
     void *owner;
@@ -44,10 +51,9 @@ typedef enum {
 ScriptMachine *ScriptMachineCreate(ScriptHost host, size_t memoryMax);
 void ScriptMachineDestroy(ScriptMachine *machine);
 
-/// `name` identifies the source; it is compiled once. `keys` and `arguments` become KEYS and ARGV. `respVersion` is that of the client.
+/// `name` identifies the source; it is compiled once. `respVersion` is that of the client.
 ScriptEnd ScriptMachineRun(
-    ScriptMachine *machine, const char *name, ScriptBytes source, const ScriptBytes *keys, size_t keyCount,
-    const ScriptBytes *arguments, size_t argumentCount, int respVersion);
+    ScriptMachine *machine, const char *name, ScriptBytes source, ScriptOperands operands, int respVersion);
 
 /// Runs the source of a function library, and writes an array with the functions that it registers: for each its name, `r` or `w` for whether it
 /// only reads, and its description or null. Writes an error where the library can't be loaded.
@@ -55,8 +61,7 @@ ScriptEnd ScriptMachineLoadLibrary(ScriptMachine *machine, const char *name, Scr
 
 /// Runs a function of a library. Writes its reply, like `ScriptMachineRun`.
 ScriptEnd ScriptMachineCallFunction(
-    ScriptMachine *machine, const char *name, ScriptBytes source, const char *function, const ScriptBytes *keys, size_t keyCount,
-    const ScriptBytes *arguments, size_t argumentCount, int respVersion);
+    ScriptMachine *machine, const char *name, ScriptBytes source, const char *function, ScriptOperands operands, int respVersion);
 
 /// Compiles the source without running it. Writes an error where it can't be compiled, and nothing otherwise.
 ScriptEnd ScriptMachineCompile(ScriptMachine *machine, const char *name, ScriptBytes source);

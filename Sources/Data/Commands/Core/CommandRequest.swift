@@ -35,7 +35,7 @@ package final class CommandParser: Sendable {
         _ command: DataCommand, _ arguments: Arguments, in database: Database, encodings: EncodingBounds = .standard
     ) throws(RequestError) -> ParsedCommand {
         let request = CommandRequest(
-            name: command.description.name, arguments: arguments, parser: self, encodings: encodings, database: database)
+            command: command, arguments: arguments, parser: self, encodings: encodings, database: database)
         let parsed: ParsedCommand
         do { parsed = try command.parse(request) } catch { throw RequestError(thrown: error) }
         try checkSize(of: parsed)
@@ -95,14 +95,14 @@ extension RequestError {
 
 /// The arguments of one request, as a command's parser reads them. The command's name has index 0.
 struct CommandRequest {
-    /// As in its description, for errors.
-    let name: String
+    let command: DataCommand
     let arguments: Arguments
     let parser: CommandParser
     let encodings: EncodingBounds
     /// The database in which `key` names keys.
     var database: Database
 
+    var name: String { command.description.name }
     var count: Int { arguments.count }
 
     func key(_ index: Int) throws(RequestError) -> Key { database.stored(try parser.name(arguments, index)) }

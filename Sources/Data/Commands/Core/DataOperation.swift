@@ -31,7 +31,6 @@ package protocol DataOperation: Equatable, Sendable {
     var hasShortAnswer: Bool { get }
 
     // These follow from `operands`. As requirements they are compiled for each type, without generic calls.
-    var firstKey: Key { get }
     var routedKeys: CommandKeys { get }
     var byteCount: Int { get }
     func writeOperands(to writer: inout ByteWriter, withFirstKey: Bool)
@@ -66,6 +65,10 @@ package protocol WriteOperation: DataOperation {
     var onlyAdds: Bool { get }
     /// The form in which it travels.
     var erased: AnyWrite { get }
+    /// Writes what follows the kind and the first key of an entry.
+    func writeRest(to writer: inout ByteWriter)
+    /// Reverses `writeRest`. It is called on one of the `variants`.
+    func decodedRest(from reader: inout ByteReader, key: Key) throws(CodingError) -> AnyWrite
     /// Nil unless it is a `ComputedWrite`. A cast would search the program's conformances.
     var computed: (any ComputedWrite)? { get }
 

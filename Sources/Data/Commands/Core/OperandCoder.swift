@@ -11,33 +11,34 @@ package import DecreeRows
 package struct OperandCoder {
     fileprivate enum Task: Equatable {
         case write, read
-        /// For the layout of collections: fills the three lists, or takes from them.
-        case collect, distribute
-        case measure, findFirstKey, findKeys, findKeyUses
+        /// For the layout of collections: counts the items of the three lists, writes one list, or takes from all.
+        case count, writeKeys, writeNumbers, writeStrings, distribute
+        case collect, summarize, findKeyUses
         case anchor(time: UInt64, zeroesPast: Bool)
     }
 
-    /// The layout of collections. The tasks that find keys use it too.
+    /// The keys and strings that a task finds or hands out.
     fileprivate struct Lists {
         var keys: [Key] = []
-        var numbers: [Int64] = []
         var strings: [Bytes] = []
         /// Instead of `strings`, if the code has `packsStrings`.
         var packed: PackedStrings?
         var uses: [KeyUse] = []
     }
 
-    private let task: Task
+    fileprivate var task: Task
     private let isCollection: Bool
     // Each command is visited several times. What a task does not need stays nil, since even an empty array has to be released.
     fileprivate var writer: ByteWriter?
     fileprivate var lists: Lists?
+    /// For `distribute` it has only the numbers.
     fileprivate var reader: ByteReader = ByteReader(UnsafeRawBufferPointer(start: nil, count: 0))
     /// The key that stands at the front of the entry, until it has been visited.
     fileprivate var firstKey: Key?
-    /// How many items of each list `distribute` has handed out.
-    private var taken: (keys: Int, numbers: Int, strings: Int) = (0, 0, 0)
+    /// How many items of each list `count` has met, or `distribute` has handed out.
+    fileprivate var taken: (keys: Int, numbers: Int, strings: Int) = (0, 0, 0)
     fileprivate var byteCount: Int = 0
+    fileprivate var hasTTL: Bool = false
     /// The first error of decoding. Later operands keep the values that they had.
     fileprivate var failure: CodingError?
 
@@ -53,32 +54,38 @@ package struct OperandCoder {
 
     mutating func key(_ key: inout Key, _ access: KeyUse.Access) {
         switch task {
-        case .write: if firstKey.take() == nil { writer?.write(counted: key) }
+        case .count: taken.keys += 1
+        case .write, .writeKeys: if firstKey.take() == nil { writer?.write(counted: key) }
         case .read: if let first = firstKey.take() { key = first } else { string(&key) }
         case .collect: lists?.keys.append(key)
-        case .distribute: key = present(lists?.keys.next(&taken.keys)) ?? key
-        case .measure: byteCount += key.count + 3
-        case .findFirstKey: if firstKey == nil { firstKey = key }
-        case .findKeys: if firstKey == nil { firstKey = key } else if lists?.keys.append(key) == nil { lists = Lists(keys: [key]) }
+        case .distribute: key = present(firstKey.take() ?? lists?.keys.next(&taken.keys)) ?? key
+        case .summarize:
+            byteCount += key.count + 3
+            if firstKey == nil { firstKey = key } else if lists?.keys.append(key) == nil { lists = Lists(keys: [key]) }
         case .findKeyUses: lists?.uses.append(KeyUse(key: key, access: access))
-        case .anchor: break
+        case .anchor, .writeNumbers, .writeStrings: break
         }
     }
 
     mutating func keys(_ all: inout [Key], _ access: KeyUse.Access) {
-        if task == .measure { return byteCount += all.reduce(isCollection ? 0 : 1) { $0 + $1.count + 3 } }
+        if task == .summarize {
+            for var one in all { key(&one, access) }
+            return byteCount += isCollection ? 0 : 1
+        }
         guard task == .distribute else { return each(&all, []) { $0.key(&$1, access) } }
-        all = lists?.keys.rest(&taken.keys) ?? []
+        all = firstKey.take().map { [$0] } ?? []
+        all += lists?.keys.rest(&taken.keys) ?? []
     }
 
     mutating func string(_ bytes: inout Bytes) {
         switch task {
-        case .write: writer?.write(counted: bytes)
+        case .count: taken.strings += 1
+        case .write, .writeStrings: writer?.write(counted: bytes)
         case .read: bytes = read { (reader) throws(CodingError) in try reader.readCounted() } ?? bytes
         case .collect: lists?.strings.append(bytes)
         case .distribute: bytes = present(lists?.strings.next(&taken.strings)) ?? bytes
-        case .measure: byteCount += bytes.count + 3
-        case .findFirstKey, .findKeys, .findKeyUses, .anchor: break
+        case .summarize: byteCount += bytes.count + 3
+        case .writeKeys, .writeNumbers, .findKeyUses, .anchor: break
         }
     }
 
@@ -86,8 +93,11 @@ package struct OperandCoder {
         switch task {
         case .collect: if lists?.strings.isEmpty == true { lists?.strings = all } else { lists?.strings += all }
         case .distribute: all = lists?.strings.rest(&taken.strings) ?? []
-        case .write, .read, .measure: each(&all, []) { $0.string(&$1) }
-        case .findFirstKey, .findKeys, .findKeyUses, .anchor: break
+        case .summarize: byteCount += all.reduce(isCollection ? 0 : 3) { $0 + $1.count + 3 }
+        case .write, .read: each(&all, []) { $0.string(&$1) }
+        case .count: taken.strings += all.count
+        case .writeStrings: for bytes in all { writer?.write(counted: bytes) }
+        case .writeKeys, .writeNumbers, .findKeyUses, .anchor: break
         }
     }
 
@@ -96,8 +106,12 @@ package struct OperandCoder {
         switch task {
         case .collect: lists?.packed = all
         case .distribute: all = present(lists?.packed) ?? all
-        case .measure: byteCount += all.byteCount
-        case .write, .read, .findFirstKey, .findKeys, .findKeyUses, .anchor: break
+        case .summarize: byteCount += all.byteCount
+        case .writeStrings:
+            guard var own = writer.take() else { return }
+            all.write(to: &own)
+            writer = own
+        case .count, .writeKeys, .writeNumbers, .write, .read, .findKeyUses, .anchor: break
         }
     }
 
@@ -112,28 +126,30 @@ package struct OperandCoder {
         switch task {
         case .write: writer?.write(number)
         case .read: number = read { (reader) throws(CodingError) in try reader.read(Number.self) } ?? number
-        case .collect: lists?.numbers.append(Int64(truncatingIfNeeded: number))
+        case .count: taken.numbers += 1
+        case .writeNumbers: writer?.write(Int64(truncatingIfNeeded: number))
         case .distribute:
-            let wide = lists?.numbers.next(&taken.numbers)
+            let wide = try? reader.read(Int64.self)
             number = present(wide.flatMap { Number.bitWidth == 64 ? Number(truncatingIfNeeded: $0) : Number(exactly: $0) }) ?? 0
-        case .measure: byteCount += isCollection ? 8 : Number.bitWidth / 8
-        case .findFirstKey, .findKeys, .findKeyUses, .anchor: break
+        case .summarize: byteCount += isCollection ? 8 : Number.bitWidth / 8
+        case .collect, .writeKeys, .writeStrings, .findKeyUses, .anchor: break
         }
     }
 
     /// In the layout of collections: all numbers that are left.
     mutating func numbers(_ all: inout [Int64]) {
         switch task {
-        case .collect: lists?.numbers += all
-        case .distribute: all = lists?.numbers.rest(&taken.numbers) ?? []
-        case .measure: byteCount += 8 * all.count
-        case .write, .read, .findFirstKey, .findKeys, .findKeyUses, .anchor: break
+        case .count: taken.numbers += all.count
+        case .writeNumbers: for number in all { writer?.write(number) }
+        case .distribute: all = (0..<reader.remaining / 8).map { _ in (try? reader.read(Int64.self)) ?? 0 }
+        case .summarize: byteCount += 8 * all.count
+        case .collect, .writeKeys, .writeStrings, .write, .read, .findKeyUses, .anchor: break
         }
     }
 
     /// In the layout of collections: one of the last numbers, which may be left out.
     mutating func trailingNumber(_ value: inout Int64?) {
-        if task == .distribute { value = lists?.numbers.next(&taken.numbers) } else if var present = value { number(&present) }
+        if task == .distribute { value = try? reader.read(Int64.self) } else if var present = value { number(&present) }
     }
 
     mutating func flag(_ flag: inout Bool) {
@@ -151,6 +167,7 @@ package struct OperandCoder {
 
     /// 0 unlimited, 1 unchanged, 2 milliseconds or 3 a time since 1970, as u8; then, for the last two or in the layout of collections, an i64.
     mutating func timeToLive(_ timeToLive: inout TimeToLive) {
+        hasTTL = true
         if case .anchor(let time, let zeroesPast) = task {
             timeToLive = zeroesPast && timeToLive.expiry(at: time) == nil ? .until(0) : timeToLive.anchored(at: time)
         }
@@ -173,7 +190,7 @@ package struct OperandCoder {
     mutating func each<Item>(_ items: inout [Item], _ blank: Item, _ operands: (inout OperandCoder, inout Item) -> Void) {
         guard isDecoding else {
             if task == .write { writer?.writeVarint(UInt64(items.count)) }
-            if task == .measure, !isCollection { byteCount += 3 }
+            if task == .summarize, !isCollection { byteCount += 3 }
             // The visit changes copies, so that a shared array is not copied.
             for var item in items { operands(&self, &item) }
             return
@@ -194,7 +211,8 @@ package struct OperandCoder {
     }
 
     fileprivate var isExhausted: Bool {
-        firstKey?.isEmpty ?? true && lists.map { taken == ($0.keys.count, $0.numbers.count, $0.strings.count) } ?? true
+        guard task == .distribute else { return firstKey?.isEmpty ?? true }
+        return firstKey == nil && reader.remaining == 0 && taken.keys == lists?.keys.count && taken.strings == lists?.strings.count
     }
 
     private mutating func present<Value>(_ value: Value?) -> Value? {
@@ -252,89 +270,107 @@ package enum CommandKeys: Hashable, Sendable {
         case .several(let keys): keys
         }
     }
+
+    package var first: Key? { if case .one(let key) = self { key } else { all.first } }
+}
+
+/// What one visit of the operands finds.
+struct OperandSummary {
+    let keys: CommandKeys
+    let byteCount: Int
+    let hasTTL: Bool
 }
 
 /// What follows from `operands`.
 extension DataOperation {
-    @inline(__always) private func visited(_ task: OperandCoder.Task, _ lists: OperandCoder.Lists? = nil) -> OperandCoder {
+    private func lists(for task: OperandCoder.Task) -> OperandCoder.Lists {
         var copy = self
-        var coder = OperandCoder(task, code, lists)
+        var coder = OperandCoder(task, code, OperandCoder.Lists())
         copy.operands(&coder)
-        return coder
+        return coder.lists.take() ?? OperandCoder.Lists()
     }
 
-    private var lists: OperandCoder.Lists { visited(.collect, OperandCoder.Lists()).lists ?? OperandCoder.Lists() }
+    var summary: OperandSummary {
+        var copy = self
+        var coder = OperandCoder(.summarize, code)
+        copy.operands(&coder)
+        let keys: CommandKeys? = coder.firstKey.take().map { first in
+            guard coder.lists != nil || hasKeyPatterns else { return .one(first) }
+            return .several([first] + (coder.lists?.keys ?? []) + keyPatterns.flatMap(KeyPattern.ends))
+        }
+        return OperandSummary(keys: keys ?? .none, byteCount: coder.byteCount + (code.isCollection ? 16 : 4), hasTTL: coder.hasTTL)
+    }
 
     /// Empty if the operation has no key.
-    package var firstKey: Key { visited(.findFirstKey).firstKey ?? [] }
+    package var firstKey: Key { routedKeys.first ?? [] }
 
-    package var keyUses: [KeyUse] { visited(.findKeyUses, OperandCoder.Lists()).lists?.uses ?? [] }
+    package var keyUses: [KeyUse] { lists(for: .findKeyUses).uses }
 
     /// Includes the ends of each `KeyPattern`.
-    package var routedKeys: CommandKeys {
-        let coder = visited(.findKeys)
-        guard let first = coder.firstKey else { return .none }
-        var others = coder.lists?.keys ?? []
-        for pattern in keyPatterns { others += KeyPattern.ends(of: pattern) }
-        return others.isEmpty ? .one(first) : .several([first] + others)
-    }
+    package var routedKeys: CommandKeys { summary.keys }
 
     /// Whether it reads keys that it does not name.
     package var hasKeyPatterns: Bool { keyPatterns.contains { $0.contains(UInt8(ascii: "*")) } }
 
     /// The size of the byte form, or a few bytes more.
-    package var byteCount: Int { visited(.measure).byteCount + (code.isCollection ? 16 : 4) }
+    package var byteCount: Int { summary.byteCount }
 
     /// The same with its TTLs as times since 1970, so that it has the same effect whenever it is applied.
     /// With `zeroingPast`, a time that has passed becomes 0.
     package func anchored(at time: UInt64, zeroingPast: Bool = false) -> Self {
-        var (copy, coder) = (self, OperandCoder(.anchor(time: time, zeroesPast: zeroingPast), code))
+        var copy = self
+        var coder = OperandCoder(.anchor(time: time, zeroesPast: zeroingPast), code)
         copy.operands(&coder)
         return copy
     }
 
     /// Its keys, and its other operands that are no numbers.
     package func collected() -> (keys: [Key], strings: [Bytes]) {
-        let lists = lists
+        let lists = lists(for: .collect)
         return (lists.keys, lists.packed.map(Array.init) ?? lists.strings)
     }
 
     /// Writes what follows the code.
     package func writeOperands(to writer: inout ByteWriter, withFirstKey: Bool) {
-        guard code.isCollection else {
-            var (copy, coder) = (self, OperandCoder(.write, code))
-            coder.firstKey = withFirstKey ? nil : []
-            coder.writer = exchange(&writer, with: ByteWriter())
-            copy.operands(&coder)
-            if let filled = coder.writer.take() { writer = filled }
-            return
+        var copy = self
+        var coder = OperandCoder(code.isCollection ? .count : .write, code)
+        coder.firstKey = withFirstKey ? nil : []
+        coder.writer = exchange(&writer, with: ByteWriter())
+        copy.operands(&coder)
+        func write(_ list: OperandCoder.Task, count: Int?) {
+            if let count { coder.writer?.writeVarint(UInt64(count)) }
+            coder.task = list
+            if count != 0 { copy.operands(&coder) }
         }
-        let lists = lists
-        writer.writeVarint(UInt64(lists.keys.count))
-        for key in lists.keys.dropFirst(withFirstKey ? 0 : 1) { writer.write(counted: key) }
-        writer.write(list: lists.numbers) { $0.write($1) }
-        if let packed: PackedStrings = lists.packed { packed.write(to: &writer) } else { writer.write(list: lists.strings) }
+        if code.isCollection {
+            write(.writeKeys, count: coder.taken.keys)
+            write(.writeNumbers, count: coder.taken.numbers)
+            // Packed strings write their own count.
+            write(.writeStrings, count: code.packsStrings ? nil : coder.taken.strings)
+        }
+        if let filled = coder.writer.take() { writer = filled }
     }
 
     /// An operation with this one's code and the operands that `reader` has. `firstKey` is nil if they include all keys.
     package func decoded(from reader: inout ByteReader, firstKey: Key?) throws(CodingError) -> Self {
-        var (copy, coder) = (self, OperandCoder(code.isCollection ? .distribute : .read, code))
+        var copy = self
+        var coder = OperandCoder(code.isCollection ? .distribute : .read, code)
         if code.isCollection {
             let keyCount = try reader.readVarint()
             guard keyCount > 0 else { throw .malformed("the keys of a command on collections") }
-            var keys = firstKey.map { [$0] } ?? []
-            while keys.count < keyCount { keys.append(try reader.readCounted()) }
-            let numbers = try reader.readList { (reader) throws(CodingError) in try reader.read(Int64.self) }
+            var keys: [Key] = []
+            while keys.count + (firstKey == nil ? 0 : 1) < keyCount { keys.append(try reader.readCounted()) }
+            coder.reader = ByteReader(try reader.readView(8 * reader.readCount()))
             coder.lists =
                 try code.packsStrings
-                ? OperandCoder.Lists(keys: keys, numbers: numbers, packed: PackedStrings(from: &reader))
-                : OperandCoder.Lists(keys: keys, numbers: numbers, strings: reader.readList())
+                ? OperandCoder.Lists(keys: keys, packed: PackedStrings(from: &reader))
+                : OperandCoder.Lists(keys: keys, strings: reader.readList())
         } else {
-            coder.firstKey = firstKey
+            coder.reader = reader
         }
-        coder.reader = reader
+        coder.firstKey = firstKey
         copy.operands(&coder)
-        reader = coder.reader
+        if !code.isCollection { reader = coder.reader }
         if let failure = coder.failure { throw failure }
         guard coder.isExhausted, copy.code.number == code.number else { throw .malformed("the operands of \(name)") }
         return copy

@@ -34,6 +34,8 @@ struct MemberOrder {
         let number: Int = Self.prefix(of: subkey) << 10 | position
         var entry: UInt64 = 0
         for place in 0..<Self.entryBytes { entry = entry << 8 | UInt64(Self.digit(number >> (5 * place))) }
+        // A doubled capacity would be too large for the allocator's quick path.
+        text.reserveCapacity(text.count + Self.entryBytes)
         withUnsafeBytes(of: entry.littleEndian) {
             text.insert(contentsOf: UnsafeRawBufferPointer(rebasing: $0[..<Self.entryBytes]), at: index * Self.entryBytes)
         }
@@ -41,16 +43,18 @@ struct MemberOrder {
 
     /// The members that were added later move up by one position.
     mutating func remove(at index: Int) {
-        let removed: Int = position(at: index)
+        // The two digits of a position compare as one number.
+        let removed = Int(text[index * Self.entryBytes + 3]) << 8 | Int(text[index * Self.entryBytes + 4])
         text.removeSubrange(index * Self.entryBytes..<(index + 1) * Self.entryBytes)
         let count: Int = count
-        text.withUnsafeMutableBufferPointer { text in
+        text.withUnsafeMutableBytes { text in
             for other in 0..<count {
                 let offset: Int = other &* Self.entryBytes &+ 3
-                let position: Int = Self.number(text[offset], text[offset &+ 1])
-                guard position > removed else { continue }
-                text[offset] = Self.digit((position &- 1) >> 5)
-                text[offset &+ 1] = Self.digit(position &- 1)
+                let digits = UInt16(bigEndian: text.loadUnaligned(fromByteOffset: offset, as: UInt16.self))
+                // Below a last digit `0`, the first digit goes down, and the last becomes the highest.
+                let step: UInt16 = digits & 0xFF == UInt16(Self.digit(0)) ? 256 - 31 : 1
+                let next: UInt16 = digits &- (digits > removed ? step : 0)
+                text.storeBytes(of: next.bigEndian, toByteOffset: offset, as: UInt16.self)
             }
         }
     }

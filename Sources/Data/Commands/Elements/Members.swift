@@ -4,12 +4,13 @@ import DecreeRows
 
 /// The subkeys of the fields of a hash, and of the members of a set or a sorted set. They are ordered by their hashes, so a scan's cursor is a
 /// number, and a random member is found without counting.
-enum MemberSubkey {
-    static let all: ElementRange = ElementRange(under: [1])
+package enum MemberSubkey {
+    package static var tag: UInt8 { 1 }
+    static let all: ElementRange = ElementRange(under: [tag])
     private static let nameOffset: Int = 9
 
-    static func of(_ member: Bytes) -> Bytes { Bytes(tag: 1, ordered: Checksum.of(member), member) }
-    static func from(_ hash: UInt64) -> Bytes { Bytes(tag: 1, ordered: hash) }
+    static func of(_ member: Bytes) -> Bytes { Bytes(tag: tag, ordered: Checksum.of(member), member) }
+    static func from(_ hash: UInt64) -> Bytes { Bytes(tag: tag, ordered: hash) }
     static func member(_ subkey: Bytes) -> Bytes {
         subkey.withUnsafeBytes { Bytes(UnsafeRawBufferPointer(rebasing: $0[min(nameOffset, $0.count)...])) }
     }
@@ -17,7 +18,7 @@ enum MemberSubkey {
     static func integer(_ subkey: Bytes) -> Int64? {
         subkey.withUnsafeBytes { Int64(digits: UnsafeRawBufferPointer(rebasing: $0[min(nameOffset, $0.count)...])) }
     }
-    static func isMember(_ subkey: Bytes) -> Bool { subkey.first == 1 }
+    static func isMember(_ subkey: Bytes) -> Bool { subkey.first == tag }
     static func hash(at subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }
 }
 

@@ -15,7 +15,7 @@ struct OpenCollection {
     private var isChanged = false
 
     /// Nil if the key does not exist. Throws `WrongKind` if it has another kind of value.
-    init?(existing key: [UInt8], _ kind: Collection.Kind, in rows: some ReadableRows) throws {
+    init?(existing key: [UInt8], _ kind: Collection.Kind, in rows: borrowing some ReadableRows) throws {
         guard let header = try rows.collection(of: key, kind) else { return nil }
         self.key = key
         self.header = header
@@ -23,10 +23,10 @@ struct OpenCollection {
     }
 
     /// The collection is made where the key does not exist.
-    init(_ key: [UInt8], _ kind: Collection.Kind, in rows: some ReadableRows) throws {
+    init(_ key: [UInt8], _ kind: Collection.Kind, in rows: borrowing some ReadableRows) throws {
         self.key = key
         let existing = try rows.collection(of: key, kind)
-        header = existing ?? Collection(kind: kind, id: rows.nextCollection)
+        header = if let existing { existing } else { Collection(kind: kind, id: rows.nextCollection) }
         isNew = existing == nil
     }
 

@@ -70,17 +70,23 @@ extension Rows {
     }
 
     /// Every change of a hash begins by removing its due fields.
-    mutating func openHash(_ key: Key) throws -> OpenCollection { try removingDueFields(of: OpenCollection(key, .hash, in: self)) }
-
-    mutating func openExistingHash(_ key: Key) throws -> OpenCollection? {
-        try OpenCollection(existing: key, .hash, in: self).map { try removingDueFields(of: $0) }
+    mutating func openHash(_ key: Key) throws -> OpenCollection {
+        var hash = try OpenCollection(key, .hash, in: self)
+        try removeDueFields(of: &hash)
+        return hash
     }
 
-    private mutating func removingDueFields(of hash: consuming OpenCollection) throws -> OpenCollection {
+    mutating func openExistingHash(_ key: Key) throws -> OpenCollection? {
+        guard var hash = try OpenCollection(existing: key, .hash, in: self) else { return nil }
+        try removeDueFields(of: &hash)
+        return hash
+    }
+
+    private mutating func removeDueFields(of hash: inout OpenCollection) throws {
+        guard !hash.header.details.isEmpty else { return }
         for field in try dueFields(of: hash.header).sorted(by: { $0.precedes($1) }) {
             if let due = try wholeElement(field, of: hash.header) { try hash.expireField(due, in: &self) }
         }
-        return hash
     }
 }
 
@@ -98,6 +104,7 @@ extension OpenCollection {
 
     /// Nil lets the field live as long as its key.
     mutating func setExpiry(_ time: UInt64?, ofFieldAt field: Bytes, in rows: inout some Rows) throws {
+        guard time != nil || !header.details.isEmpty else { return }
         let subkey = FieldExpiry.subkey(of: field)
         let old = header.details.isEmpty ? nil : try rows.element(subkey, of: header)
         guard old != nil || time != nil else { return }

@@ -37,11 +37,6 @@ package struct Increment: WriteOperation {
     package var hasShortAnswer: Bool { true }
     package var briefKey: Key? { key }
 
-    // Counters are frequent. To visit the operands for these would take a twentieth of their CPU.
-    package var firstKey: Key { key }
-    package var routedKeys: CommandKeys { .one(key) }
-    package var byteCount: Int { key.count + 15 }
-
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .readWrite)
         coder.number(&amount)

@@ -127,27 +127,27 @@ package struct SetString: WriteOperation {
         box == nil || timeToLive == nil ? .kind(1, level: 1) : .kind(Self.kindWithTTL, level: options.keepsAnyTTL ? 3 : 2, hasTime: true)
     }
     package var variants: [SetString] { [SetString(), SetString(timeToLive: .unlimited)] }
-    package var erased: AnyWrite { .set(self) }
     package var briefKey: Key? { key }
-    /// `byteCount` without a coder, since each command is measured three times. Nil if it has options.
-    var plainByteCount: Int? { box == nil ? key.count + value.count + 11 : nil }
 
-    /// `writeOperands` without the key. A plain `SET` has only empty flags and its value, and is spared the coder.
-    func writeRest(to writer: inout ByteWriter) {
+    // A plain `SET` has only empty flags and its value. It is so frequent that the next three spare it the coder.
+    package var erased: AnyWrite {
+        AnyWrite(self, box == nil ? OperandSummary(keys: .one(key), byteCount: key.count + value.count + 11, hasTTL: false) : summary)
+    }
+
+    package func writeRest(to writer: inout ByteWriter) {
         guard box == nil else { return writeOperands(to: &writer, withFirstKey: false) }
         writer.write(UInt8(0))
         writer.write(counted: value)
     }
 
-    /// The reverse of `writeRest`, for one of the `variants`.
-    func decodedRest(from reader: inout ByteReader, key: Key) throws(CodingError) -> SetString {
+    package func decodedRest(from reader: inout ByteReader, key: Key) throws(CodingError) -> AnyWrite {
         var plain: ByteReader = reader
-        guard box == nil, try plain.read(UInt8.self) == 0 else { return try decoded(from: &reader, firstKey: key) }
+        guard box == nil, try plain.read(UInt8.self) == 0 else { return try decoded(from: &reader, firstKey: key).erased }
         var set: SetString = self
         set.key = key
         set.value = try plain.readCounted()
         reader = plain
-        return set
+        return set.erased
     }
 
     package mutating func operands(_ coder: inout OperandCoder) {

@@ -87,7 +87,7 @@ extension CommandProgress: ByteForm {
 }
 
 /// Names a command by its session.
-package struct CommandID: Hashable, Comparable, Sendable {
+package struct CommandID: CheaplyHashed, Comparable, Sendable {
     package let session: SessionID
     package let sequence: UInt64
 
@@ -95,6 +95,8 @@ package struct CommandID: Hashable, Comparable, Sendable {
         self.session = session
         self.sequence = sequence
     }
+
+    package var hashedBits: UInt64 { session.rawValue &+ sequence }
 
     package static func < (left: CommandID, right: CommandID) -> Bool { (left.session, left.sequence) < (right.session, right.sequence) }
 }

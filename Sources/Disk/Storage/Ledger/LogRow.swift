@@ -23,7 +23,11 @@ enum LogRow {
         try statement.bind(Int64(entry.content.kind), at: 5)
         try statement.bind(entry.checksum(at: slotted.slot), at: 7)
         try statement.bind(place, at: 8)
-        try statement.binding(entry.content.payload, at: 6) { () throws(StorageError) in try statement.run() }
+        let payload: [UInt8] = entry.content.payload
+        try payload.span.withUnsafeBytes { (bytes) throws(StorageError) in
+            try statement.bind(bytes, at: 6)
+            try statement.run()
+        }
     }
 
     /// The current row of a query for `columns`. Nil if the row is damaged.

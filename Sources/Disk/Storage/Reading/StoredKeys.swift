@@ -52,9 +52,9 @@ package struct StoredKeys: Sendable {
         case .transaction(let transaction):
             transaction.writes.flatMap { keys(writtenBy: .write($0)) }
         case .twoPhase(.prepare(let prepare)): keys(writtenBy: .transaction(prepare.transaction))
-        case .twoPhase, .write(.other(is DeleteKeys)), .write(.other(is GetAndDelete)), .write(.other(is DeleteIfEqual)), .removeExpired,
-            .watchAbsent:
+        case .write(let write) where write.operation is DeleteKeys || write.operation is GetAndDelete || write.operation is DeleteIfEqual:
             []
+        case .twoPhase, .removeExpired, .watchAbsent: []
         default: mutation.keys.all
         }
     }

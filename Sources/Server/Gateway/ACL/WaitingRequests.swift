@@ -45,7 +45,7 @@ extension ClientHandler {
     /// The client's ACL rules have changed.
     func checkWaitingRequests() {
         guard let client else { return }
-        if barrier == .relay, let request = waiting.nextArguments, gateway.refusal(of: request, from: client, in: .alone) != nil {
+        if isRelaying, let request = waiting.nextArguments, gateway.refusal(of: request, from: client, in: .alone) != nil {
             return revoke()
         }
         if let action = waiting.next {

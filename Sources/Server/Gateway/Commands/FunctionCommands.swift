@@ -67,13 +67,13 @@ enum FunctionCommands {
             since: "7.0.0", complexity: "Depends on the function that is executed.", summary,
             scriptRole: .callFunction(isReadOnly: isReadOnly)
         ) { arguments, client, gateway in
-            .procedure(ProcedureRequest(words: (0..<arguments.count).map(arguments.copy), keys: try keys(arguments, client, gateway)))
+            .procedure(ProcedureRequest(words: CopiedArguments(arguments), keys: try keys(arguments, client, gateway)))
         }
     }
 
     /// The keys of `FCALL`, as they are stored.
     static func keys(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> [[UInt8]] {
-        let count = try Script.Call(function: arguments).keys.count
+        let count = try Script.Call(function: arguments).keyCount
         return try gateway.storedKeys(arguments, 3..<3 + count, in: client.requestDatabase)
     }
 

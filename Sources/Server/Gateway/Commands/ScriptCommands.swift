@@ -102,25 +102,27 @@ enum ScriptCommands {
         let call = try Script.Call(arguments, reference)
         let source: Procedure.Source
         switch reference {
-        case .source: source = Procedure.Source(hash: gateway.scripts.add(call.source), text: call.source)
+        case .source:
+            let text = Bytes(call.name)
+            source = Procedure.Source(hash: gateway.scripts.add(text), text: text)
         case .hash:
-            let hash = call.source.map { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) ? $0 + 32 : $0 }
+            var hash = Bytes(call.name)
+            for index in hash.indices where UInt8(ascii: "A")...UInt8(ascii: "Z") ~= hash[index] { hash[index] += 32 }
             source = Procedure.Source(hash: hash, text: gateway.scripts.cache.source(of: hash) ?? client.transaction?.loadedScripts[hash])
         }
         guard let text = source.text else { throw .noScript }
-        for key in call.keys where key.count > gateway.settings.keyBytesMax {
-            throw RequestError(limit: "ERR key of \(key.count) bytes is over the limit of \(gateway.settings.keyBytesMax) (key-bytes)")
-        }
-        var words = [reference.isReadOnly ? readOnlyName : name, source.hash, arguments.copy(2)]
-        words.reserveCapacity(arguments.count)
-        words += call.keys
-        words += call.arguments
-        let byteCount = words.reduce(text.count) { $0 + $1.count + 3 }
+        let keys: [Key] = try gateway.storedKeys(arguments, 3..<3 + call.keyCount, in: client.requestDatabase)
+        let command: Bytes = reference.isReadOnly ? readOnlyName : name
+        let wordBytes: Int = command.count + source.hash.count + arguments.dropFirst(2).byteCount
+        let byteCount: Int = text.count + wordBytes + 3 * arguments.count
         let bound = gateway.limits.commandBytesMax
         guard byteCount <= bound else {
             throw RequestError(limit: "ERR a script's call of \(byteCount) bytes is over the limit of \(bound)")
         }
-        return ProcedureRequest(words: words, source: source, keys: call.keys.map(client.requestDatabase.stored))
+        let words = CopiedArguments(count: arguments.count, byteCount: wordBytes) { index, copy in
+            if index < 2 { (index == 0 ? command : source.hash).withUnsafeBytes(copy) } else { copy(arguments[index]) }
+        }
+        return ProcedureRequest(words: words, source: source, keys: keys)
     }
 
     private static let name: Bytes = Bytes("EVALSHA".utf8)

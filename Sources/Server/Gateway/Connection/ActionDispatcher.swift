@@ -11,102 +11,102 @@ import NIOCore
 ///
 /// A completion captures `handler` and not the dispatcher, so that it retains no more than it needs.
 struct ActionDispatcher {
+    /// What an action means for the connection's later requests.
+    enum Progress {
+        case started
+        /// The action has not begun, since commands of another kind have to be answered first.
+        case waits
+        case last
+        case relays
+        case blocks(BlockedCommand)
+    }
+
     let handler: ClientHandler
     let client: ClientState
 
     private var gateway: Gateway { handler.gateway }
-    private var order: PipelineOrder { handler.order }
+    private var sender: CommandSender { handler.sender }
     private var replies: ReplyWriter { handler.replies }
 
-    /// Leaves an action that has to wait in `WaitingRequests.next`.
-    func dispatch(_ action: Action) {
-        guard !gateway.pauses(action) else {
-            handler.waiting.next = action
-            return gateway.scheduler.pause(handler)
-        }
-        handler.flow.took()
-        replies.beginAction(of: client)
-        defer { replies.endAction(isDeferred: handler.waiting.next != nil) }
+    func dispatch(_ action: Action) -> Progress {
         switch action {
         case .reply(let reply): replies.append(reply, client.version)
         case .lastReply(let reply):
-            handler.flow.takeNoMore()
             replies.append(reply, client.version)
+            return .last
         case .gathered(let gathered, let isLast):
-            if isLast { handler.flow.takeNoMore() }
             answer(gathered)
-        case .hangUp: handler.flow.takeNoMore()
-        case .query(let request, let form, let words): query(request, form, orElse: words, action)
-        case .mutation(let mutation, let form): mutate(mutation, form, action)
-        case .blocked(let request): block(request, action)
-        case .acknowledged(let reply): answer(after: .query, action) { [reply] }
-        case .publish(let publication) where handler.flow.kind == .mutation && order.takesOthers:
-            guard let sequence = begin(action, .mutation, .value) else { return }
-            order.hold(publication, sequence)
+            if isLast { return .last }
+        case .hangUp: return .last
+        case .query(let request, let form, let words): return query(request, form, orElse: words)
+        case .mutation(let mutation, let form): return mutate(mutation, form)
+        case .blocked(let request): return block(request)
+        case .acknowledged(let reply): return answer(after: .query) { [reply] }
+        case .publish(let publication) where handler.order.kind == .mutation && handler.order.takesOthers:
+            return begin(.mutation, as: .other) { _ in handler.order.hold(publication) }
         case .publish(let publication):
             let wasHolding: Bool = replies.holdPushes()
-            answer(after: .query, action) { [.integer(Int64(gateway.publish(publication)))] }
-            if !wasHolding { replies.releasePushes() }
+            defer { if !wasHolding { replies.releasePushes() } }
+            return answer(after: .query) { [.integer(Int64(gateway.publish(publication)))] }
         // In RESP2 a message must not come before the reply to an earlier command.
-        case .subscription(let change, let kind): answer(after: .alone, action) { gateway.change(change, kind, of: client) }
-        case .watch(let keys): handler.transactions.watch(keys, action, self)
-        case .execute(let transaction): handler.transactions.execute(transaction, action, self)
+        case .subscription(let change, let kind): return answer(after: .alone) { gateway.change(change, kind, of: client) }
+        case .watch(let keys): return TransactionExecutor(handler: handler).watch(keys, self)
+        case .execute(let transaction): return TransactionExecutor(handler: handler).execute(transaction, self)
         case .procedure(let request):
             let procedure: Procedure = procedure(request)
-            guard let sequence = begin(action, kind(of: procedure), .value) else { return }
-            run(procedure, sequence)
+            return begin(kind(of: procedure), as: .script) { run(PendingScript(procedure, $0)) }
         case .loadLibraries(let sources, let policy, let answersName):
             // The libraries are compiled first, so a later write would overtake them.
-            guard let sequence = begin(action, .alone, .value) else { return }
-            loadLibraries(sources[...], after: [], policy, answersName: answersName, sequence)
+            return begin(.alone, as: .write) { loadLibraries(sources[...], after: [], policy, answersName: answersName, $0) }
         case .administration(let request):
             // The request keeps its order with the writes around it, like a query.
-            guard let sequence = begin(action, .query, .value) else { return }
-            gateway.service.administer(request) { [handler] in handler.completed(sequence, withOwnReply: Reply($0)) }
+            return begin(.query, as: .other) { [handler] sequence in
+                gateway.service.administer(request) { handler.completed(sequence, withOwnReply: Reply($0)) }
+            }
         case .relay(let address):
-            guard let sequence = begin(action, .alone, .value) else { return }
+            guard let sequence = reserve(.alone, as: .other, .value) else { return .waits }
             NodeRelay.open(to: address, for: handler, sequence)
-        case .keys(let pattern, let database): collectKeys(matching: pattern, in: database, action)
+            return .relays
+        // A later read would overtake the later pages.
+        case .keys(let pattern, let database): return begin(.alone, as: .read) { collectKeys(matching: pattern, in: database, $0) }
         }
+        return .started
     }
 
     // MARK: - Reads and writes
 
-    private func query(_ request: ServiceRequest, _ form: ReplyForm, orElse words: [Bytes]?, _ action: Action) {
-        if case .command(.query(let query)) = request, words == nil, client.tracking == nil, joinWrites(query, form) { return }
-        guard let sequence = begin(action, kind(ofRead: request), form) else { return }
-        if client.tracking != nil { replies.ring.track(TrackedCommand(reading: request.keys, client, gateway), of: sequence) }
-        let fallback: Procedure? = words.map { procedure(ProcedureRequest(words: $0, keys: request.keys)) }
-        order.execute(request, sequence) { [handler] reply in
-            // Later writes of this client wait for the slot's answer, so the procedure still comes before them.
-            if let fallback, reply == .outcome(.failed(.needsProcedure)) { return handler.order.sendFallback(fallback, sequence) }
-            handler.completed(sequence, reply, isQuery: true)
+    private func query(_ request: ServiceRequest, _ form: ReplyForm, orElse words: CopiedArguments?) -> Progress {
+        if case .command(.query(let query)) = request, words == nil, client.tracking == nil, sender.logsRead(of: query.keys.all),
+            reserve(.mutation, as: .read, form) != nil
+        {
+            handler.order.hold(query)
+            return .started
+        }
+        return begin(kind(ofRead: request), as: .read, form) { sequence in
+            if client.tracking != nil { replies.ring.track(TrackedCommand(reading: request.keys, client, gateway), of: sequence) }
+            let fallback = words.map { PendingScript(procedure(ProcedureRequest(words: $0, keys: request.keys)), sequence) }
+            sender.execute(request, sequence) { [handler] reply in
+                if let fallback, reply == .outcome(.failed(.needsProcedure)) { return handler.sender.run(fallback: fallback) }
+                handler.completed(sequence, reply, isQuery: true)
+            }
         }
     }
 
-    /// Returns false if the read can't join the writes in flight.
-    private func joinWrites(_ query: Query, _ form: ReplyForm) -> Bool {
-        guard order.logsRead(of: query.keys.all) else { return false }
-        order.willJoinWrites()
-        guard handler.flow.begin(.mutation) else { return false }
-        order.hold(query, reserveReply(.read, form, work: handler.reader.current.work))
-        return true
-    }
-
-    private func mutate(_ mutation: Mutation, _ form: ReplyForm, _ action: Action) {
+    private func mutate(_ mutation: Mutation, _ form: ReplyForm) -> Progress {
         // A change of all shards takes several steps, which no command of this client may overtake.
-        let kind: ClientFlow.Kind = mutation.isClusterWide ? .alone : kind(ofWrite: mutation.keys, [.mutation(mutation)])
-        guard let sequence = begin(action, kind, form) else { return }
-        if client.tracking != nil { replies.ring.track(TrackedCommand(writing: mutation, client, gateway), of: sequence) }
-        let ownKey: Key? = client.tracking?.ignoresOwnWrites == true ? gateway.willWrite(mutation, client) : nil
-        order.execute(.command(.mutation(mutation)), sequence) { [handler, client] reply in
-            if let ownKey { handler.gateway.hasWritten(ownKey, reply, client) }
-            handler.completed(sequence, reply, isQuery: false)
+        begin(mutation.isClusterWide ? .alone : kind(ofWrite: mutation.keys, [.mutation(mutation)]), as: .write, form) { sequence in
+            if client.tracking != nil { replies.ring.track(TrackedCommand(writing: mutation, client, gateway), of: sequence) }
+            let ownKey: Key? = client.tracking?.ignoresOwnWrites == true ? gateway.willWrite(mutation, client) : nil
+            sender.execute(.command(.mutation(mutation)), sequence) { [handler] reply in
+                if let ownKey, let client = handler.client { handler.gateway.hasWritten(ownKey, reply, client) }
+                handler.completed(sequence, reply, isQuery: false)
+            }
         }
     }
 
-    private func block(_ request: BlockedRequest, _ action: Action) {
-        guard let sequence = begin(action, .alone, request.formAfterWaiting) else { return }
+    private func block(_ request: BlockedRequest) -> Progress {
+        // A blocked client gives its shard nothing to do.
+        guard let sequence = reserve(.alone, as: .other, request.formAfterWaiting, isWork: false) else { return .waits }
         let command: BlockedCommand = BlockedCommand(request, gateway: gateway) { [handler] result in
             handler.waiting.endBlocking()
             switch result {
@@ -114,13 +114,10 @@ struct ActionDispatcher {
             case .failure(let error): handler.completed(sequence, withOwnReply: .error(error.text))
             }
         }
-        handler.waiting.beginBlocking(command)
-        command.begin(for: client)
+        return .blocks(command)
     }
 
-    private func collectKeys(matching pattern: [UInt8], in database: Database, _ action: Action) {
-        // A later read would overtake the later pages.
-        guard let sequence = begin(action, .alone, .value) else { return }
+    private func collectKeys(matching pattern: [UInt8], in database: Database, _ sequence: Int) {
         let isWanted: () -> Bool = { [handler] in handler.isOpen }
         let collection: KeysCollection = KeysCollection(
             gateway: gateway, pattern: pattern, in: database, isLocal: client.readsLocally, isWanted: isWanted
@@ -131,35 +128,28 @@ struct ActionDispatcher {
     // MARK: - Replies of the gateway itself
 
     /// Computes the replies as soon as the client's earlier commands of another kind are answered.
-    private func answer(after kind: ClientFlow.Kind, _ action: Action, with makeReplies: () -> [Reply]) {
-        guard handler.flow.begin(kind) else {
-            handler.waiting.next = action
-            return
-        }
-        handler.flow.completed()
+    private func answer(after kind: PipelineOrder.Kind, with makeReplies: () -> [Reply]) -> Progress {
+        guard handler.order.admits(kind) else { return .waits }
         for reply in makeReplies() { replies.append(reply, client.version) }
+        return .started
     }
 
     private func answer(_ gathered: GatheredReply) {
         let sequence: Int = replies.reserve(client.version)
-        handler.barrier = .gatheredReply
-        gathered.completion = { [handler] reply in
-            handler.barrier = nil
-            // The reply is not refused for lack of memory: INFO has to work then.
-            handler.fill(sequence, .reply(reply))
-        }
+        replies.holdRequests(until: sequence)
+        // The reply is not refused for lack of memory: INFO has to work then.
+        gathered.completion = { [handler] in handler.fill(sequence, .reply($0)) }
     }
 
     // MARK: - Scripts
 
     /// Sends a procedure whose reply has been reserved.
-    func run(_ procedure: Procedure, _ sequence: Int) {
-        var procedure: Procedure = procedure
+    func run(_ script: PendingScript) {
         if let mode = client.tracking {
-            procedure.tracker = mode.tracker
-            replies.ring.track(TrackedCommand(running: procedure, client, gateway), of: sequence)
+            script.procedure.tracker = mode.tracker
+            replies.ring.track(TrackedCommand(running: script.procedure, client, gateway), of: script.sequence)
         }
-        order.take(procedure, sequence)
+        sender.run(script)
     }
 
     /// The client's ACL rules may have changed while the request waited, so its user is looked up only now.
@@ -178,7 +168,7 @@ struct ActionDispatcher {
         }
         guard let source = sources.first else {
             gateway.service.execute(
-                .command(.mutation(.changeLibraries(.load(loaded, policy)))), connection: handler.client?.connection ?? .node
+                .command(.mutation(.changeLibraries(.load(loaded, policy)))), connection: client.connection
             ) { [handler] reply in
                 if reply == .outcome(.failed(.libraryExists)) || reply == .outcome(.failed(.functionExists)) {
                     handler.gateway.service.execute(.command(.query(.libraries))) {
@@ -205,30 +195,24 @@ struct ActionDispatcher {
 
     // MARK: - Order in the pipeline
 
-    /// Reserves a command's reply, and returns its sequence. Nil if the command has to wait for commands of another kind.
-    func begin(_ action: Action, _ kind: ClientFlow.Kind, _ form: ReplyForm, isReadOnly: Bool = false) -> Int? {
-        if kind == .mutation { order.willJoinWrites() }
-        guard handler.flow.begin(kind) else {
-            handler.waiting.next = action
-            return nil
-        }
-        if kind == .mutation { order.willWrite() }
-        let commandKind: CommandKind = CommandKind(action, isReadOnly: isReadOnly)
-        // A blocked client gives its shard nothing to do.
-        if case .blocked = action { return reserveReply(commandKind, form, work: 0) }
-        let scriptWork: Int = commandKind == .script ? Admission.scriptWork : 0
-        return reserveReply(commandKind, form, work: handler.reader.current.work + scriptWork)
+    /// Calls `start` with the sequence of the command's reply, unless the command has to wait.
+    func begin(_ kind: PipelineOrder.Kind, as counted: CommandKind, _ form: ReplyForm = .value, start: (Int) -> Void) -> Progress {
+        guard let sequence = reserve(kind, as: counted, form) else { return .waits }
+        if kind == .mutation { sender.sendHeldBeforeWrite() }
+        start(sequence)
+        return .started
     }
 
-    private func reserveReply(_ kind: CommandKind, _ form: ReplyForm, work: Int) -> Int {
-        order.lastSequence = replies.ring.nextSequence
+    private func reserve(_ order: PipelineOrder.Kind, as kind: CommandKind, _ form: ReplyForm, isWork: Bool = true) -> Int? {
+        guard handler.order.begin(order, sequence: replies.ring.nextSequence) else { return nil }
+        let work: Int = isWork ? handler.reader.current.work + (kind == .script ? Admission.scriptWork : 0) : 0
         let command: CommandUnderway = CommandUnderway(
             startedAt: handler.reader.current.startedAt, kind: kind, ordinal: client.lastCommand?.ordinal ?? 0, shard: nil, work: work,
             request: handler.reader.current.takeCopy())
         return replies.reserve(for: command, form, client.version)
     }
 
-    private func kind(ofRead request: ServiceRequest) -> ClientFlow.Kind {
+    private func kind(ofRead request: ServiceRequest) -> PipelineOrder.Kind {
         switch request {
         case .command, .localQuery, .needsOtherShard, .keyCounts: .query
         // At a leader, these requests wait for prepared transactions.
@@ -237,21 +221,21 @@ struct ActionDispatcher {
         }
     }
 
-    func kind(ofWrite keys: @autoclosure () -> CommandKeys, _ commands: @autoclosure () -> [Command]) -> ClientFlow.Kind {
+    func kind(ofWrite keys: @autoclosure () -> CommandKeys, _ commands: @autoclosure () -> [Command]) -> PipelineOrder.Kind {
         guard gateway.service.shardCount > 1, case .several(let all) = keys() else { return .mutation }
         guard gateway.service.placement(of: all) == .severalShards else { return .mutation }
         // The coordinator orders writes only by the keys that they name.
         return commands().contains { $0.operation?.hasKeyPatterns == true } ? .alone : .crossShard
     }
 
-    func kind(of procedure: Procedure) -> ClientFlow.Kind {
+    func kind(of procedure: Procedure) -> PipelineOrder.Kind {
         if gateway.service.shardCount > 1 {
             guard !procedure.keys.isEmpty, gateway.service.placement(of: procedure.keys) != .severalShards,
-                gateway.localScripts.include(procedure)
+                procedure.scriptNames.allSatisfy({ gateway.scripts.history[$0].staysInShard == true })
             else { return .alone }
         }
-        let joinsWrites: Bool = handler.flow.kind == .mutation && order.takesOthers && !order.holdsPublications
-        return joinsWrites && order.keepsOrder(procedure.keys.first) ? .mutation : .procedure
+        let joinsWrites: Bool = handler.order.kind == .mutation && handler.order.takesOthers && !handler.order.holdsPublications
+        return joinsWrites && sender.keepsOrder(of: procedure) ? .mutation : .procedure
     }
 }
 

@@ -35,7 +35,6 @@ final class NodeRelay: ChannelDuplexHandler {
             client.completed(sequence, withOwnReply: .error(text))
             client.stop()
         }
-        client.barrier = .relay
         guard shared.relayCount.add(1, ordering: .relaxed).newValue <= countMax else {
             return fail("BUSY this node relays \(countMax) connections already")
         }
@@ -54,9 +53,7 @@ final class NodeRelay: ChannelDuplexHandler {
             client.stop()
         }
         client.completed(sequence, withOwnReply: .ok)
-        guard client.isOpen else { return close() }
-        client.relay = self
-        send(client.reader.takeInput())
+        client.relayOpened(self)
     }
 
     private static func reason(_ error: any Error) -> String {

@@ -22,7 +22,9 @@ final class ReplyWriter {
     var client: ClientState?
     private(set) var output: ReplyOutput
     /// The reply that is owed to a transaction which subscribes. Messages wait for it, since a client of RESP2 would take one for that reply.
-    var subscribingSequence: Int?
+    private var subscribingSequence: Int?
+    /// The reply to a request whose effects later requests have to see. None is taken until that reply has come.
+    private(set) var barrier: Int?
 
     private let gateway: Gateway
     private var share: Admission.Share = Admission.Share()
@@ -65,6 +67,9 @@ final class ReplyWriter {
         ring.append(ReplyRing.Slot(form: .value, version: version, answer: .waiting, isSilent: isSilent))
     }
 
+    func holdRequests(until sequence: Int) { barrier = sequence }
+    func holdPushes(until sequence: Int) { subscribingSequence = sequence }
+
     func routed(_ sequence: Int, to shard: Int?) {
         if let work = ring.set(shard: shard, of: sequence) { gateway.admission.routed(work, to: shard, &share) }
     }
@@ -72,6 +77,7 @@ final class ReplyWriter {
     /// Fills a reserved reply, and writes all replies that no longer wait for an earlier one.
     func fill(_ sequence: Int, _ answer: ReplyRing.Answer) {
         if case .service(.failed(let failure)) = answer { gateway.clock.failed(failure) }
+        if sequence == barrier { barrier = nil }
         // Most answers belong to the oldest reply owed.
         if let slot = ring.popWaiting(sequence) {
             ended(slot.command)

@@ -13,6 +13,7 @@ final class RequestReader {
     private var scanner: RequestScanner
     /// The long request at the start of the input, once the worker has parsed it.
     private var parsed: ParsedRequest?
+    private(set) var isParsing: Bool = false
 
     init(_ gateway: Gateway) {
         self.gateway = gateway
@@ -72,13 +73,12 @@ final class RequestReader {
     /// Returns true if the worker parses the request. The request stays in the input, and is checked and counted only when it is taken.
     private func beginParsing(for client: ClientState, _ handler: ClientHandler) -> Bool {
         guard parsed == nil, let work: LongWork = LongWork(gateway) else { return false }
-        let hasBegun: Bool = work.parse(input, scanner, of: client) { [self] request in
+        isParsing = work.parse(input, scanner, of: client) { [self] request in
             parsed = request
-            handler.barrier = nil
+            isParsing = false
             handler.scheduleProcessing()
         }
-        if hasBegun { handler.barrier = .parsing }
-        return hasBegun
+        return isParsing
     }
 
     private func interpret(_ arguments: Arguments, byteCount: Int, _ interpreter: CommandInterpreter, _ handler: ClientHandler) -> Taken {

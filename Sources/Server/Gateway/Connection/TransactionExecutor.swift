@@ -7,89 +7,70 @@ import DecreeScripting
 import DecreeShardState
 
 /// Runs `WATCH` and `EXEC` for one connection. Queued requests that need the connection, such as `SELECT`, run after the commit.
-///
-/// A completion captures `handler`, which keeps the executor alive as well.
-final class TransactionExecutor {
-    private unowned let handler: ClientHandler
-    /// The transaction that runs as a procedure, if some of its requests need the connection. A request is nil if the leader runs it.
-    private var pendingProcedure: (sequence: Int, requests: [QueuedTransaction.Part?])?
-
-    init(_ handler: ClientHandler) { self.handler = handler }
+struct TransactionExecutor {
+    let handler: ClientHandler
 
     private var gateway: Gateway { handler.gateway }
 
-    func watch(_ keys: [[UInt8]], _ action: Action, _ dispatcher: ActionDispatcher) {
+    func watch(_ keys: [[UInt8]], _ dispatcher: ActionDispatcher) -> ActionDispatcher.Progress {
         // A later read must not come before the moment from which the keys are watched.
-        guard let sequence = dispatcher.begin(action, .alone, .ok) else { return }
-        let client: ClientState = dispatcher.client
-        let number: Int = client.watchNumber
-        gateway.service.execute(.command(.query(.modifiedSlots(keys: keys)))) { [handler] reply in
-            guard case .outcome(.integers(let slots)) = reply, slots.count == keys.count else {
-                return handler.completed(sequence, .service(reply), isQuery: true)
+        dispatcher.begin(.alone, as: .read, .ok) { sequence in
+            let client: ClientState = dispatcher.client
+            let number: Int = client.watchNumber
+            gateway.service.execute(.command(.query(.modifiedSlots(keys: keys)))) { [handler] reply in
+                guard case .outcome(.integers(let slots)) = reply, slots.count == keys.count else {
+                    return handler.completed(sequence, .service(reply), isQuery: true)
+                }
+                client.watch(zip(keys, slots).map { WatchedKey(key: $0, modifiedSlot: UInt64(clamping: $1 ?? 0)) }, number: number)
+                handler.completed(sequence, .service(.outcome(.done)), isQuery: true)
             }
-            client.watch(zip(keys, slots).map { WatchedKey(key: $0, modifiedSlot: UInt64(clamping: $1 ?? 0)) }, number: number)
-            handler.completed(sequence, .service(.outcome(.done)), isQuery: true)
         }
     }
 
     /// A transaction that only reads keeps its order with the writes around it like any read.
-    func execute(_ queued: QueuedTransaction, _ action: Action, _ dispatcher: ActionDispatcher) {
-        guard let interpreter = handler.interpreter else { return }
+    func execute(_ queued: QueuedTransaction, _ dispatcher: ActionDispatcher) -> ActionDispatcher.Progress {
+        guard let interpreter = handler.interpreter else { return .last }
         let client: ClientState = dispatcher.client
-        let order: PipelineOrder = handler.order
         let parts: [QueuedTransaction.Part] = queued.hasScripts ? [] : queued.requests.map(interpreter.queue.part)
         let commands: [Command] = parts.compactMap { if case .command(let command, _) = $0 { command } else { nil } }
         let concernsAllShards: Bool = gateway.service.shardCount > 1 && commands.contains(where: \.concernsAllKeys)
         // Only a procedure lists the keys of several shards.
         if queued.hasScripts || (concernsAllShards && commands.contains { $0.write == nil && $0.concernsAllKeys }) {
-            return runAsProcedure(queued, action, dispatcher)
+            return runAsProcedure(queued, dispatcher)
         }
         let writes: Bool = commands.contains { $0.write != nil }
         let isPlain: Bool = !parts.contains(where: \.isDeferred)
         let watched: [WatchedKey] = client.watched
         var keys: [Key] { queued.keys + watched.map(\.key) }
-        let isLogged: Bool = writes || (isPlain && order.logsRead(of: keys))
+        let isLogged: Bool = writes || (isPlain && handler.sender.logsRead(of: keys))
         // In RESP2 a message must not come before the reply to an earlier command.
-        let mustWait: Bool = concernsAllShards || queued.subscribes || (!isPlain && (!writes || order.holdsPublications))
-        var kind: ClientFlow.Kind = mustWait ? .alone : isLogged ? dispatcher.kind(ofWrite: .several(keys), commands) : .query
+        let mustWait: Bool = concernsAllShards || queued.subscribes || (!isPlain && (!writes || handler.order.holdsPublications))
+        var kind: PipelineOrder.Kind = mustWait ? .alone : isLogged ? dispatcher.kind(ofWrite: .several(keys), commands) : .query
         // Transactions across shards are answered in any order, and so would be their messages.
         if kind == .crossShard, !isPlain { kind = .alone }
-        guard let sequence = dispatcher.begin(action, kind, .transaction, isReadOnly: kind != .alone && !writes) else { return }
-        if queued.subscribes { handler.replies.subscribingSequence = sequence }
-        client.unwatch()
-        // MULTI, SELECT and the like take effect as soon as they are taken. They must not come before this transaction's own commands.
-        if parts.contains(where: \.usesConnection) { handler.barrier = .transaction }
-        let transaction: Transaction = Transaction(conditions: watched, commands: commands)
-        if client.tracking != nil {
-            let read: [Key] = interpreter.queue.readKeys(of: queued)
-            handler.replies.ring.track(TrackedCommand(reading: read, writing: .transaction(transaction), client, gateway), of: sequence)
-        }
-        guard !commands.isEmpty || !watched.isEmpty else {
-            return completed(sequence, .outcome(.transaction([])), of: parts, isQuery: true)
-        }
-        let command: Command = isLogged ? .mutation(.transaction(transaction)) : .query(.transaction(transaction))
-        order.execute(.command(command), sequence) { [handler] in
-            handler.transactions.completed(sequence, writes ? $0 : $0.ofLoggedRead, of: parts, isQuery: !writes)
+        return dispatcher.begin(kind, as: kind != .alone && !writes ? .read : .write, .transaction) { sequence in
+            if queued.subscribes { handler.replies.holdPushes(until: sequence) }
+            client.unwatch()
+            // MULTI, SELECT and the like take effect as soon as they are taken. They must not come before this transaction's own commands.
+            if parts.contains(where: \.usesConnection) { handler.replies.holdRequests(until: sequence) }
+            let transaction: Transaction = Transaction(conditions: watched, commands: commands)
+            if client.tracking != nil {
+                let read: [Key] = interpreter.queue.readKeys(of: queued)
+                handler.replies.ring.track(TrackedCommand(reading: read, writing: .transaction(transaction), client, gateway), of: sequence)
+            }
+            guard !commands.isEmpty || !watched.isEmpty else {
+                return completed(sequence, .outcome(.transaction([])), of: parts, isQuery: true)
+            }
+            let command: Command = isLogged ? .mutation(.transaction(transaction)) : .query(.transaction(transaction))
+            handler.sender.execute(.command(command), sequence) {
+                completed(sequence, writes ? $0 : $0.ofLoggedRead, of: parts, isQuery: !writes)
+            }
         }
     }
 
-    /// Call this when any procedure has ended. `reply` is in RESP, and nil after a failure. Returns true if the procedure was a committed
-    /// transaction with requests that need the connection. The executor then runs these requests and answers the client.
-    func completesTransaction(_ sequence: Int, with reply: Bytes?) -> Bool {
-        guard pendingProcedure?.sequence == sequence, let requests = pendingProcedure.take()?.requests else { return false }
-        guard let items = reply.flatMap(WrittenReplies.items), items.count == requests.count else {
-            handler.barrier = nil
-            return false
-        }
-        let parts: [QueuedTransaction.Part] = zip(requests, items).map { $0 ?? .reply(.written($1)) }
-        if !parts.contains(where: \.usesConnection) { handler.barrier = nil }
-        completed(sequence, .outcome(.transaction([])), of: parts, isQuery: false)
-        return true
-    }
-
-    private func runAsProcedure(_ queued: QueuedTransaction, _ action: Action, _ dispatcher: ActionDispatcher) {
+    private func runAsProcedure(_ queued: QueuedTransaction, _ dispatcher: ActionDispatcher) -> ActionDispatcher.Progress {
         let client: ClientState = dispatcher.client
-        let requests: [(words: [Bytes], own: QueuedTransaction.Part?)] = queued.requests.map(TransactionQueue.split)
+        let requests: [(words: CopiedArguments, own: QueuedTransaction.Part?)] = queued.requests.map(TransactionQueue.split)
         let own: [QueuedTransaction.Part?] = requests.map(\.own)
         let keys: [Key] = queued.keys + client.watched.map(\.key)
         let isLocal: Bool = gateway.service.placement(of: queued.keys) == .oneShard
@@ -99,21 +80,18 @@ final class TransactionExecutor {
             keys: isLocal ? queued.keys.prefix(1) + client.watched.map(\.key) : keys, user: client.restrictedName)
         procedure.needsFourthLevel = queued.needsFourthLevel
         let mustWait: Bool = queued.subscribes || gateway.service.shardCount > 1 && queued.concernsAllKeys
-        guard let sequence = dispatcher.begin(action, mustWait ? .alone : dispatcher.kind(of: procedure), .transaction) else { return }
-        if queued.subscribes { handler.replies.subscribingSequence = sequence }
-        client.unwatch()
-        if own.contains(where: { $0 != nil }) {
-            pendingProcedure = (sequence, own)
-            handler.barrier = .transaction
+        return dispatcher.begin(mustWait ? .alone : dispatcher.kind(of: procedure), as: queued.hasScripts ? .script : .write, .transaction)
+        { sequence in
+            if queued.subscribes { handler.replies.holdPushes(until: sequence) }
+            client.unwatch()
+            let hasOwnParts: Bool = own.contains { $0 != nil }
+            if hasOwnParts { handler.replies.holdRequests(until: sequence) }
+            dispatcher.run(PendingScript(procedure, sequence, ownParts: hasOwnParts ? own : nil))
         }
-        dispatcher.run(procedure, sequence)
     }
 
-    private func completed(_ sequence: Int, _ reply: ServiceReply, of parts: [QueuedTransaction.Part], isQuery: Bool) {
-        let handler: ClientHandler = handler
-        let hasBarrier: Bool = parts.contains(where: \.usesConnection)
+    func completed(_ sequence: Int, _ reply: ServiceReply, of parts: [QueuedTransaction.Part], isQuery: Bool) {
         guard case .outcome(.transaction(let outcomes?)) = reply, let interpreter = handler.interpreter else {
-            if hasBarrier { handler.barrier = nil }
             return handler.completed(sequence, reply, isQuery: isQuery)
         }
         let wasHolding: Bool = handler.replies.holdPushes()
@@ -128,10 +106,7 @@ final class TransactionExecutor {
             case .other(let request): .known(request.with { arguments in interpreter.reply(to: arguments) { missing.append((index, $0)) } })
             }
         }
-        func finish(_ replies: [TransactionReply]) {
-            if hasBarrier { handler.barrier = nil }
-            handler.completed(sequence, .transaction(outcomes, replies), isQuery: isQuery)
-        }
+        func finish(_ replies: [TransactionReply]) { handler.completed(sequence, .transaction(outcomes, replies), isQuery: isQuery) }
         guard !missing.isEmpty else { return finish(replies) }
         var all: [TransactionReply] = replies
         var missingCount: Int = missing.count

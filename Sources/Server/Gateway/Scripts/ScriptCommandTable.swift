@@ -7,16 +7,23 @@ package import DecreeSharding
 import Synchronization
 
 /// Gives scripts the command table, and checks their calls against the ACLs.
-struct ScriptCommandTable: CommandPort {
-    var users: Users = .everybody
-    weak var shared: SharedGateway?
+final class ScriptCommandTable: CommandPort {
+    private let users: Users
+    private weak let shared: SharedGateway?
     /// Runs on the scripts' thread.
-    var logDenial: @Sendable (ACLDenial, _ user: String) -> Void = { _, _ in }
+    private let logDenial: @Sendable (ACLDenial, _ user: String) -> Void
+
+    init(users: Users = .everybody, shared: SharedGateway? = nil, logDenial: @escaping @Sendable (ACLDenial, String) -> Void = { _, _ in })
+    {
+        self.users = users
+        self.shared = shared
+        self.logDenial = logDenial
+    }
 
     func description(of name: UnsafeRawBufferPointer) -> CommandDescription? { CommandTable.find(name)?.description }
 
-    func command(of arguments: Arguments) throws(RequestError) -> (description: CommandDescription, role: ScriptRole?)? {
-        try CommandTable.command(of: arguments).map { ($0.description, $0.scriptRole) }
+    func command(of arguments: Arguments) throws(RequestError) -> (flags: [CommandDescription.Flag], role: ScriptRole?)? {
+        try CommandTable.command(of: arguments).map { ($0.description.flags, $0.scriptRole) }
     }
 
     func reply(to arguments: Arguments) -> Reply {

@@ -1,4 +1,5 @@
 package import DecreePaxos
+import DecreeReplica
 import DecreeScripting
 import DecreeShardState
 import NIOCore
@@ -9,6 +10,7 @@ package final class ScriptRegistry {
     /// Nil where no scripts can run.
     let engine: ScriptEngine?
     let cache: ScriptCache
+    let history: ScriptHistory
     private let shared: SharedGateway
     private let eventLoop: any EventLoop
     private let broadcast: (Broadcast) -> Void
@@ -23,6 +25,7 @@ package final class ScriptRegistry {
         self.eventLoop = eventLoop
         self.broadcast = broadcast
         cache = engine?.cache ?? ScriptCache()
+        history = engine?.history ?? ScriptHistory()
     }
 
     /// Of this node's clients, or of any client where this node leads.

@@ -8,19 +8,6 @@ package enum CommandKind: Int, Hashable, Sendable, CaseIterable {
     case other
 }
 
-extension CommandKind {
-    /// `isReadOnly` concerns a transaction.
-    init(_ action: Action, isReadOnly: Bool) {
-        switch action {
-        case .query, .watch, .keys: self = .read
-        case .mutation, .loadLibraries: self = .write
-        case .procedure: self = .script
-        case .execute(let queued): self = queued.hasScripts ? .script : isReadOnly ? .read : .write
-        default: self = .other
-        }
-    }
-}
-
 /// How long the commands of this node's clients have taken, from the moment when they were taken up to their reply; and why some failed.
 package struct CommandTimes: Hashable, Sendable {
     /// In a cluster with more shards, none has durations of its own: each would add some fifty lines to `/metrics`.

@@ -33,7 +33,7 @@ final class RequestCopies {
         let start: Int = count
         let shown: Range<Int> = 0..<min(arguments.count, Self.argumentsMax)
         count = shown.reduce(start) { $0 + 4 + min(arguments[$1].count, Self.argumentBytesMax) }
-        if bytes.count < count { bytes += repeatElement(0, count: count - bytes.count) }
+        if bytes.count < count { bytes += [UInt8](repeating: 0, count: count) }
         bytes.withUnsafeMutableBytes { buffer in
             var position: Int = start
             for index in shown {

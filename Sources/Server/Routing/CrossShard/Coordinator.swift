@@ -42,6 +42,8 @@ final class Coordinator {
 
     /// A leader ends locks and recovers prepares that have not been renewed for a second.
     private static let tickInterval: TimeSpan = .milliseconds(250)
+    /// A script that has written counts as a reader again after this many runs that have not.
+    private static let readsAfterWrite: Int = 8
 
     let port: any CrossShardPort
     let clock: RouterClock
@@ -53,7 +55,6 @@ final class Coordinator {
     private var lastNumber: UInt64 = 0
     private let lines: KeyLines = KeyLines()
     private lazy var libraryChanges: LibraryChanges = LibraryChanges(self)
-    private var readers: ReadingScripts = ReadingScripts()
     /// By ascending numbers, so that they tick in the order of their starts.
     private var tasks: [UInt64: any CoordinatedTask] = [:]
     private var lastTask: UInt64 = 0
@@ -124,11 +125,16 @@ final class Coordinator {
 
     // MARK: Scripts that only read
 
-    func isReader(_ command: Command) -> Bool { command.scriptName.map(readers.include) ?? false }
+    func isReader(_ command: Command) -> Bool { command.scriptName.map { port.history[$0].missingReads == 0 } ?? false }
+
+    func record(_ command: Command, hasWritten: Bool) {
+        guard let name = command.scriptName else { return }
+        port.history.update(name) { $0.missingReads = hasWritten ? Self.readsAfterWrite : max($0.missingReads - 1, 0) }
+    }
 
     /// Once a script is known to read, its calls need not wait for each other.
-    func record(_ command: Command, hasWritten: Bool) {
-        guard let name = command.scriptName, readers.record(name, hasWritten: hasWritten) else { return }
+    func releaseReaders(like command: Command) {
+        guard isReader(command), let name = command.scriptName else { return }
         for write in lines.remove(where: { Command.mutation($0.mutation).scriptName == name }) { startReader(write) }
     }
 

@@ -201,6 +201,7 @@ final class CrossShardCommand: CoordinatedTask {
         }
         if isScript { onlyReads = result.writes.isEmpty }
         coordinator.record(command, hasWritten: !result.writes.isEmpty)
+        if onWriting == nil { coordinator.releaseReaders(like: command) }
         guard result.writes.isEmpty || !returnsToLines() else { return }
         // A prepare would be refused for a watched key that the run has found changed.
         guard !result.writes.isEmpty || preparesRead && view.needsCheck && command.watchedKeys.isEmpty else {

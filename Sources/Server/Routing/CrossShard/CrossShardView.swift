@@ -10,13 +10,13 @@ import DecreeSharding
 /// A script may name its keys only as it runs, and each would cost a round trip. So after a few misses the view takes missing keys for absent,
 /// and collects them. Such a *dry run* is thrown away: the keys are fetched together, and the script runs again. A dry run may take branches
 /// that no real run takes. So nothing that it asks for can fail the command, or become a condition.
-final class CrossShardView: CrossShardRows {
+final class CrossShardView: ProcedureRows {
     private struct Found {
         let key: Key
         /// As its shard has it.
         let row: FoundRow?
         let stamp: Int64?
-        let shown: CrossShardRow
+        let shown: FetchedRow
     }
 
     private struct Shard {
@@ -77,6 +77,9 @@ final class CrossShardView: CrossShardRows {
         dryRunsLeft = mayGuess ? Self.dryRunsMax : 0
     }
 
+    /// The log gets rows instead of commands, and each shard takes what its level allows.
+    var featureLevel: UInt16 { FeatureLevel.v3.rawValue }
+
     private var layout: ShardLayout { attempt.layout }
 
     /// Whether the present run is a dry one.
@@ -98,7 +101,7 @@ final class CrossShardView: CrossShardRows {
 
     // MARK: Reading rows
 
-    func find(_ keys: [Key], completion: @escaping ([CrossShardRow]?) -> Void) {
+    func find(_ keys: [Key], completion: @escaping ([FetchedRow]?) -> Void) {
         guard failure == nil else { return completion(nil) }
         if !hasGuessed { wantedKeys.formUnion(keys) }
         let missing: [Key] = keys.filter { byKey[$0] == nil }
@@ -109,7 +112,7 @@ final class CrossShardView: CrossShardRows {
         guessed += missing
         guard guessed.count <= Self.guessesMax else { return completion(nil) }
         let time: UInt64 = shards.values.map(\.moment.time).max() ?? 0
-        completion(keys.map { byKey[$0]?.shown ?? CrossShardRow(row: nil, time: time, elements: nil, isGuess: true) })
+        completion(keys.map { byKey[$0]?.shown ?? FetchedRow(row: nil, time: time, elements: nil, isGuess: true) })
     }
 
     /// Fetches rows before a run.
@@ -186,7 +189,7 @@ final class CrossShardView: CrossShardRows {
         let time: UInt64 = (shards[shard]?.moment ?? answer.moment).time
         let found: Found = Found(
             key: key, row: row, stamp: answer.stamps[index],
-            shown: CrossShardRow(row: shown, time: time, elements: [Element](answer.rows[index].elements)))
+            shown: FetchedRow(row: shown, time: time, elements: [Element](answer.rows[index].elements)))
         byKey[key] = found
         shards[shard]?.found.append(found)
     }

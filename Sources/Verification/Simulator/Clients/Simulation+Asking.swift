@@ -3,6 +3,7 @@ import DecreeCommands
 import DecreeHashing
 import DecreeLinearizability
 import DecreePaxos
+import DecreeRESP
 import DecreeReplica
 import DecreeRouting
 import DecreeRows
@@ -75,7 +76,7 @@ struct ClientRequest {
     var serviceRequest: ServiceRequest {
         let key = [UInt8](key.utf8)
         if let collection { return .command(input.command(key: key, collection)) }
-        if isProcedure { return .command(.mutation(.procedure(Procedure(requests: [[key]], keys: [key])))) }
+        if isProcedure { return .command(.mutation(.procedure(Procedure(requests: [CopiedArguments([key])], keys: [key])))) }
         if let watched, let value = input.tag {
             let commands: [Command] = [.mutation(.write(SetString(key: key, value: Bytes(value.utf8)))), .query(.get(key: key))]
             return .command(.mutation(.transaction(Transaction(conditions: [watched], commands: commands))))

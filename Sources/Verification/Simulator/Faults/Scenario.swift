@@ -33,20 +33,22 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     case contention
     /// The same with a shard that has no quorum. Some clients need it, and the others have to be served.
     case lostShard = "lost-shard"
+    /// Pipelines at witnesses, at nodes without a replica, and beside transactions across shards.
+    case pipelines
     /// The holder of a read lease dies, is cut off, or gets heartbeats and no entries.
     case failingHolder = "failing-holder"
 
     package static let nodeCount = 3
 
-    var hasWholeNodes: Bool { [.expiryLoad, .clockReset, .contention, .lostShard, .failingHolder].contains(self) }
-    /// Such a scenario has three nodes, three shards and the default timeout, since its load is stated for those.
-    var checksProgress: Bool { self == .contention || self == .lostShard || self == .failingHolder }
+    var hasWholeNodes: Bool { [.expiryLoad, .clockReset, .contention, .pipelines, .lostShard, .failingHolder].contains(self) }
+    /// Such a scenario has a fixed number of nodes, three shards and the default timeout, since its load is stated for those.
+    var checksProgress: Bool { [.contention, .pipelines, .lostShard, .failingHolder].contains(self) }
 
     var loadMilliseconds: Int {
         switch self {
         case .service: 4_000
         case .laggard, .expiryLoad, .clockReset: 2_500
-        case .olderCopy, .contention, .lostShard, .failingHolder: 6_000
+        case .olderCopy, .contention, .pipelines, .lostShard, .failingHolder: 6_000
         case .witness: 11_000
         case .openWrites, .busyLaggard: 4_500
         case .pause, .pauseOfQuorumReads, .correctedPause: 10_000
@@ -59,7 +61,9 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     /// How the cluster reads; nil if the seed decides.
     var reads: ReadMode? {
         switch self {
-        case .service, .laggard, .olderCopy, .openWrites, .busyLaggard, .witness, .expiryLoad, .clockReset, .contention, .lostShard: nil
+        case .service, .laggard, .olderCopy, .openWrites, .busyLaggard, .witness, .expiryLoad, .clockReset, .contention, .pipelines,
+            .lostShard:
+            nil
         case .pause, .correctedPause: .lease
         case .pauseOfQuorumReads: .quorum
         case .failingHolder: .everywhere
@@ -94,6 +98,8 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
         case .contention:
             simulation.whole?.startClient("director") { try Contention(ProgressCheck($0)).run(milliseconds: loadMilliseconds) }
         case .lostShard: simulation.whole?.startClient("director") { try LostShard(ProgressCheck($0)).run(milliseconds: loadMilliseconds) }
+        case .pipelines:
+            simulation.whole?.startClient("director") { try DeepPipelines(check: ProgressCheck($0)).run(milliseconds: loadMilliseconds) }
         case .failingHolder:
             simulation.whole?.startClient("director") { try FailingHolder(check: ProgressCheck($0)).run(milliseconds: loadMilliseconds) }
         case .witness: simulation.playWitness()

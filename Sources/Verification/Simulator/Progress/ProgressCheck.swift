@@ -41,6 +41,10 @@ struct ProgressCheck {
 extension ClientConnection {
     /// Sends a pipeline whose requests all have to succeed, and returns their first values.
     @discardableResult func demand(_ requests: Request..., within limit: TimeSpan? = nil, by program: Program) throws -> [Int?] {
+        try demand(requests, within: limit, by: program)
+    }
+
+    func demand(_ requests: [Request], within limit: TimeSpan?, by program: Program) throws -> [Int?] {
         let responses: [Response] = try send(requests)
         for response in responses {
             try program.expect(response.isDone, "progress: a command gets \(response.error ?? "no answer")")

@@ -58,7 +58,7 @@ struct ClusterPlan {
         let shardCount = random.pick([1, 2, 2, 3, 3, 3, 4])
         let isFixed: Bool = options.scenario?.checksProgress == true
         var drawn = options
-        drawn.nodeCount = options.nodeCount ?? (isFixed ? Scenario.nodeCount : nodeCount)
+        drawn.nodeCount = options.nodeCount ?? (options.scenario == .pipelines ? 4 : isFixed ? Scenario.nodeCount : nodeCount)
         drawn.shardCount = 1
         let cluster = ClusterDescription.drawn(drawn)
         var settings = cluster.settings

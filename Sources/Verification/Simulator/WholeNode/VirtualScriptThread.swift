@@ -93,7 +93,7 @@ final class VirtualScriptThread {
 }
 
 /// The engine's view of a `VirtualScriptThread`.
-struct ScriptThreadPort: ScriptThread {
+final class ScriptThreadPort: ScriptThread {
     private let thread: NIOLoopBound<VirtualScriptThread>
 
     init(_ thread: VirtualScriptThread, on eventLoop: any EventLoop) { self.thread = NIOLoopBound(thread, eventLoop: eventLoop) }

@@ -13,7 +13,7 @@ extension ShardLife: ProcedurePort {
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {
         rows.find(procedure.keys) { [weak self] found in
             // Meanwhile other commands may write the key, and this replica may cease to lead.
-            self?.afterAWhile { completion(found.map { IncrementProcedure.result(procedure.keys[0], $0[0]) }) }
+            self?.afterAWhile { completion(found.map { IncrementProcedure.result(procedure.keys[0], $0[0].row) }) }
         }
     }
 

@@ -2,6 +2,7 @@ import DecreeCheckers
 import DecreeFaultVFS
 import DecreePaxos
 import DecreeReplica
+import DecreeRows
 import DecreeSharding
 import DecreeStorage
 import DecreeVirtualWorld

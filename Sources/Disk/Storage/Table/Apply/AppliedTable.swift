@@ -155,7 +155,7 @@ struct AppliedTable: ~Copyable {
             return rows.inlineString(of: key, until: time.time)
         }
         guard case .read(let read) = query, read.isLinear, read.byteCount <= Self.inlineQueryBytesMax else { return nil }
-        return Self.inlineAnswer(query, at: time.time, memory.machine, &rows)
+        return Self.readInline(at: time.time, memory.machine, &rows) { try $1.answer(query, from: $0, at: time.time) }
     }
 
     mutating func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
@@ -173,14 +173,17 @@ struct AppliedTable: ~Copyable {
     mutating func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
         guard hasReached(point) else { return nil }
         let time: ReadTime = inShardTime(point.time)
-        return rows.readInline(at: time.time) { [machine = memory.machine] in read($0, machine) } ?? nil
+        return Self.readInline(at: time.time, memory.machine, &rows) { read($0, $1) }
     }
 
     /// The parameters lend the two fields separately, so that neither is copied.
-    private static func inlineAnswer(_ query: Query, at time: UInt64, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows)
+    private static func readInline(
+        at time: UInt64, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows,
+        _ read: (InlineView, StateMachine) throws -> Outcome?
+    )
         -> Outcome?
     {
-        rows.readInline(at: time) { try machine.answer(query, from: $0, at: time) }
+        rows.readInline(at: time) { try read($0, machine) } ?? nil
     }
 
     private func fitsInline(_ entry: Entry) -> Bool {

@@ -40,7 +40,7 @@ final class ApplyRecorder {
 
     /// A node with a table answers its own reads. The leader has given those of any other node a lower limit, and may be this one.
     private func isNeeded(_ read: SessionCommand) -> Bool {
-        read.session.node == node.rawValue || read.answerBytesMax ?? 0 < Outcome.bytesMax
+        read.session.node == node.rawValue || read.answerBytesMax ?? 0 < Outcome.bytesMax + Outcome.excessBytes
     }
 
     func takePartChanges(all: @autoclosure () -> [OpenTransaction]) -> PartChanges? {

@@ -58,7 +58,7 @@ final class CachedElements {
         guard let known = range(around: subkey) else { return }
         set(value, at: subkey)
         // A queue would leave such a range behind for each element that has passed through it.
-        if value == nil, known.lower == subkey, known.upper == subkey + [0] { remove(known) }
+        if value == nil, known.lower == subkey, known.upper == subkey.appending(0) { remove(known) }
     }
 
     /// Forgets the beginning of a range, or all of a short one.

@@ -1,5 +1,6 @@
 import DecreeReplica
 import DecreeRows
+import Glibc
 
 /// A key and its row in one allocation. The key's bytes follow the header, and a short value follows them.
 final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
@@ -42,7 +43,7 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
     var byteCount: Int { Self.overheadBytes + Int(header.keyCount + header.shortCount) + (header.longValue?.count ?? 0) }
 
     func has(_ key: HashedKey) -> Bool {
-        withUnsafeMutablePointerToElements { key.isSame(as: UnsafeRawBufferPointer(start: $0, count: Int(header.keyCount))) }
+        withUnsafeMutablePointerToElements { key.bytes.count == header.keyCount && memcmp(key.bytes, $0, key.bytes.count) == 0 }
     }
 
     /// Returns false, and changes nothing, if the row needs an allocation of another size.
@@ -86,6 +87,12 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
         return ResidentRow(
             id: header.id, value: value, kind: header.kind, createdSlot: header.createdSlot, modifiedSlot: header.modifiedSlot,
             expiresAt: header.expiresAt, checksum: header.checksum)
+    }
+
+    /// Returns nil if the key has no row, or is a hash with a TTL: only its value tells whether that is the key's or a field's.
+    var plainState: KeyState? {
+        guard header.hasRow, header.kind != .hash || header.expiresAt == nil else { return nil }
+        return KeyState(modifiedSlot: header.modifiedSlot, expiresAt: header.expiresAt, kind: header.kind)
     }
 
     /// The row without a copy of its string.

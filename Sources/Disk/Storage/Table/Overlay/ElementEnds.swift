@@ -1,3 +1,4 @@
+import DecreeHashing
 package import DecreeRows
 
 /// Where the elements of a collection begin and end. Popped elements stay in the file and in memory for a while, and without these bounds a queue
@@ -6,7 +7,7 @@ package import DecreeRows
 /// Finding the ends costs two reads, so it happens once in many removals.
 package struct ElementEnds: Sendable {
     /// The elements of a collection whose places begin with the same byte.
-    package struct Part: Hashable, Sendable {
+    package struct Part: CheaplyHashed, Sendable {
         let collection: UInt64
         let tag: UInt8
 
@@ -16,6 +17,7 @@ package struct ElementEnds: Sendable {
             self.tag = tag
         }
 
+        package var hashedBits: UInt64 { collection << 8 | UInt64(tag) }
         var all: ElementRange { ElementRange(from: [tag], to: [tag + 1]) }
     }
 
@@ -41,7 +43,7 @@ package struct ElementEnds: Sendable {
     package mutating func willPut(_ place: [UInt8], of collection: UInt64) {
         guard !ranges.isEmpty, let part = Part(place, of: collection), let own = ranges[part] else { return }
         if place.precedes(own.lower) { ranges[part]?.lower = place }
-        if !place.precedes(own.upper) { ranges[part]?.upper = place + [0] }
+        if !place.precedes(own.upper) { ranges[part]?.upper = place.appending(0) }
     }
 
     /// Call it after removing the element. Returns the part whose ends should be read again.

@@ -23,7 +23,11 @@ extension OverlaidRows {
 
     mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
         try put(key, .collection(collection), expiry, slot)
-        for part in memory.ends.takeDue() { try findEnds(of: part) }
+        for part in memory.ends.takeDue() {
+            // A list's row has its ends, and no command takes a hash's fields from one end.
+            let isNeedless: Bool = collection.kind == .list || collection.kind == .hash && part.tag == MemberSubkey.tag
+            if !isNeedless || part.collection != collection.id { try findEnds(of: part) }
+        }
     }
 
     mutating func release(_ key: [UInt8]) throws {
@@ -39,7 +43,7 @@ extension OverlaidRows {
         try effort.read(Work.lookUp + Work.ofBytes(value?.count ?? 0))
         if isAnswering {
             let found = value.map { [Element(subkey: place, value: $0)] } ?? []
-            elementCache.add(found, in: ElementRange(from: place, to: place + [0]), of: collection, limit: 1)
+            elementCache.add(found, in: ElementRange(from: place, to: place.appending(0)), of: collection, limit: 1)
         }
         return value
     }

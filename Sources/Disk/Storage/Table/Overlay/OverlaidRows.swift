@@ -277,7 +277,13 @@ struct OverlaidRows: Rows {
         return isGone(row, of: key) ? nil : length
     }
 
-    func state(of key: [UInt8]) throws -> KeyState? { try header(of: HashedKey(key)).flatMap { isGone($0, of: key) ? nil : $0.state } }
+    func state(of key: [UInt8]) throws -> KeyState? {
+        let hashed = HashedKey(key)
+        guard let cached = cache[hashed], let state = cached.plainState else {
+            return try header(of: hashed).flatMap { isGone($0, of: key) ? nil : $0.state }
+        }
+        return memory.flushed.contains(cached.header.id, of: key) || isDue(state.expiresAt, at: time) ? nil : state
+    }
 
     mutating func put(_ key: [UInt8], _ value: [UInt8], expiry: Expiry, slot: UInt64) throws {
         try put(key, .string(value), expiry, slot)

@@ -1,3 +1,5 @@
+import DecreeRows
+
 /// The hashes of the keys that a table has made last. They show that a key has been absent all the time between two reads, which its
 /// missing row can't. It is no replicated state: a table that does not know says that the key may have been there.
 struct RecentlyCreatedKeys: Sendable {

@@ -1,0 +1,35 @@
+package import DecreeRows
+import Synchronization
+
+/// Remembers how a node's scripts and functions have run, by their hashes and names. It holds only guesses: a script that does something else
+/// next time has no effect, and runs again in another way.
+package final class ScriptHistory: Sendable {
+    package struct Record: Sendable {
+        /// Nil before the first answer. Later commands of a pipeline are sent only behind a script that has never left its shard.
+        package var staysInShard: Bool?
+        /// How many more runs across shards have to write nothing before the script counts as a reader there.
+        package var missingReads: Int = 1
+        /// How many slow runs a reading script may still have on the leader's event loop. Nil if it is not tried there.
+        var slowRunsLeft: Int?
+        /// At the holder of a read lease, a script that was no read skips twice as many calls each time.
+        var backOff: (length: Int, callsLeft: Int)?
+    }
+
+    private static let countMax: Int = 4096
+
+    private let records = Mutex<[HashedKey: Record]>([:])
+
+    package init() {}
+
+    /// All transactions share the record of nil.
+    package subscript(name: Bytes?) -> Record { records.withLock { $0[HashedKey(name ?? [])] } ?? Record() }
+
+    package func update(_ name: Bytes?, _ change: (inout Record) -> Void) {
+        records.withLock { records in
+            if records.count >= Self.countMax { records = [:] }
+            change(&records[HashedKey(name ?? []), default: Record()])
+        }
+    }
+
+    package func removeAll() { records.withLock { $0 = [:] } }
+}

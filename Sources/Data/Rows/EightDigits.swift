@@ -1,0 +1,24 @@
+/// Converts eight decimal digits at once. They are the bytes of one word, with the first digit in the lowest byte. The row of a list has about
+/// 60 digits, and each command reads and writes them.
+enum EightDigits {
+    private static let zeros: UInt64 = 0x3030_3030_3030_3030
+
+    /// Returns nil unless eight digits stand there.
+    static func number(in text: UnsafeRawBufferPointer, at offset: Int) -> UInt64? {
+        guard offset &+ 8 <= text.count else { return nil }
+        let digits = UInt64(littleEndian: text.loadUnaligned(fromByteOffset: offset, as: UInt64.self)) ^ zeros
+        guard (digits | (digits &+ 0x0606_0606_0606_0606)) & 0xF0F0_F0F0_F0F0_F0F0 == 0 else { return nil }
+        let pairs: UInt64 = (digits &* 10 &+ digits >> 8) & 0x00FF_00FF_00FF_00FF
+        let halves: UInt64 = (pairs &* 100 &+ pairs >> 16) & 0x0000_FFFF_0000_FFFF
+        return (halves &* 10_000 &+ halves >> 32) & 0xFFFF_FFFF
+    }
+
+    /// Requires a number below 100 million. A multiplication and a shift divide all parts of a word, first by 100 and then by 10.
+    static func text(of number: UInt64) -> UInt64 {
+        let halves: UInt64 = number / 10_000 | (number % 10_000) << 32
+        let hundreds: UInt64 = (halves &* 10_486) >> 20 & 0x0000_007F_0000_007F
+        let pairs: UInt64 = hundreds | (halves &- hundreds &* 100) << 16
+        let tens: UInt64 = (pairs &* 103) >> 10 & 0x000F_000F_000F_000F
+        return tens | (pairs &- tens &* 10) << 8 | zeros
+    }
+}

@@ -1,0 +1,162 @@
+import DecreeCommands
+import DecreePaxos
+import DecreeRESP
+import DecreeReplica
+import DecreeRouting
+import DecreeRows
+import DecreeScripting
+import DecreeShardState
+import Synchronization
+
+/// Gives a connection's commands to the service when its `PipelineOrder` says so, and brings the answers to its handler.
+struct CommandSender {
+    let handler: ClientHandler
+
+    private var gateway: Gateway { handler.gateway }
+    private var service: any CommandService { handler.gateway.service }
+    private var connection: ConnectionID { handler.connection }
+
+    /// Whether a read of these keys goes through the log, behind the writes.
+    func logsRead(of keys: @autoclosure () -> [Key]) -> Bool {
+        guard handler.order.takesOthers, case let keys = keys(), let first = keys.first else { return false }
+        // Below feature level 5, a leader would limit the answer for a node without a table as it does that of a write.
+        let needed: FeatureLevel = service.hasTable(for: first) ? .v3 : .v5
+        return service.featureLevel(of: first) >= needed.rawValue && service.placement(of: keys) == .oneShard
+    }
+
+    /// Below feature level 3, a procedure that meets a conflict is sent again behind later commands.
+    func keepsOrder(of procedure: Procedure) -> Bool { service.featureLevel(of: procedure.keys.first) >= FeatureLevel.v3.rawValue }
+
+    /// Sends a read or a write that has begun, or holds it behind a command across shards.
+    func execute(_ request: ServiceRequest, _ sequence: Int, completion: @escaping (ServiceReply) -> Void) {
+        if case .command(let command) = request,
+            handler.order.holdIfCrossShard((command, completion), isPlainRead: { service.isPlainRead($0) })
+        {
+            return handler.routed(sequence, to: nil)
+        }
+        handler.routed(sequence, to: service.execute(request, connection: connection, completion: completion))
+    }
+
+    func sendHeldBeforeWrite() { while let step = handler.order.takeStepBeforeWrite() { perform(step) } }
+
+    /// Commands across shards go even after the connection has closed: a client need not wait for the replies to its writes.
+    func sendDue() {
+        guard handler.order.inFlight > 0 else { return }
+        if let commands = handler.order.takeCrossShard(isPlainRead: { service.isPlainRead($0) }) {
+            service.execute(inOrder: commands, connection: connection)
+        }
+        while handler.isOpen, let step = handler.order.takeStep(firstOwed: handler.replies.ring.head) { perform(step) }
+    }
+
+    private func perform(_ step: PipelineOrder.Step) {
+        switch step {
+        case .log(let reads): log(reads[...])
+        case .read(let reads):
+            for (query, sequence) in reads {
+                execute(.command(.query(query)), sequence) { handler.completed(sequence, $0, isQuery: true) }
+            }
+            sendDue()
+        case .run(let script, let position):
+            script.procedure.position = position
+            send(.command(.mutation(.procedure(script.procedure))), for: script)
+        case .runAcrossShards(let script): send(.needsOtherShard(script.procedure), for: script)
+        case .publish(let publication, let sequence):
+            handler.completed(sequence, withOwnReply: .integer(Int64(gateway.publish(publication))))
+        }
+    }
+
+    private func log(_ all: ArraySlice<PipelineOrder.Read>) {
+        var rest: ArraySlice<PipelineOrder.Read> = all
+        while let first = rest.first?.query.keys.first {
+            let group = rest.prefix(PipelineOrder.readsOfEntryMax).prefix {
+                service.placement(of: [first] + $0.query.keys.all) == .oneShard
+            }
+            // The map may have changed since the first read was taken. It then gets its error from the service.
+            let reads = Array(group.isEmpty ? rest.prefix(1) : group)
+            rest = rest.dropFirst(reads.count)
+            let transaction = Transaction(conditions: [], commands: reads.map { .query($0.query) })
+            let shard = service.execute(.command(.mutation(.transaction(transaction))), connection: connection) { finish(reads, with: $0) }
+            for read in reads { handler.routed(read.sequence, to: shard) }
+        }
+    }
+
+    private func finish(_ reads: [PipelineOrder.Read], with reply: ServiceReply) {
+        handler.order.loggedReadsEnded(count: reads.count)
+        for (index, read) in reads.enumerated() {
+            var own = reply.ofLoggedRead
+            if case .outcome(.transaction(let outcomes?)) = reply, index < outcomes.count { own = .outcome(outcomes[index]) }
+            handler.completed(read.sequence, own, isQuery: true)
+        }
+    }
+
+    // MARK: Scripts
+
+    /// Answers, sends or holds a procedure that has begun.
+    func run(_ script: PendingScript) {
+        handler.order.scriptBegan()
+        if !keepsOrder(of: script.procedure), let older = olderForm(of: script.procedure) {
+            sendHeldBeforeWrite()
+            send(.command(.mutation(.procedure(older))), for: script)
+        } else if handler.order.kind == .mutation {
+            perform(.run(script, at: .amongCommands))
+        } else if handler.order.inFlight == 1, let (outcome, shard) = service.answerInline(script.procedure) {
+            handler.routed(script.sequence, to: shard)
+            received(.outcome(outcome), for: script)
+        } else {
+            handler.order.hold(script)
+        }
+    }
+
+    /// Sends the procedure that a read has turned out to need. Later writes of the connection wait for its answer.
+    func run(fallback script: PendingScript) {
+        handler.order.scriptBegan()
+        perform(.run(script, at: nil))
+    }
+
+    /// Nil if a source for each call makes it too large, and a replica of this node can wait for the feature level. A new shard gets that in a moment.
+    private func olderForm(of procedure: Procedure) -> Procedure? {
+        let older = procedure.withSourcesInRequests
+        let fits = Command.mutation(.procedure(older)).byteCount <= gateway.limits.commandBytesMax
+        return fits || service.featureLevel(of: procedure.keys.first) == 0 ? older : nil
+    }
+
+    private func send(_ request: ServiceRequest, for script: PendingScript) {
+        gateway.shared.scriptsUnderway.add(1, ordering: .relaxed)
+        let shard = service.execute(request, connection: connection) { reply in
+            gateway.shared.scriptsUnderway.subtract(1, ordering: .relaxed)
+            received(reply, for: script)
+        }
+        handler.routed(script.sequence, to: shard)
+    }
+
+    private func received(_ reply: ServiceReply, for script: PendingScript) {
+        let hasStrayed: Bool = reply == .needsOtherShard
+        if service.shardCount > 1, case .outcome = reply {
+            for name in script.procedure.scriptNames {
+                gateway.scripts.history.update(name) { $0.staysInShard = $0.staysInShard != false && !hasStrayed }
+            }
+        }
+        guard hasStrayed else { return finish(script, with: reply) }
+        if handler.order.hold(strayed: script) { return handler.scheduleProcessing() }
+        let text = "the script has needed another shard for the first time, with later commands behind it: nothing happened, send it again"
+        finish(script, with: .failed(.unavailable(text)))
+    }
+
+    private func finish(_ script: PendingScript, with reply: ServiceReply) {
+        handler.order.scriptEnded()
+        guard case .outcome(.value(let bytes?)) = reply, let answer = try? ProcedureReply(bytes: bytes) else {
+            if case .failed = reply, let client = handler.client { gateway.scriptHasFailed(client) }
+            return handler.completed(script.sequence, reply, isQuery: false)
+        }
+        if let reads = answer.reads { handler.replies.ring.waitingSlot(script.sequence)?.tracked?.scriptKeys = reads.keys }
+        let wasHolding: Bool = handler.replies.holdPushes()
+        defer { if !wasHolding { handler.replies.releasePushes() } }
+        for publication in answer.publications { _ = gateway.publish(publication) }
+        handler.order.estimate.observe(answer.reply.count)
+        guard let own = script.ownParts, let items = WrittenReplies.items(of: answer.reply), items.count == own.count else {
+            return handler.completed(script.sequence, .reply(.written(answer.reply)), isQuery: false)
+        }
+        let parts: [QueuedTransaction.Part] = zip(own, items).map { $0 ?? .reply(.written($1)) }
+        TransactionExecutor(handler: handler).completed(script.sequence, .outcome(.transaction([])), of: parts, isQuery: false)
+    }
+}
