@@ -1,6 +1,7 @@
 import DecreeCommands
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 import DecreeStorageFixtures
@@ -56,6 +57,17 @@ import Testing
         #expect(recorder.seen.answers == [.value(bytes("value2"))])
         #expect(recorder.seen.durableUpTo.last == Slot(4))
         #expect(recorder.seen.failures.isEmpty)
+    }
+
+    @Test func anIdleTableIsNotDurableWhileAReaderPreventsItsCheckpoint() throws {
+        let reader = try Connection(path: replicas.tablePath(), access: .readOnly, busyTimeout: 0)
+        try reader.execute("BEGIN; SELECT * FROM state")
+        replica.table.apply([set(4, "key4", "value4")])
+        for _ in 0..<20 { replicas.executor.runDelayed() }
+        #expect(recorder.seen.durableUpTo.last == Slot(3))
+        try reader.execute("COMMIT")
+        for _ in 0..<20 { replicas.executor.runDelayed() }
+        #expect(recorder.seen.durableUpTo.last == Slot(4))
     }
 
     @Test func oneWriteKeepsAnIdleTableOpenOnlyBriefly() throws {

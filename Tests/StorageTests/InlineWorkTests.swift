@@ -274,6 +274,20 @@ import Testing
         }
     }
 
+    @Test func anInlineReadDuringABatchDoesNotHoldUpItsCheckpoint() throws {
+        let table = try open {
+            $0.inlinePagesMax = 16
+            $0.tableCheckpointFrames = 1
+            $0.unwrittenEntriesMax = 2
+        }
+        try replicas.executor.hold {
+            table.apply([set(101, "key2", "new"), set(102, "key3", "new")])
+            thread.run()
+            _ = isReadAtOnce("key4", "value4", from: table)
+        }
+        #expect(recorder.seen.durableUpTo.last == Slot(102))
+    }
+
     @Test func aStaleHintHidesNoRow() throws {
         let table = try open { $0.cachedBytesMax = 4000 }
         for number in 2...100 { _ = isReadAtOnce("key\(number)", "value\(number)", from: table) }

@@ -127,11 +127,13 @@ package final class TableStore: TablePort, Sendable {
         if holdsLocks, !isReleasePlanned.exchange(true, ordering: .relaxed) {
             executor.enqueue(after: Self.releaseDelay) { [weak self] in
                 self?.isReleasePlanned.store(false, ordering: .relaxed)
-                _ = self?.table.perform { (table) throws(StorageError) in try table.releaseLocks() }
+                self?.releaseLocks()
             }
         }
         return answer
     }
+
+    private func releaseLocks() { _ = table.perform { (table) throws(StorageError) in try table.releaseLocks() } }
 
     package func run(_ job: any TableJob) {
         noteUse()
@@ -290,7 +292,13 @@ package final class TableStore: TablePort, Sendable {
 
     private func finish(_ after: TableFollowUp) {
         for event in after.events { handlers.completed(event) }
-        for batch in after.batches { writer.write(batch) { [self] in executor.enqueue { [self] in batchIsWritten() } } }
+        for batch in after.batches {
+            writer.write(batch) { [self] in
+                // A checkpoint follows. An inline read that still sees the file as before the batch would keep it from emptying the WAL.
+                releaseLocks()
+                executor.enqueue { [self] in batchIsWritten() }
+            }
+        }
         if after.needsInterval { runInterval() }
         for work in after.continuations { work() }
     }
