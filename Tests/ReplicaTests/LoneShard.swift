@@ -164,8 +164,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                             reply: value)
                         completion(
                             ProcedureResult(
-                                transaction: transaction, written: [(key, FoundRow(content: .string(value), expiresAt: nil))],
-                                deletesAll: false))
+                                transaction: transaction, written: [(key, FoundRow(content: .string(value), expiresAt: nil))]))
                     }
                 ))
         }

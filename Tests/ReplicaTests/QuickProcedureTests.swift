@@ -14,7 +14,7 @@ struct Scripts: QuickProcedurePort {
         let (name, key) = (String(decoding: procedure.requests[0].all[0], as: UTF8.self), procedure.keys[0])
         defer { if key == bytes("late") { rows.chargeFinished(1 << 40) } }
         if name == "constant" {
-            return ProcedureResult(transaction: Transaction(conditions: [], commands: [], reply: key), written: [], deletesAll: false)
+            return ProcedureResult(transaction: Transaction(conditions: [], commands: [], reply: key))
         }
         guard name != "slow", let found = try? [rows.row(of: key)] else { return nil }
         let row = isDue(found[0]?.expiresAt, at: rows.time) ? nil : found[0]
@@ -29,7 +29,7 @@ struct Scripts: QuickProcedurePort {
         let content = name == "conflict" ? .string(bytes("never")) : row?.content
         let expected = [ExpectedRow(key: key, content: content, expiresAt: row?.expiresAt)]
         let effects = Transaction(conditions: [], expected: expected, commands: writes.map { .mutation($0) }, reply: reply)
-        return ProcedureResult(transaction: effects, written: [], deletesAll: false)
+        return ProcedureResult(transaction: effects)
     }
 }
 

@@ -102,7 +102,7 @@ private final class Leader: ProcedurePort {
     func finish(_ mutations: Mutation..., written: [ProcedureResult.KeyRow] = [], isStopped: Bool = false) {
         guard let run = current.take() else { return }
         let effects = Transaction(conditions: [], expected: run.expected, commands: mutations.map { .mutation($0) }, reply: [1])
-        run.completion(ProcedureResult(transaction: effects, written: written, deletesAll: false, isStopped: isStopped))
+        run.completion(ProcedureResult(transaction: effects, written: written, isStopped: isStopped))
         settle()
     }
 

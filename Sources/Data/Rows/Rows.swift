@@ -19,6 +19,8 @@ package protocol ReadableRows {
     func length(of key: [UInt8]) throws -> Int?
     /// Nil if the key does not exist.
     func state(of key: [UInt8]) throws -> KeyState?
+    /// Returns what `state` and `content` do together, which takes a table only one look-up. `byteCount` is as for `string`.
+    func found(at key: Key, reading byteCount: Int) throws -> FoundRow?
     /// The keys of rows with ids above `id`, ascending by id. These may include keys that have expired and are not removed yet.
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])]
     /// Includes keys that have expired and are not removed yet.
@@ -132,6 +134,11 @@ extension ReadableRows {
 
     package func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element? {
         try elements(in: range, of: collection, limit: 1).first
+    }
+
+    package func found(at key: Key, reading byteCount: Int) throws -> FoundRow? {
+        let state: KeyState? = try state(of: key)
+        return try content(of: key, state, reading: byteCount).map { FoundRow(content: $0, expiresAt: state?.expiresAt) }
     }
 
     package func size(of database: Database) -> UInt64 {

@@ -147,8 +147,8 @@ package struct StagedRows: Rows {
     package func isChanged(_ key: [UInt8]) -> Bool { changes.index(of: key) != nil }
 
     /// The rows as they are after the changes, in the order of the first changes. Nil for a key that does not exist any more.
-    package var changedRows: [(key: [UInt8], row: (content: RowContent, expiresAt: UInt64?)?)] {
-        changes.rows.map { change in (change.key, change.row.map { ($0.content, $0.state.expiresAt) }) }
+    package var changedRows: [(key: [UInt8], row: FoundRow?)] {
+        changes.rows.map { change in (change.key, change.row.map { FoundRow(content: $0.content, expiresAt: $0.state.expiresAt) }) }
     }
 }
 

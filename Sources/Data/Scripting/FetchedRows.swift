@@ -9,7 +9,7 @@ final class FetchedRows {
     let featureLevel: UInt16
     private let thread: any ScriptThread
     private let rows: NIOLoopBound<any ProcedureRows>
-    private var known: [Key: FetchedRow] = [:]
+    private(set) var known: [Key: FetchedRow] = [:]
     /// The collections of which all elements are here.
     private var whole: [UInt64: [Element]] = [:]
     private(set) var waitedTime: TimeAmount = .zero
@@ -32,11 +32,6 @@ final class FetchedRows {
             hasGuessed = hasGuessed || row.isGuess
             if case .collection(let collection)? = row.row?.content { whole[collection.id] = row.elements }
         }
-    }
-
-    func row(of key: Key) throws -> FoundRow? {
-        try fetch([key])
-        return known[key]?.row
     }
 
     /// The shards' clocks may differ, and a TTL has to last by the clock of its key's shard. This also reads the command's keys together.

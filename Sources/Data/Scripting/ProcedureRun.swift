@@ -96,11 +96,9 @@ final class ProcedureRun {
             // A procedure that has come to its end is not stopped for its time.
             if index + 1 < procedure.requests.count { _ = shouldStop(after: Self.requestSteps) }
             if isUnavailable { return nil }
-            if needsOtherShard {
-                return ProcedureResult(transaction: Self.effects(answering: Procedure.needsOtherShardReply), written: [], deletesAll: false)
-            }
+            if needsOtherShard { return ProcedureResult(transaction: Self.effects(answering: Procedure.needsOtherShardReply)) }
             try? checkMemory(reply.count)
-            if let stopReason { return ended(with: "-ERR \(stopReason): nothing was written\r\n") }
+            if let stopReason { return stopped(because: stopReason) }
         }
         let elapsed: TimeAmount = engine.thread.now - startedAt
         if writes.isEmpty {
@@ -119,8 +117,8 @@ final class ProcedureRun {
         let effects = Transaction(conditions: procedure.watched, commands: writes, reply: answer.bytes)
         let isQuick: Bool = source.quick != nil
         let result = ProcedureResult(
-            transaction: effects, found: found.all, written: isQuick ? [] : rows.changedRows.map { ($0, $1.map(FoundRow.init)) },
-            changes: isQuick && !writes.isEmpty ? rows.changes : nil, deletesAll: deletesAll, featureLevel: source.featureLevel)
+            transaction: effects, found: found.all, written: isQuick || deletesAll ? [] : rows.changedRows,
+            changes: isQuick && !writes.isEmpty ? rows.changes : nil, featureLevel: source.featureLevel)
         let bound = engine.parser.commandBytesMax
         // The exact size needs the hashes of long values.
         let roughCount = found.all.reduce(Command.mutation(.transaction(effects)).byteCount) {
@@ -128,10 +126,7 @@ final class ProcedureRun {
         }
         let byteCount = roughCount <= bound ? roughCount : Command.mutation(.transaction(result.transaction)).byteCount
         guard byteCount > bound else { return result }
-        return ended(
-            with:
-                "-ERR what the script reads, writes and answers takes \(byteCount) bytes, over the limit of \(bound): nothing was written\r\n"
-        )
+        return stopped(because: "what the script reads, writes and answers takes \(byteCount) bytes, over the limit of \(bound)")
     }
 
     /// The same for a run across shards.
@@ -157,8 +152,10 @@ final class ProcedureRun {
         return max(steps, Int(elapsed.nanoseconds / stepTime) - chargedSteps)
     }
 
+    private func stopped(because reason: String) -> ProcedureResult { ended(with: "-ERR \(reason): nothing was written\r\n") }
+
     private func ended(with reply: String) -> ProcedureResult {
-        ProcedureResult(transaction: Self.effects(answering: Bytes(reply.utf8)), written: [], deletesAll: false, isStopped: true)
+        ProcedureResult(transaction: Self.effects(answering: Bytes(reply.utf8)), isStopped: true)
     }
 
     private static func effects(answering reply: Bytes) -> Transaction {
@@ -247,15 +244,12 @@ final class ProcedureRun {
             emptied = [:]
         }
         if case .failed = outcome { return outcome }
+        try checkMemory(outcome.byteCount)
         // A write whose condition does not hold has only read its key. In the log it would look like the key's writer.
-        if case .set(isApplied: false, previous: _) = outcome {
-            try checkMemory(outcome.byteCount)
-            return outcome
-        }
+        if case .set(isApplied: false, previous: _) = outcome { return outcome }
         if writes.isEmpty { writes.reserveCapacity(8) }
         writes.append(command)
         effectByteCount += byteCount
-        try checkMemory(outcome.byteCount)
         return outcome
     }
 
@@ -417,13 +411,8 @@ final class ProcedureRun {
     }
 
     private func reply(_ end: ScriptMachine.End) -> Reply {
-        switch end {
-        case .reply(let reply): return .written(reply)
-        case .stopped: return .written([])
-        case .outOfMemory:
-            stopReason = "the script needs more than \(engine.memoryMax >> 20) MiB of memory"
-            return .written([])
-        }
+        if case .outOfMemory = end { try? checkMemory(.max) }
+        return if case .reply(let reply) = end { .written(reply) } else { .written([]) }
     }
 }
 

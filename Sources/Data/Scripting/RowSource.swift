@@ -21,13 +21,8 @@ enum RowSource {
         }
     }
 
-    /// Returns the key's row, which may have expired.
-    func row(of key: Key) throws -> FoundRow? {
-        switch self {
-        case .quick(let rows): try rows.row(of: key)
-        case .fetched(let rows): try rows.row(of: key)
-        }
-    }
+    /// Returns the key's row, which may have expired. On its own thread, a run has to fetch the key first.
+    func row(of key: Key) throws -> FoundRow? { try quick?.row(of: key) ?? fetched?.known[key]?.row }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
         if let quick { return try quick.element(at: subkey, of: collection) }

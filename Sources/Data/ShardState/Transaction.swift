@@ -127,14 +127,16 @@ package struct ExpectedRow: Hashable, Sendable {
     }
 
     func holds(in rows: some ReadableRows) throws -> Bool {
-        let state = try rows.state(of: key)
-        var found = try rows.content(of: key, state, reading: content?.last == Self.digestTag ? 0 : .max)
-        if case .collection(var collection)? = found, content?.first == UInt8(ascii: "0") {
+        guard let row = try rows.found(at: key, reading: content?.last == Self.digestTag ? 0 : .max) else {
+            return content == nil && expiresAt == nil
+        }
+        guard let content, row.expiresAt == expiresAt else { return false }
+        var found: RowContent = row.content
+        if content.first == UInt8(ascii: "0"), case .collection(var collection) = found {
             collection.id = 0
             found = .collection(collection)
         }
-        guard let found, let content else { return found == nil && content == nil && state?.expiresAt == expiresAt }
-        return state?.expiresAt == expiresAt && Self.bytes(of: found, atLevel: neededLevel).isSame(as: content)
+        return Self.bytes(of: found, atLevel: neededLevel).isSame(as: content)
     }
 }
 

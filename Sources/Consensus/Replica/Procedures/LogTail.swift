@@ -67,9 +67,9 @@ final class LogTail {
     private let stepsMax: Int
     private var log: Log
 
-    init(_ memory: consuming Memory, over rows: any ReadableRows, _ machine: StateMachine, stepsMax: Int) {
-        self.machine = machine
+    init(_ memory: consuming Memory, over rows: any ReadableRows, _ machine: consuming StateMachine, stepsMax: Int) {
         areAllKeysFree = machine.areAllKeysFree
+        self.machine = machine
         log = memory.log
         table = StagedTable(memory.table, over: rows)
         self.stepsMax = stepsMax

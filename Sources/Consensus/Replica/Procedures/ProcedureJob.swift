@@ -50,9 +50,9 @@ final class ProcedureJob: TableJob {
     }
 
     private let items: [Item]
-    private let moment: Moment
-    private let port: any QuickProcedurePort
-    private let stepsMax: Int
+    fileprivate let moment: Moment
+    fileprivate let port: any QuickProcedurePort
+    fileprivate let stepsMax: Int
     /// Before the run it has only the tail. It is taken out and put back, so that the tail is never copied.
     private let result: Mutex<Result?>
 
@@ -69,9 +69,7 @@ final class ProcedureJob: TableJob {
     func takeResult() -> Result { result.withLock { $0.take() } ?? Result(tail: .empty) }
 
     func run(on rows: any ReadableRows, _ machine: StateMachine) throws {
-        var run = Run(
-            tail: LogTail(takeResult().tail, over: rows, machine, stepsMax: stepsMax), moment: moment, port: port,
-            stepsMax: stepsMax)
+        var run = Run(job: self, tail: LogTail(takeResult().tail, over: rows, machine, stepsMax: stepsMax))
         let done = try run.result(of: items)
         result.withLock { $0 = done }
     }
@@ -81,21 +79,19 @@ final class ProcedureJob: TableJob {
 private struct Run {
     typealias Verdict = ProcedureJob.Verdict
 
+    let job: ProcedureJob
     let tail: LogTail
-    let moment: ProcedureJob.Moment
-    let port: any QuickProcedurePort
-    let stepsMax: Int
     var usedSteps: Int = 0
     /// The scripts that will wait, and the commands that follow them.
     var leftOut: Set<CommandID> = []
 
     mutating func result(of items: [ProcedureJob.Item]) throws -> ProcedureJob.Result {
-        tail.forget(below: moment.appliedBelow)
+        tail.forget(below: job.moment.appliedBelow)
         var verdicts = [UInt64: Verdict](minimumCapacity: items.count)
         var reached: UInt64 = 0
         for item in items {
             // Entries and reads wait for the table meanwhile.
-            if usedSteps >= stepsMax { break }
+            if usedSteps >= job.stepsMax { break }
             reached = item.number
             if let call = item.call {
                 guard !isLeftOut(call.id, after: call.previous) else { continue }
@@ -120,18 +116,18 @@ private struct Run {
     }
 
     private func isNext(_ id: CommandID, _ previous: UInt64, _ answeredBelow: UInt64) -> Bool {
-        tail.isNext(id, after: previous, answeredBelow: answeredBelow, unloggedUpTo: moment.unloggedUpTo[id.session] ?? 0)
+        tail.isNext(id, after: previous, answeredBelow: answeredBelow, unloggedUpTo: job.moment.unloggedUpTo[id.session] ?? 0)
     }
 
     private mutating func run(_ call: ProcedureCall, number: UInt64) throws -> Verdict {
         let offset: ClockOffset = tail.machine.clockOffset
-        let time = max(offset.shardTime(of: max(moment.time, tail.time)), tail.table.base.time)
+        let time = max(offset.shardTime(of: max(job.moment.time, tail.time)), tail.table.base.time)
         guard isNext(call.id, call.previous, call.answeredBelow) else {
             return append(call.entry(call.noEffects(), Preconditions(time: time), offset, at: .v3), number: number, isCarriedOut: false)
         }
         // The forecast was wrong for it once, and might be again.
-        if !moment.conflicts.isEmpty, moment.conflicts.contains(call.id),
-            !moment.conflicts.contains(CommandID(session: call.id.session, sequence: call.previous))
+        if !job.moment.conflicts.isEmpty, job.moment.conflicts.contains(call.id),
+            !job.moment.conflicts.contains(CommandID(session: call.id.session, sequence: call.previous))
         {
             return .slow
         }
@@ -146,13 +142,13 @@ private struct Run {
             }
         }
         // A refusal would cost the session's later commands a retry, and among them may be the deletes that make room.
-        if moment.refusesWrites, !result.effects.isReadOnly, call.procedure.position != nil {
+        if job.moment.refusesWrites, !result.effects.isReadOnly, call.procedure.position != nil {
             tail.pass(call.id)
             let entry = call.entry(
                 Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply), Preconditions(time: time), offset, at: .v3)
             return call.procedure.isFirstAttempt ? .read(reply: Procedure.diskFullReply) { entry } : .entry(entry.bytes)
         }
-        let entry = call.entry(result.transaction, rows.preconditions, offset, at: moment.level)
+        let entry = call.entry(result.transaction, rows.preconditions, offset, at: job.moment.level)
         if !tail.areAllKeysFree || tail.takesLocks, case let used = Footprint(.mutation(entry.mutation)),
             tail.machine.deferred.overlap(used) || tail.willLock(used)
         {
@@ -180,7 +176,7 @@ private struct Run {
     private mutating func reply(asRead procedure: Procedure, _ effects: Transaction, _ rows: QuickRows) throws -> Bytes? {
         // Among plain commands it nearly always gets an entry, and the forecast has to know that entry's time.
         if procedure.position == .amongCommands { return nil }
-        guard procedure.isFirstAttempt, moment.isTableCurrent, effects.isReadOnly, rows.isLinearizable else { return nil }
+        guard procedure.isFirstAttempt, job.moment.isTableCurrent, effects.isReadOnly, rows.isLinearizable else { return nil }
         guard rows.usesUnapplied else { return effects.reply }
         // Those commands are other connections', and not answered yet. So the procedure may as well come before them.
         guard procedure.position == .first, case (let earlier?, let applied) = try run(procedure, at: rows.time, showsOnlyApplied: true)
@@ -192,12 +188,12 @@ private struct Run {
     private mutating func run(_ procedure: Procedure, at time: UInt64, showsOnlyApplied: Bool) throws
         -> (ProcedureResult?, QuickRows)
     {
-        let rows = QuickRows(tail, at: time, showsOnlyApplied: showsOnlyApplied, stepsMax: stepsMax)
-        rows.horizon = moment.horizon
-        rows.featureLevel = moment.level.rawValue
-        let result = port.run(procedure, rows: rows)
+        let rows = QuickRows(tail, at: time, showsOnlyApplied: showsOnlyApplied, stepsMax: job.stepsMax)
+        rows.horizon = job.moment.horizon
+        rows.featureLevel = job.moment.level.rawValue
+        let result = job.port.run(procedure, rows: rows)
         if let failure = rows.failure, !(failure is NeedsOwnThread || failure is KeysLocked) { throw failure }
-        usedSteps += stepsMax - tail.table.stepsLeft
+        usedSteps += job.stepsMax - tail.table.stepsLeft
         // The reply of a stopped procedure has no conditions, and a forecast must not be its cause.
         return (rows.failure == nil && result?.isStopped == false ? result : nil, rows)
     }

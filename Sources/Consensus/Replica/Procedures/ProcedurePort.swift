@@ -67,27 +67,6 @@ package struct FetchedRow: Sendable {
     }
 }
 
-package struct FoundRow: Hashable, Sendable {
-    package let content: RowContent
-    /// In milliseconds since 1970.
-    package let expiresAt: UInt64?
-
-    package init(content: RowContent, expiresAt: UInt64?) {
-        self.content = content
-        self.expiresAt = expiresAt
-    }
-
-    package func string() throws(WrongKind) -> StringValue {
-        guard case .string(let value) = content else { throw WrongKind() }
-        return value
-    }
-
-    package func collection() throws(WrongKind) -> Collection {
-        guard case .collection(let collection) = content else { throw WrongKind() }
-        return collection
-    }
-}
-
 package final class ProcedureResult: Sendable {
     package typealias KeyRow = (key: Key, row: FoundRow?)
 
@@ -95,18 +74,16 @@ package final class ProcedureResult: Sendable {
     package let effects: Transaction
     private let found: [KeyRow]
     private let featureLevel: UInt16
-    /// The rows that a run on its own thread changes, as they are afterwards.
+    /// The rows that a run on its own thread changes, as they are afterwards. Empty after a flush.
     package let written: [KeyRow]
     /// The changes of a quick run, with their elements.
     let changes: StagedChanges?
-    /// It deletes all keys of the shard. Then `written` does not say everything.
-    package let deletesAll: Bool
     /// It was stopped, as for its time limit. Its reply rests on nothing that it has read, so it is not run again.
     package let isStopped: Bool
 
     /// `found` are rows that the transaction has to expect besides its own.
     package init(
-        transaction: Transaction, found: [KeyRow] = [], written: [KeyRow], changes: StagedChanges? = nil, deletesAll: Bool,
+        transaction: Transaction, found: [KeyRow] = [], written: [KeyRow] = [], changes: StagedChanges? = nil,
         isStopped: Bool = false, featureLevel: UInt16 = 2
     ) {
         effects = transaction
@@ -114,7 +91,6 @@ package final class ProcedureResult: Sendable {
         self.featureLevel = featureLevel
         self.written = written
         self.changes = changes
-        self.deletesAll = deletesAll
         self.isStopped = isStopped
     }
 

@@ -40,7 +40,9 @@ package final class QuickRows {
     }
 
     /// Over rows that no unapplied command concerns.
-    package convenience init(over rows: any ReadableRows, _ machine: StateMachine = StateMachine(), at time: UInt64, stepsMax: Int) {
+    package convenience init(
+        over rows: any ReadableRows, _ machine: consuming StateMachine = StateMachine(), at time: UInt64, stepsMax: Int
+    ) {
         self.init(LogTail(.empty, over: rows, machine, stepsMax: stepsMax), at: time, showsOnlyApplied: false, stepsMax: stepsMax)
     }
 

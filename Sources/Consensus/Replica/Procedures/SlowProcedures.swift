@@ -91,7 +91,7 @@ final class SlowProcedures {
     private func settle(_ run: Run, _ result: ProcedureResult?) {
         let onlyTime: Preconditions = Preconditions(time: run.rows.preconditions.time)
         if let result, !result.isStopped {
-            let written: [Key: FoundRow?] = result.deletesAll ? [:] : Dictionary(result.written.map { ($0.key, $0.row) }) { $1 }
+            let written: [Key: FoundRow?] = Dictionary(result.written.map { ($0.key, $0.row) }) { $1 }
             return propose(result.transaction, of: run, run.rows.preconditions, written: written)
         }
         guard run.killCount == port.killCount else { return refuse(run.waiter, Procedure.killedText) }

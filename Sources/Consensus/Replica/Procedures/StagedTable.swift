@@ -58,10 +58,10 @@ final class StagedTable: Rows {
     func row(of key: Key) throws -> FoundRow? {
         try charge(Self.rowSteps)
         if !showsOnlyBase, !memory.rows.isEmpty, let row = memory.rows[HashedKey(key)] { return row }
-        guard let state = try base.state(of: key), let content = try base.content(of: key, state) else { return nil }
+        guard let row = try base.found(at: key, reading: .max) else { return nil }
         // Pages have their digest at hand, and a change copies few of them.
-        if case .string(.flat(let value)) = content { try charge(value.count / Self.bytesOfStep) }
-        return FoundRow(content: content, expiresAt: state.expiresAt)
+        if case .string(.flat(let value)) = row.content { try charge(value.count / Self.bytesOfStep) }
+        return row
     }
 
     private func existing(_ key: Key) throws -> FoundRow? { try row(of: key).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 } }

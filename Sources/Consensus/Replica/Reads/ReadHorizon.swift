@@ -44,5 +44,4 @@ struct ReadHorizon: Sendable {
         guard open != nil, case .keys(let keys) = KeyScope(readBy: query) else { return upTo }
         return slot(for: keys)
     }
-
 }

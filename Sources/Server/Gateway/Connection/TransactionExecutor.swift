@@ -3,7 +3,6 @@ import DecreeRESP
 import DecreeReplica
 import DecreeRouting
 import DecreeRows
-import DecreeScripting
 import DecreeShardState
 
 /// Runs `WATCH` and `EXEC` for one connection. Queued requests that need the connection, such as `SELECT`, run after the commit.

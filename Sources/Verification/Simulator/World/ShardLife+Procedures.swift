@@ -40,6 +40,6 @@ private struct IncrementProcedure: QuickProcedurePort {
             conditions: [], expected: [ExpectedRow(key: key, content: row?.content, expiresAt: row?.expiresAt)],
             commands: [.mutation(.write(Increment(key: key, by: 1)))], reply: text)
         let written = FoundRow(content: .string(text), expiresAt: row?.expiresAt)
-        return ProcedureResult(transaction: transaction, written: [(key, written)], deletesAll: false)
+        return ProcedureResult(transaction: transaction, written: [(key, written)])
     }
 }

@@ -260,6 +260,12 @@ struct OverlaidRows: Rows {
         }
     }
 
+    func found(at key: Key, reading byteCount: Int) throws -> FoundRow? {
+        guard let row = try row(of: HashedKey(key)) else { return nil }
+        guard let found = row.found else { throw StorageError.damagedRow(id: row.id, of: "key_values", in: stored.path) }
+        return found
+    }
+
     private func stringRow(of key: HashedKey) throws -> ResidentRow? {
         guard let row = try row(of: key) else { return nil }
         guard row.kind == nil else { throw WrongKind() }

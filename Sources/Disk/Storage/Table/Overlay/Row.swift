@@ -20,6 +20,11 @@ struct ResidentRow: Sendable {
             id: id, createdSlot: createdSlot, modifiedSlot: modifiedSlot, expiresAt: expiresAt, checksum: checksum, kind: kind,
             header: kind == nil ? [] : value.bytes)
     }
+    /// Nil if the header of a collection is damaged.
+    var found: FoundRow? {
+        guard let kind else { return FoundRow(content: .string(value), expiresAt: expiresAt) }
+        return Collection(kind: kind, bytes: value.bytes).map { FoundRow(content: .collection($0), expiresAt: keyExpiresAt) }
+    }
     var pagedBytes: Int { if case .paged(let string) = value { string.count } else { 0 } }
 }
 

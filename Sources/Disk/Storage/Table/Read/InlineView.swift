@@ -24,11 +24,16 @@ struct InlineView: ReadableRows {
 
     func value(of key: Key) throws -> Bytes? { try string(of: key, reading: .max)?.bytes }
 
-    func string(of key: Key, reading byteCount: Int) throws -> StringValue? {
+    func string(of key: Key, reading byteCount: Int) throws -> StringValue? { try found(at: key, reading: byteCount)?.string() }
+
+    func collection(of key: Key) throws -> Collection? { try found(at: key, reading: 0)?.collection() }
+
+    func found(at key: Key, reading byteCount: Int) throws -> FoundRow? {
         guard let row = try row(of: key) else { return nil }
-        guard row.kind == nil else { throw WrongKind() }
-        try spend(min(row.value.count, byteCount))
-        return row.value
+        if row.kind == nil { try spend(min(row.value.count, byteCount)) }
+        // The table's thread reports a damaged row.
+        guard let found = row.found else { throw NotInline() }
+        return found
     }
 
     func length(of key: Key) throws -> Int? { try string(of: key, reading: 0)?.count }
@@ -36,14 +41,6 @@ struct InlineView: ReadableRows {
     func state(of key: Key) throws -> KeyState? { try row(of: key)?.header.state }
 
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: Key)] { throw NotInline() }
-
-    func collection(of key: Key) throws -> Collection? {
-        guard let row = try row(of: key) else { return nil }
-        guard let kind = row.kind else { throw WrongKind() }
-        // The table's thread reports a damaged row.
-        guard let collection = Collection(kind: kind, bytes: row.value.bytes) else { throw NotInline() }
-        return collection
-    }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
         let value: Bytes? = try rows.pointee.lend { try $0.element(at: subkey, of: collection) }

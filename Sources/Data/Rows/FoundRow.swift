@@ -1,0 +1,21 @@
+/// What a key holds, and until when.
+package struct FoundRow: Hashable, Sendable {
+    package let content: RowContent
+    /// In milliseconds since 1970.
+    package let expiresAt: UInt64?
+
+    package init(content: RowContent, expiresAt: UInt64?) {
+        self.content = content
+        self.expiresAt = expiresAt
+    }
+
+    package func string() throws(WrongKind) -> StringValue {
+        guard case .string(let value) = content else { throw WrongKind() }
+        return value
+    }
+
+    package func collection() throws(WrongKind) -> Collection {
+        guard case .collection(let collection) = content else { throw WrongKind() }
+        return collection
+    }
+}
