@@ -126,6 +126,19 @@ import Testing
         #expect(sent == expected)
     }
 
+    @Test(arguments: [(1, 5), (100_000, 1)])
+    func atAWitnessAPipelineEarnsLoggedReadsBySmallReplies(byteCount: Int, expected: Int) throws {
+        client.service.isWitness = true
+        client.service.knownLevel = 5
+        try client.send(lines("SET a 1;GET a", times: 30))
+        #expect(sent == ["write", "1 logged", "write"])
+        client.service.answer()
+        client.service.replies = [.outcome(.transaction([.value(Array(repeating: 48, count: byteCount))]))]
+        client.service.answer()
+        _ = try client.received()
+        #expect(sent.count { $0 == "1 logged" } == expected)
+    }
+
     @Test func fewReadsEnterTheLogWhileTheirRepliesMayBeLarge() throws {
         client.service.answersAtOnce = true
         try client.send(lines("SET a 1", times: 100))

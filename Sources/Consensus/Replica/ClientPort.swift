@@ -11,6 +11,8 @@ package protocol CommandExecutor: AnyObject {
     var hasTable: Bool { get }
     /// What waits in this shard, as far as this node and this thread know.
     var waits: [Wait] { get }
+    /// The connections whose commands have no answer yet. One may come several times.
+    var connections: [ConnectionID] { get }
 
     /// The writes of one connection take effect in their order.
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
@@ -25,6 +27,7 @@ package protocol CommandExecutor: AnyObject {
 extension CommandExecutor {
     package var hasTable: Bool { false }
     package var waits: [Wait] { [] }
+    package var connections: [ConnectionID] { [] }
 
     /// For a command of the node itself.
     package func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
@@ -53,6 +56,7 @@ package protocol ClientPort: AnyObject {
     var onChanges: (KeyChanges?) -> Void { get set }
     /// The next moment at which `tick` has something to do.
     var deadline: Instant { get }
+    var connections: [ConnectionID] { get }
     var writeCount: Int { get }
     var queryCount: Int { get }
     /// Whether a caller waits for a write. Each such wait ends by itself, but a long command may outlast any timeout.

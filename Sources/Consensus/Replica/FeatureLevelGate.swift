@@ -31,6 +31,7 @@ final class FeatureLevelGate {
     private var raisedAt: Instant { firstLedAt.map { $0 + Self.raisingTime } ?? .distantFuture }
 
     var count: Int { waiting.count }
+    var connections: [ConnectionID] { waiting.map(\.waiting.connection) }
 
     /// The next moment at which `ready` has something to do.
     var deadline: Instant { waiting.first.map { min($0.until, raisedAt) } ?? .distantFuture }

@@ -432,6 +432,7 @@ package final class ShardServer: CommandExecutor {
     }
 
     package var waits: [Wait] { replica.proposals.waiting.waits + clients.waits }
+    package var connections: [ConnectionID] { levelGate.connections + clients.connections + (localProcedures?.connections ?? []) }
 
     package var load: ShardLoad {
         ShardLoad(

@@ -150,6 +150,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         guard isOpen else { return }
         takeRequests()
         sender.sendDue()
+        if waiting.next == nil { order.inputEnded() }
         flush()
         updateMemoryAccount()
         // The flush may have closed the connection.
@@ -360,7 +361,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     private func observeReply(_ byteCount: Int, isQuery: Bool) {
         account.estimate.observe(byteCount)
         gateway.replyEstimate.observe(byteCount)
-        if isQuery { order.estimate.observe(byteCount) }
+        if isQuery { order.readEnded(byteCount: byteCount) }
     }
 
     /// Without memory for the reply, a query is refused. The reply to a mutation must reach the client, or the connection closes.

@@ -51,6 +51,9 @@ package struct PipelineOrder {
     private var lastSequence: Int = 0
     /// The size of the replies to reads and procedures. A new connection may have 32 of them among its writes.
     var estimate = ReplyEstimate(valueBytesMax: 256 << 10)
+    /// How many more reads may enter the log at a node without a table. Their answers share a stream with the outcomes of all writes, so a
+    /// pipeline earns this by small replies.
+    private(set) var remoteReadCredit: Int = 1
 
     private var reads: [Read] = []
     private var scripts: Deque<PendingScript> = []
@@ -98,8 +101,18 @@ package struct PipelineOrder {
     mutating func scriptBegan() { procedureCount += 1 }
     mutating func scriptEnded() { procedureCount -= 1 }
     mutating func loggedReadsEnded(count: Int) { loggedReadCount -= count }
+    mutating func inputEnded() { if inFlight == 0 { remoteReadCredit = 1 } }
 
-    mutating func hold(_ query: Query) { reads.append((query, lastSequence)) }
+    mutating func readEnded(byteCount: Int) {
+        estimate.observe(byteCount)
+        remoteReadCredit = byteCount > 64 << 10 ? 0 : min(remoteReadCredit + 4, 256)
+    }
+
+    mutating func hold(_ query: Query) {
+        reads.append((query, lastSequence))
+        remoteReadCredit = max(remoteReadCredit - 1, 0)
+    }
+
     mutating func hold(_ script: PendingScript) { scripts.append(script) }
 
     /// The message goes out once all earlier commands are answered. Later writes do not wait for that.

@@ -45,6 +45,7 @@ final class PendingQueries {
     }
 
     var count: Int { queries.openCount + locked.count }
+    var connections: [ConnectionID] { (queries.all + locked).map(\.connection) }
 
     /// When the oldest query expires, or the locked ones are due.
     var deadline: Instant { min(queries[queries.base]?.deadline ?? .distantFuture, retryLockedAt) }

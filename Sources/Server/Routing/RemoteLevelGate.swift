@@ -13,7 +13,7 @@ final class RemoteLevelGate {
     private let failures: ShardFailures
     /// The commands that wait for the leader to say its level. The later ones of their connections wait too, to keep their order.
     private var waiting: [Waiting] = []
-    private var connections: Set<ConnectionID> = []
+    private(set) var connections: Set<ConnectionID> = []
 
     init(_ clients: ShardClients, waitingMax: Int, shardName: String) {
         self.clients = clients

@@ -76,6 +76,7 @@ extension RemoteShard: CommandExecutor {
     /// Only a leader of feature level 4 or later keeps this node informed.
     package var featureLevel: UInt16 { clients.featureLevel >= .v4 ? clients.featureLevel.rawValue : 0 }
     package var waits: [Wait] { clients.waits }
+    package var connections: [ConnectionID] { clients.connections + gate.connections }
 
     /// The leader's answer is never older than one from a table here would be.
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {

@@ -90,6 +90,7 @@ final class ShardClient {
     /// Where queries go. Nil while none may be sent.
     private var queryDestination: NodeID? { retryAt == nil ? leader : nil }
     var waits: [Wait] { deferred.waits(at: timing.now) }
+    var connections: [ConnectionID] { (writes.all + deferred.all).map { $0.reader ?? $0.connection } + queries.connections }
     var writeCount: Int { writes.openCount + deferred.count }
     var awaitsOutcomes: Bool { deferred.count > 0 || firstWaiting != nil }
     var queryCount: Int { queries.count }

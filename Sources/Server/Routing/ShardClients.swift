@@ -131,6 +131,7 @@ package final class ShardClients: ClientPort {
 
     package var forwardedReadCount: Int { main.queries.forwardedCount }
     package var waits: [Wait] { ([main] + others).flatMap(\.waits) }
+    package var connections: [ConnectionID] { ([main] + others).flatMap(\.connections) }
     package var writeCount: Int { others.reduce(main.writeCount) { max($0, $1.writeCount) } }
     package var awaitsOutcomes: Bool { main.awaitsOutcomes || others.contains(where: \.awaitsOutcomes) }
     package var queryCount: Int { max(main.queryCount, forLongPolls?.queryCount ?? 0) }

@@ -162,9 +162,9 @@ final class ProposalQueue {
             switch proposal.call.map({ resolution(proposal, $0) }) ?? .open {
             case .open: append(proposal)
             case .waits(let state, let met): waiting.hold(script: &proposal, state, met: met)
-            case .gone: endWait(of: proposal)
+            case .gone: waiting.remove(script: proposal.id)
             case .entry(let command):
-                endWait(of: proposal)
+                waiting.remove(script: proposal.id)
                 append(
                     Proposal(
                         origin: proposal.origin, session: proposal.session, sequence: proposal.sequence, command: command,
@@ -174,8 +174,6 @@ final class ProposalQueue {
         passProcedures(from: start)
         admitWaiters()
     }
-
-    private func endWait(of proposal: Proposal) { if let waiter = waiting[proposal.id] { waiting.remove(waiter) } }
 
     /// Commands of other sessions need not wait for the procedures that a job had no time for. Those run next all the same.
     /// No lock passes a script that has waited already: one transaction after the other would keep it from running.
@@ -234,7 +232,7 @@ final class ProposalQueue {
         let index: Int? = runnableCount > 0 && waiter.state == .running ? queued.firstIndex { $0.call != nil } : nil
         count(proposal, by: 1)
         queued.insert(proposal, at: index ?? queued.count)
-        waiting.remove(waiter)
+        waiting.remove(script: proposal.id, waiter)
         admitWaiters()
         return index != nil
     }

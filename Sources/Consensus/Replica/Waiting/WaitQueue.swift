@@ -86,6 +86,9 @@ final class WaitQueue {
     /// The leader's own commands have no identity, and are missing here.
     private var byID: [CommandID: Waiter] = [:]
     private var claims: Claims = Claims()
+    /// The scripts that locks have held up, directly or behind others. They keep later locks off their keys until they have run, even outside
+    /// this queue. Otherwise each script of a pipeline could meet a new transaction.
+    private var delayed: [CommandID: ProposalSummary] = [:]
     private(set) var running: Waiter?
     private var copiedRanges: [KeyBounds] = []
     /// Whether a waiter may have become ready.
@@ -113,7 +116,7 @@ final class WaitQueue {
 
     /// Returns false if the command need not wait.
     func hold(_ proposal: inout Proposal) -> Bool {
-        guard !waiters.isEmpty || !copiedRanges.isEmpty else { return false }
+        guard !waiters.isEmpty || !delayed.isEmpty || !copiedRanges.isEmpty else { return false }
         let summary: ProposalSummary = proposal.summarize()
         guard let reason = obstacle(to: proposal, summary) else { return false }
         insert(&proposal, .behind(reason))
@@ -151,6 +154,7 @@ final class WaitQueue {
         waiters.insert(waiter, at: waiters.lastIndex { $0.since <= waiter.since }.map { $0 + 1 } ?? 0)
         count(waiter, by: 1)
         if proposal.session != .none { byID[proposal.id] = waiter }
+        if proposal.call != nil, !delayed.isEmpty { delayed[proposal.id] = summary }
         onWait(proposal.id)
         deadline = min(deadline, timing.now + Self.tickInterval)
         return waiter
@@ -176,7 +180,7 @@ final class WaitQueue {
         if !copiedRanges.isEmpty, summary.locksWholeDatabase || summary.namedKeys.contains(where: isCopied) { return .copy }
         if proposal.call == nil, let since = summary.waitsSince, timing.now - since >= yieldTimeMax { return nil }
         guard let request = summary.lockRequest else { return claims.keys.overlaps(summary.footprint) ? .script : nil }
-        return request.isLock && !hasLocks(request.id) && barsLocks(summary.footprint) ? .script : nil
+        return request.isLock && !hasLocks(request.id) && barsLocks(summary.footprint, since: summary.waitsSince) ? .script : nil
     }
 
     private func isCopied(_ key: Key) -> Bool { copiedRanges.contains { $0.contains(key) } }
@@ -189,8 +193,9 @@ final class WaitQueue {
     }
 
     /// Whether new locks on these keys would keep a script from running.
-    func barsLocks(_ footprint: @autoclosure () -> Footprint) -> Bool {
-        !waiters.isEmpty && (claims.barsAllLocks || claims.keys.overlaps(footprint()))
+    func barsLocks(_ keys: Footprint, since: Instant? = nil) -> Bool {
+        !waiters.isEmpty && (claims.barsAllLocks || claims.keys.overlaps(keys))
+            || delayed.values.contains { $0.waitsSince ?? .zero <= since ?? .distantFuture && $0.footprint.overlaps(keys) }
     }
 
     // MARK: Scripts
@@ -201,6 +206,7 @@ final class WaitQueue {
         if state == .running { running = waiter }
         if state == .running, waiter.isExclusive { waiter.summary.footprint = .allKeys(isExclusive: true) }
         if state == .awaitsLocks { waiter.lockedSince = waiter.lockedSince ?? timing.now }
+        if state == .awaitsLocks { delayed[waiter.proposal.id] = waiter.summary }
         needsReview = needsReview || waiter.state == .running || waiter.state.claimsKeys && !state.claimsKeys
         waiter.state = state
         if case .behind = state { needsReview = true }
@@ -213,9 +219,10 @@ final class WaitQueue {
         claims.keys.formUnion(footprint)
     }
 
-    /// A script has its entry, or its answer.
-    func remove(_ waiter: Waiter) {
-        guard let index = waiters.firstIndex(where: { $0 === waiter }) else { return }
+    /// A script has its entry, or its answer. `waiter` tells one copy of it from another.
+    func remove(script id: CommandID, _ waiter: Waiter? = nil) {
+        if !delayed.isEmpty, delayed.removeValue(forKey: id) != nil { needsReview = true }
+        guard let waiter = waiter ?? self[id], let index = waiters.firstIndex(where: { $0 === waiter }) else { return }
         waiters.remove(at: index)
         forget(waiter)
         needsReview = true
@@ -284,6 +291,7 @@ final class WaitQueue {
         let removed: [Waiter] = exchange(&waiters, with: [])
         for waiter in removed { forget(waiter) }
         claims = Claims()
+        delayed = [:]
         return removed.filter { $0.state != .retrying || $0.isSlow }.map(\.proposal)
     }
 

@@ -21,6 +21,7 @@ struct CommandSender {
         guard handler.order.takesOthers, case let keys = keys(), let first = keys.first else { return false }
         // Below feature level 5, a leader would limit the answer for a node without a table as it does that of a write.
         let needed: FeatureLevel = service.hasTable(for: first) ? .v3 : .v5
+        guard service.hasTable(for: first) || handler.order.remoteReadCredit > 0 else { return false }
         return service.featureLevel(of: first) >= needed.rawValue && service.placement(of: keys) == .oneShard
     }
 

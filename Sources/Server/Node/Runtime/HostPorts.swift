@@ -15,7 +15,7 @@ package protocol HostPort: AnyObject {
     /// Nil unless the replica's files are open.
     func makeServer(_ ordinal: Int, settings: ShardServer.Settings) -> ShardServer?
     func makeRemote(settings: ShardServer.Settings) -> RemoteShard
-    /// What the router gets for a server or a remote shard. The simulator wraps it, so that it ends with its process.
+    /// What the router gets for an executor of this loop. The simulator wraps it, so that it ends with its process.
     func executor(for shard: any CommandExecutor) -> any CommandExecutor
     /// Runs `work` on the group's server, if there is one, after its pending storage completions.
     func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void)

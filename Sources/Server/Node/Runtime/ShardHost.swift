@@ -20,7 +20,10 @@ package final class ShardHost {
     private var changes: [Int: (AdministrationReply) -> Void] = [:]
     /// The replicas that could not be set aside. Each further introduction would close and open them again.
     private var unmovable: Set<Int> = []
+    /// By ordinal. Each stays in front of its executor until the next change.
+    private var executorChanges: [Int: ExecutorChange] = [:]
 
+    private static let changingStep: TimeSpan = .milliseconds(10)
     private static let retiringStep: TimeSpan = .milliseconds(100)
 
     /// The caller has opened the files of the replicas that `opensAtStart` names.
@@ -93,9 +96,17 @@ package final class ShardHost {
         if let server = makeServer(ordinal) { port.executor(for: server) } else { port.executor(for: remote(ordinal)) }
     }
 
-    private func route(_ ordinal: Int, to executor: any CommandExecutor) {
+    private func route(_ ordinal: Int, to next: any CommandExecutor) {
+        let change = ExecutorChange(from: executorChanges[ordinal] ?? table.executors[ordinal], to: next)
+        let executor: any CommandExecutor = change.map(port.executor) ?? next
         table.executors[ordinal] = executor
         table.router?.use(executor, forGroup: groups.all[ordinal].id)
+        executorChanges[ordinal] = change
+        advance(change)
+    }
+
+    private func advance(_ change: ExecutorChange?) {
+        if change?.advance() == true { port.after(Self.changingStep) { [weak self, weak change] in self?.advance(change) } }
     }
 
     private func settings(_ ordinal: Int) -> ShardServer.Settings {

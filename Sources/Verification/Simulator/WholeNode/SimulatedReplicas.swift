@@ -122,6 +122,7 @@ private final class WeakExecutor: CommandExecutor {
     var featureLevel: UInt16 { target?.featureLevel ?? 0 }
     var hasTable: Bool { target?.hasTable ?? false }
     var waits: [Wait] { target?.waits ?? [] }
+    var connections: [ConnectionID] { target?.connections ?? [] }
 
     func reportChanges(_ isWanted: Bool) { target?.reportChanges(isWanted) }
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
