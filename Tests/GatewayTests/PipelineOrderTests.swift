@@ -126,6 +126,14 @@ import Testing
         #expect(sent == expected)
     }
 
+    @Test(arguments: [("HGET a f", 2), ("TTL a", 2), ("SINTERCARD 1 a", 1), ("LPOS a x", 1), ("MULTI;HGETALL a;EXEC", 1)])
+    func atAWitnessOnlyLookUpsEnterTheLog(read: String, expected: Int) throws {
+        client.service.isWitness = true
+        client.service.knownLevel = 5
+        try client.send(lines("SET b 1;" + read))
+        #expect(sent.count == expected)
+    }
+
     @Test(arguments: [(1, 5), (100_000, 1)])
     func atAWitnessAPipelineEarnsLoggedReadsBySmallReplies(byteCount: Int, expected: Int) throws {
         client.service.isWitness = true

@@ -49,6 +49,14 @@ package enum Query: ByteForm, Sendable {
     /// A read of a transaction across shards.
     indirect case part(PartRead)
 
+    package var isLookUp: Bool {
+        switch self {
+        case .get: true
+        case .read(let read): read is any LookUp
+        default: false
+        }
+    }
+
     package static let version: UInt8 = 1
 
     /// The kinds that are no `OperationCode.kind`. Those from 9 on need feature level 2, and those from 29 on level 3.

@@ -2,7 +2,7 @@ import DecreeRESP
 import DecreeRows
 
 /// Returns the number of elements, as clients count them.
-struct Count: ReadOperation {
+struct Count: LookUp {
     var key: Key = []
     var kind: Collection.Kind = .hash
 

@@ -2,7 +2,7 @@ import DecreeRESP
 package import DecreeRows
 
 /// Returns the value of each key. A collection counts as absent.
-package struct GetStrings: ReadOperation, SplitsByShard {
+package struct GetStrings: LookUp, SplitsByShard {
     package var keys: [Key]
 
     package init(keys: [Key] = []) { self.keys = keys }
@@ -31,7 +31,7 @@ package struct GetStrings: ReadOperation, SplitsByShard {
 }
 
 /// Returns the length of a value.
-struct GetLength: ReadOperation {
+struct GetLength: LookUp {
     var key: Key = []
 
     static let commands: [DataCommand] = .single(
@@ -48,7 +48,7 @@ struct GetLength: ReadOperation {
 }
 
 /// Returns a part of a value. Nil only if the key does not exist.
-struct GetRange: ReadOperation {
+struct GetRange: LookUp {
     var key: Key = []
     var range: ValueRange = ValueRange()
 

@@ -76,7 +76,7 @@ struct ActionDispatcher {
     // MARK: - Reads and writes
 
     private func query(_ request: ServiceRequest, _ form: ReplyForm, orElse words: CopiedArguments?) -> Progress {
-        if case .command(.query(let query)) = request, words == nil, client.tracking == nil, sender.logsRead(of: query.keys.all),
+        if case .command(.query(let query)) = request, words == nil, client.tracking == nil, sender.logsRead(query, of: query.keys.all),
             reserve(.mutation, as: .read, form) != nil
         {
             handler.order.hold(query)

@@ -16,12 +16,13 @@ struct CommandSender {
     private var service: any CommandService { handler.gateway.service }
     private var connection: ConnectionID { handler.connection }
 
-    /// Whether a read of these keys goes through the log, behind the writes.
-    func logsRead(of keys: @autoclosure () -> [Key]) -> Bool {
+    /// Whether a read of these keys goes through the log, behind the writes. `query` is nil for a transaction.
+    func logsRead(_ query: Query? = nil, of keys: @autoclosure () -> [Key]) -> Bool {
         guard handler.order.takesOthers, case let keys = keys(), let first = keys.first else { return false }
         // Below feature level 5, a leader would limit the answer for a node without a table as it does that of a write.
         let needed: FeatureLevel = service.hasTable(for: first) ? .v3 : .v5
-        guard service.hasTable(for: first) || handler.order.remoteReadCredit > 0 else { return false }
+        // Every replica computes the answer for such a node, so long reads would hold up the whole shard.
+        guard service.hasTable(for: first) || handler.order.remoteReadCredit > 0 && query?.isLookUp == true else { return false }
         return service.featureLevel(of: first) >= needed.rawValue && service.placement(of: keys) == .oneShard
     }
 
