@@ -1,4 +1,5 @@
 import DecreeRESP
+import DecreeRESPWriter
 import Synchronization
 import Testing
 
@@ -8,6 +9,8 @@ extension ClusterTests {
         try await withCluster(try Cluster(nodeCount: 4)) { cluster in
             var layout = Layout(nodeCount: 4)
             layout.shards[0].nodes = [0, 1, 2]
+            // A former member asks the first node first, and so needs longer to find this leader.
+            layout.shards[0].leader = 1
             let deployment = try Deployment(cluster, layout: layout, isDistant: true, readOnly: [])
             defer { deployment.close() }
             try deployment.install(layout.nodes)

@@ -134,16 +134,18 @@ import Testing
         #expect(sent.count == expected)
     }
 
-    @Test(arguments: [(1, 5), (100_000, 1)])
+    @Test(arguments: [(1, 9), (100_000, 1)])
     func atAWitnessAPipelineEarnsLoggedReadsBySmallReplies(byteCount: Int, expected: Int) throws {
         client.service.isWitness = true
         client.service.knownLevel = 5
         try client.send(lines("SET a 1;GET a", times: 30))
         #expect(sent == ["write", "1 logged", "write"])
-        client.service.answer()
-        client.service.replies = [.outcome(.transaction([.value(Array(repeating: 48, count: byteCount))]))]
-        client.service.answer()
-        _ = try client.received()
+        let value = Outcome.value(Array(repeating: 48, count: byteCount))
+        for outcome in [.done, .transaction([value]), .done, value] {
+            client.service.replies = [.outcome(outcome)]
+            client.service.answer()
+            _ = try client.received()
+        }
         #expect(sent.count { $0 == "1 logged" } == expected)
     }
 

@@ -280,12 +280,14 @@ import Testing
             $0.tableCheckpointFrames = 1
             $0.unwrittenEntriesMax = 2
         }
+        // An inline read does not open the file.
+        #expect(!isReadAtOnce("key2", "value2", from: table))
         try replicas.executor.hold {
-            table.apply([set(101, "key2", "new"), set(102, "key3", "new")])
+            table.apply([set(101, "key2", "new")])
             thread.run()
-            _ = isReadAtOnce("key4", "value4", from: table)
+            #expect(isReadAtOnce("key4", "value4", from: table))
         }
-        #expect(recorder.seen.durableUpTo.last == Slot(102))
+        #expect(recorder.seen.durableUpTo.last == Slot(101))
     }
 
     @Test func aStaleHintHidesNoRow() throws {

@@ -7,6 +7,7 @@ struct Layout {
         var keys: Range<Int>
         var nodes: [Int]
         var witness: Int?
+        var leader: Int?
         var source: String?
         var target: String?
         var isRemoved = false
@@ -66,6 +67,7 @@ struct Layout {
             if let target = shard.target { fields.append("into: \(target)") }
             fields.append(shard.isRemoved ? "removed: true" : "nodes: [\(shard.nodes.map { "dc\($0 + 1)" }.joined(separator: ", "))]")
             if let witness = shard.witness, !shard.isRemoved { fields.append("witnesses: [dc\(witness + 1)]") }
+            if let leader = shard.leader { fields.append("leader: dc\(leader + 1)") }
             return "  \(shard.name): { \(fields.joined(separator: ", ")) }"
         }
     }
