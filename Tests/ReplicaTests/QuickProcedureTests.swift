@@ -11,7 +11,8 @@ import Testing
 /// Scripts without Lua. Each answers what it has found at its key: a string, the length of a collection, or "-".
 struct Scripts: QuickProcedurePort {
     func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {
-        let (name, key) = (String(decoding: procedure.requests[0].all[0], as: UTF8.self), procedure.keys[0])
+        let name = String(decoding: procedure.requests[0].all[0], as: UTF8.self)
+        let key = procedure.keys[0] == bytes("alias of k") ? bytes("k") : procedure.keys[0]
         defer { if key == bytes("late") { rows.chargeFinished(1 << 40) } }
         if name == "constant" {
             return ProcedureResult(transaction: Transaction(conditions: [], commands: [], reply: key))
@@ -297,14 +298,14 @@ private final class Leader {
     }
 
     /// The scripts need many jobs, and the second lock would pass those that one job leaves.
-    @Test func noLockPassesScriptsThatHaveWaited() throws {
+    @Test(arguments: ["k", "alias of k"]) func noLockPassesScriptsThatHaveWaited(declared: String) throws {
         var limits = ShardLimits()
         limits.procedureStepsMax = 2000
         let leader = try Leader(limits: limits)
         let first = TransactionID(number: 1, coordinator: 7)
         let keys = Footprint([bytes("k")], isExclusive: true)
         leader.hear(.twoPhase(.lock(first, keys, milliseconds: 60_000)), 2, after: 0)
-        leader.send(Array(repeating: .procedure(script("increment", "k")), count: 200))
+        leader.send(Array(repeating: .procedure(script("increment", declared)), count: 200))
         leader.hear(.twoPhase(.lock(TransactionID(number: 2, coordinator: 7), keys, milliseconds: 60_000)), 3, after: 0)
         leader.hear(.twoPhase(.abort(first)), 4, after: 0)
         leader.shard.run(for: .milliseconds(60))
