@@ -132,6 +132,7 @@ final class Operator {
         var changes = ShardChanges(to: map) { [simulation] line in
             lastLine = line
             simulation.note("decree apply says: \(line)")
+            if line.hasSuffix(ClusterStatus.clockAdvice) { WallClocks.align(in: simulation) }
         }
         let record = ChangeRecord(whole, splits: splits, move: move, merge: merge)
         try insist("decree apply does not end (\(lastLine))", allowing: splits.isEmpty && merge == nil ? .zero : whole.furtherSplitTime) {
