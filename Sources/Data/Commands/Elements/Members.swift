@@ -6,7 +6,7 @@ import DecreeRows
 /// number, and a random member is found without counting.
 package enum MemberSubkey {
     package static var tag: UInt8 { 1 }
-    static let all: ElementRange = ElementRange(under: [tag])
+    static let all = ElementRange(under: [tag])
     private static let nameOffset: Int = 9
 
     static func of(_ member: Bytes) -> Bytes { Bytes(tag: tag, ordered: Checksum.of(member), member) }

@@ -52,7 +52,7 @@ struct TransactionExecutor {
             client.unwatch()
             // MULTI, SELECT and the like take effect as soon as they are taken. They must not come before this transaction's own commands.
             if parts.contains(where: \.usesConnection) { handler.replies.holdRequests(until: sequence) }
-            let transaction: Transaction = Transaction(conditions: watched, commands: commands)
+            let transaction = Transaction(conditions: watched, commands: commands)
             if client.tracking != nil {
                 let read: [Key] = interpreter.queue.readKeys(of: queued)
                 handler.replies.ring.track(TrackedCommand(reading: read, writing: .transaction(transaction), client, gateway), of: sequence)
