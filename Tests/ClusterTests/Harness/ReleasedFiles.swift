@@ -19,7 +19,8 @@ struct ReleasedFiles: Equatable, Sendable, CustomTestStringConvertible {
     static let second = ReleasedFiles(commit: "ef82275")
     static let third = ReleasedFiles(commit: "b5edd57")
     static let fourth = ReleasedFiles(commit: "0684cbd")
-    static let all = [first, second, third, fourth]
+    static let fifth = ReleasedFiles(commit: "44203d5b")
+    static let all = [first, second, third, fourth, fifth]
 
     var testDescription: String { commit }
 

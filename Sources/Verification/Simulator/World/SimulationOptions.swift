@@ -91,7 +91,10 @@ package struct SimulationOptions: Hashable, Sendable {
     func formerLevel(_ random: inout SeededRandom) -> FeatureLevel? {
         guard random.isTrue(perMille: 300), !changesMembers, !movesKeys, scenario == nil, planned == nil, !omissions.noise, !hasWitnesses
         else { return nil }
-        if aimsAtDistance, draws(.lastRelease, perMille: 400) { return seed >= 100_000 && draws(.formerRelease, perMille: 600) ? .v4 : .v3 }
+        if aimsAtDistance, draws(.lastRelease, perMille: 400) {
+            guard seed >= 100_000, draws(.formerRelease, perMille: 600) else { return .v3 }
+            return seed >= 110_000 && !seed.isMultiple(of: 3) ? .v5 : .v4
+        }
         let isSecond = draws(.formerRelease, perMille: 500)
         // The first release has few of the commands that clients of whole nodes send.
         if isWholeNode { return isSecond ? .v2 : seed >= 70_000 ? .v3 : nil }
