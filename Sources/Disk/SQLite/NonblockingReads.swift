@@ -2,8 +2,8 @@ import DecreeCSQLite
 import Glibc
 import Synchronization
 
-/// Keeps a thread's reads of databases from waiting for the disk. A read that would wait fails as `SQLITE_BUSY`, and the kernel fetches
-/// its page meanwhile (docs/internals/table.md, "Reading the file").
+/// Keeps a thread's reads of databases from waiting for the disk. A read that would wait fails as `SQLITE_BUSY`, and asks the kernel
+/// to fetch its page meanwhile (docs/internals/table.md, "Reading the file").
 ///
 /// It hooks SQLite's own `pread`, since closing a second descriptor would drop SQLite's locks. Other threads read as usual.
 package final class NonblockingReads {
@@ -83,6 +83,8 @@ package final class NonblockingReads {
         if result < 0, errno == EAGAIN {
             current.refuse(.pending(offset: Int64(offset)))
             current.readAround(offset, in: descriptor)
+            // Some kernels, such as Linux 6.1, fetch nothing for a read that they refuse.
+            posix_fadvise(descriptor, offset, count, POSIX_FADV_WILLNEED)
         }
         return result
     }
