@@ -61,7 +61,7 @@ private final class ScriptJob: TableJob {
     }
 
     func run(on rows: any ReadableRows, _ machine: StateMachine) {
-        let found: ProcedureResult? = port?.run(procedure, rows: QuickRows(over: rows, machine, at: 1, stepsMax: .max / 2))
+        let found: ProcedureResult? = port?.run(procedure, rows: QuickRows(standalone: rows, machine, at: 1, stepsMax: .max / 2))
         result.withLock { $0 = found }
     }
 }

@@ -24,4 +24,19 @@ extension ClusterTests {
             cluster.expect(cluster.nodes.allSatisfy(knowsScript), "a node lacks the script")
         }
     }
+
+    @Test(.timeLimit(.minutes(3))) func aScriptThatHasOnlyReadMayUseTheNewestCommandsAtEveryNode() async throws {
+        try await withCluster(try Cluster(settings: "reads: everywhere")) { cluster in
+            try cluster.startServing()
+            cluster.expect(Deadline(60).wait { cluster.holderCount(of: "shard1") == 2 }, "no read leases")
+            let script = "if ARGV[1] ~= 'read' then redis.call('SET', KEYS[1], ARGV[1], 'IFNE', ARGV[1]) end return 1"
+            for node in cluster.nodes {
+                let client = try RESPClient(node.client, seconds: 20)
+                for argument in Array(repeating: "read", count: 20) + [node.name] {
+                    let reply = try client.ask(["EVAL", script, "1", "a", argument])
+                    cluster.expect(reply == .integer(1), "\(node.name) answers \(reply.shown)")
+                }
+            }
+        }
+    }
 }

@@ -9,7 +9,7 @@ import Testing
 
 /// A router over `low`, `middle` from `low`, and `high` from `middle`. The shards are real tables, and answer when the test says so.
 @Suite struct ArrivingShardTests {
-    private final class Shard: CommandExecutor {
+    private final class Shard: StandInShard {
         let featureLevel: UInt16 = 0
         let id: ShardID
         var table = ShardTable()
@@ -80,7 +80,8 @@ import Testing
     init() throws {
         router = Router(
             cluster: try Self.cluster([("low", "*", nil)]), shards: [low], describer: Describer(), random: { 3 },
-            clock: RouterClock(now: { [world] in world.now }, later: { [world] _, body in world.timers.append(body) }))
+            clock: RouterClock(
+                wallMilliseconds: { 0 }, now: { [world] in world.now }, later: { [world] _, body in world.timers.append(body) }))
     }
 
     private func takeUpMap(highFrom source: String = "middle") throws {

@@ -7,7 +7,7 @@ import DecreeShardState
 import DecreeSharding
 import Testing
 
-private final class ResetCounter: CommandExecutor, NodeDescriber {
+private final class ResetCounter: StandInShard, NodeDescriber {
     let featureLevel = FeatureLevel.newest.rawValue
     var transfer: KeyTransfer?
     private(set) var resetCount = 0
@@ -34,7 +34,7 @@ private final class ResetCounter: CommandExecutor, NodeDescriber {
         if hasBegun { source.transfer = KeyTransfer(.mergeInto(target.rawValue), keys: .all, attempt: 1, stage: .copying) }
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: shards, settings: ClusterSettings()), shards: [source, receiver],
-            describer: source, random: { 3 }, clock: RouterClock(now: { .zero }, later: { _, _ in }))
+            describer: source, random: { 3 }, clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, later: { _, _ in }))
         router.administer(.resetClocks) { _ in }
         #expect(receiver.resetCount == (hasBegun ? 0 : 1))
     }

@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct CrossShardCommandTests {
     /// Plays both shards. The first prepare is queued for 20 s, and all are refused for a while after that.
-    private final class Shards: CommandExecutor, CrossShardPort, NodeDescriber {
+    private final class Shards: StandInShard, CrossShardPort, NodeDescriber {
         var featureLevel = FeatureLevel.newest.rawValue
         var refusedCount = 0
         var isAskedForRows = false
@@ -63,7 +63,8 @@ import Testing
         }
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: described, settings: ClusterSettings()), shards: [shards, shards],
-            describer: shards, random: { 3 }, clock: RouterClock(now: { shards.now }, later: { shards.pending.append(($0, $1)) }))
+            describer: shards, random: { 3 },
+            clock: RouterClock(wallMilliseconds: { 0 }, now: { shards.now }, later: { shards.pending.append(($0, $1)) }))
         router.coordinate(with: shards)
         var reply: ServiceReply?
         router.execute(.command(command)) { reply = $0 }

@@ -9,7 +9,7 @@ import Testing
 
 /// Four shards own the keys that begin with a, b, c and d. The test decides when they answer.
 private final class FourShards: CrossShardPort, NodeDescriber {
-    private final class Shard: CommandExecutor {
+    private final class Shard: StandInShard {
         let featureLevel = FeatureLevel.newest.rawValue
         var pending: [(command: Command, completion: (ServiceReply) -> Void)] = []
 
@@ -36,7 +36,7 @@ private final class FourShards: CrossShardPort, NodeDescriber {
         }
         router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [], shards: described, settings: ClusterSettings()), shards: shards,
-            describer: self, random: { 3 }, clock: RouterClock(now: { [unowned self] in now }, later: { _, _ in }))
+            describer: self, random: { 3 }, clock: RouterClock(wallMilliseconds: { 0 }, now: { [unowned self] in now }, later: { _, _ in }))
         router?.coordinate(with: self)
         var commands: [PipelinedCommand] = []
         for (index, line) in pipeline.split(separator: ";").enumerated() {

@@ -10,7 +10,7 @@ import Testing
 
 /// A router over shards with prepared answers. The shards record the requests that they get.
 @Suite struct RouterTests {
-    private final class Shard: CommandExecutor {
+    private final class Shard: StandInShard {
         let featureLevel: UInt16 = 0
         var asked: [Command] = []
         var answeredAt = Instant.zero
@@ -74,7 +74,7 @@ import Testing
             ShardDescription(id: ShardID(name: name), name: name, keys: try KeyRange(text: keys), preferredLeader: nil)
         }
         let cluster = ClusterDescription(name: "demo", nodes: [Self.node], shards: shards, settings: ClusterSettings())
-        let clock = RouterClock(now: { [first] in first.answeredAt }, later: { $1() })
+        let clock = RouterClock(wallMilliseconds: { 0 }, now: { [first] in first.answeredAt }, later: { $1() })
         router = Router(cluster: cluster, shards: [first, second], describer: Describer(), random: { 3 }, clock: clock)
     }
 
@@ -106,7 +106,8 @@ import Testing
         }
         let router = Router(
             cluster: ClusterDescription(name: "demo", nodes: [Self.node], shards: shards, settings: ClusterSettings()),
-            shards: [first, second], describer: Describer(), random: { 3 }, clock: RouterClock(now: { .zero }, later: { $1() }))
+            shards: [first, second], describer: Describer(), random: { 3 },
+            clock: RouterClock(wallMilliseconds: { 0 }, now: { .zero }, later: { $1() }))
         let sort = try Command(request: ["SORT", "a", "GET", "a*"].map(bytes))
         #expect(router.placement(of: sort.keys.all) == .severalShards)
         router.execute(.command(sort)) { _ in }

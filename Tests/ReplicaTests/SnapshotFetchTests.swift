@@ -10,7 +10,7 @@ struct SnapshotFetchTests {
     private let leader = NodeID(rawValue: 1)
     private let follower = NodeID(rawValue: 2)
     private let slot = Slot(500)
-    private var fetch = SnapshotFetch()
+    private var fetch = SnapshotFetch(supportedLevel: .newest, isWitness: false)
     private var now = Instant.zero
 
     /// Ten full pieces and a short one.

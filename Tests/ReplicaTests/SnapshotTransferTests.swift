@@ -36,7 +36,7 @@ private struct TransferRun {
     private(set) var now = Instant.zero
     private var events: [(at: Instant, number: Int, event: Event)] = []
     private var eventCount = 0
-    private var fetch = SnapshotFetch()
+    private var fetch = SnapshotFetch(supportedLevel: .newest, isWitness: false)
     private var servers: [NodeID: SnapshotServing] = [:]
     private var snapshots: [NodeID: SnapshotOffer] = [:]
     private var life = 0
@@ -78,7 +78,7 @@ private struct TransferRun {
     /// Restarts the receiver's process. Its disk keeps its contents.
     private mutating func restart() {
         life += 1
-        fetch = SnapshotFetch()
+        fetch = SnapshotFetch(supportedLevel: .newest, isWitness: false)
         handed = kept.upTo
         perform(fetch.wanted(need, others: nodes, leader: nodes[1], at: now))
     }

@@ -25,10 +25,6 @@ package protocol CommandExecutor: AnyObject {
 }
 
 extension CommandExecutor {
-    package var hasTable: Bool { false }
-    package var waits: [Wait] { [] }
-    package var connections: [ConnectionID] { [] }
-
     /// For a command of the node itself.
     package func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         execute(command, isLocal: isLocal, connection: .node, completion: completion)

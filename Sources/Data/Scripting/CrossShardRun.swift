@@ -24,7 +24,7 @@ struct CrossShardRun {
         guard let whole = command.asTransaction, try RowSource.fetched(source).areUnchanged(whole.conditions) else {
             return CrossShardResult(outcome: .transaction(nil), writes: [])
         }
-        var answers = TransactionAnswers(bytesMax: Transaction.readBytesMax)
+        var answers = TransactionAnswers(bytesMax: Transaction.readBytesMax, rules: .newest)
         do {
             for part in whole.commands { try answers.append(outcome(of: part, budget: answers.budget)) }
         } catch is AnswerTooLarge {

@@ -117,8 +117,8 @@ final class ProcedureRun {
         let effects = Transaction(conditions: procedure.watched, commands: writes, reply: answer.bytes)
         let isQuick: Bool = source.quick != nil
         let result = ProcedureResult(
-            transaction: effects, found: found.all, written: isQuick || deletesAll ? [] : rows.changedRows,
-            changes: isQuick && !writes.isEmpty ? rows.changes : nil, featureLevel: source.featureLevel)
+            transaction: effects, found: (found.all, source.featureLevel), written: isQuick || deletesAll ? [] : rows.changedRows,
+            changes: isQuick && !writes.isEmpty ? rows.changes : nil)
         let bound = engine.parser.commandBytesMax
         // The exact size needs the hashes of long values.
         let roughCount = found.all.reduce(Command.mutation(.transaction(effects)).byteCount) {

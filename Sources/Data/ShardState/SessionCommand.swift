@@ -150,7 +150,7 @@ extension SessionCommand: ByteForm {
     package static func needsLimits(_ bytes: [UInt8]) -> Bool { bytes.count > timeByteCount && takesSteps(kind: bytes[1]) }
 
     /// Requires that `needsLimits`, and that the command has none yet.
-    package static func add(answerBytesMax: UInt32, workMax: UInt16, rules: EntryRules = .third, to bytes: inout [UInt8]) {
+    package static func add(answerBytesMax: UInt32, workMax: UInt16, rules: EntryRules, to bytes: inout [UInt8]) {
         func insert(_ limit: UnsafeRawBufferPointer) {
             bytes.insert(contentsOf: limit, at: bytes.count - (needsTime(bytes) ? timeByteCount : 0))
         }

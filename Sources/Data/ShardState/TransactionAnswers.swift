@@ -10,7 +10,7 @@ package struct TransactionAnswers {
     package private(set) var budget: AnswerBudget
     private var oversizedLeft: Int
 
-    package init(bytesMax: Int, rules: EntryRules = .newest) {
+    package init(bytesMax: Int, rules: EntryRules) {
         budget = AnswerBudget(byteCount: bytesMax)
         oversizedLeft = rules >= .fifth ? Self.oversizedMax : .max
     }

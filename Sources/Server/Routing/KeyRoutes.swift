@@ -128,6 +128,9 @@ final class KeyRoutes {
 /// Stands in for a shard that has no group any more. It had no keys and no parts of transactions left by then.
 private final class RemovedShard: CommandExecutor {
     var featureLevel: UInt16 { 0 }
+    var hasTable: Bool { false }
+    var waits: [Wait] { [] }
+    var connections: [ConnectionID] { [] }
 
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         switch command {

@@ -75,6 +75,7 @@ package final class RemoteShard {
 extension RemoteShard: CommandExecutor {
     /// Only a leader of feature level 4 or later keeps this node informed.
     package var featureLevel: UInt16 { clients.featureLevel >= .v4 ? clients.featureLevel.rawValue : 0 }
+    package var hasTable: Bool { false }
     package var waits: [Wait] { clients.waits }
     package var connections: [ConnectionID] { clients.connections + gate.connections }
 

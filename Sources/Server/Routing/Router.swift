@@ -18,7 +18,7 @@ package struct RouterClock {
     let wallMilliseconds: () -> UInt64
 
     package init(
-        wallMilliseconds: @escaping () -> UInt64 = { 0 }, now: @escaping () -> Instant,
+        wallMilliseconds: @escaping () -> UInt64, now: @escaping () -> Instant,
         later: @escaping (TimeSpan, @escaping () -> Void) -> Void
     ) {
         self.wallMilliseconds = wallMilliseconds
@@ -61,7 +61,7 @@ package final class Router: CommandService {
 
     package init(
         cluster: ClusterDescription, shards: [any CommandExecutor], describer: any NodeDescriber, random: @escaping () -> UInt64,
-        clock: RouterClock = RouterClock(now: { .zero }, later: { $1() })
+        clock: RouterClock
     ) {
         self.cluster = cluster
         owners = cluster.keyOwners

@@ -81,7 +81,7 @@ final class LocalProcedures {
             return forwardAll()
         }
         let next: ReadingJob = ReadingJob(
-            heads.prefix(Self.jobCountMax).map(\.procedure), below: replica.horizon, at: time, port: port,
+            heads.prefix(Self.jobCountMax).map(\.procedure), below: replica.horizon, at: time, level: replica.status.level, port: port,
             stepsMax: replica.limits.procedureStepsMax)
         job = (next, false)
         table.run(next)

@@ -188,9 +188,9 @@ private struct Run {
     private mutating func run(_ procedure: Procedure, at time: UInt64, showsOnlyApplied: Bool) throws
         -> (ProcedureResult?, QuickRows)
     {
-        let rows = QuickRows(tail, at: time, showsOnlyApplied: showsOnlyApplied, stepsMax: job.stepsMax)
-        rows.horizon = job.moment.horizon
-        rows.featureLevel = job.moment.level.rawValue
+        let rows = QuickRows(
+            tail, at: time, level: job.moment.level, horizon: job.moment.horizon, showsOnlyApplied: showsOnlyApplied, stepsMax: job.stepsMax
+        )
         let result = job.port.run(procedure, rows: rows)
         if let failure = rows.failure, !(failure is NeedsOwnThread || failure is KeysLocked) { throw failure }
         usedSteps += job.stepsMax - tail.table.stepsLeft

@@ -72,8 +72,7 @@ package final class ProcedureResult: Sendable {
 
     /// The transaction without the rows that `found` adds.
     package let effects: Transaction
-    private let found: [KeyRow]
-    private let featureLevel: UInt16
+    private let found: (rows: [KeyRow], level: UInt16)?
     /// The rows that a run on its own thread changes, as they are afterwards. Empty after a flush.
     package let written: [KeyRow]
     /// The changes of a quick run, with their elements.
@@ -81,14 +80,13 @@ package final class ProcedureResult: Sendable {
     /// It was stopped, as for its time limit. Its reply rests on nothing that it has read, so it is not run again.
     package let isStopped: Bool
 
-    /// `found` are rows that the transaction has to expect besides its own.
+    /// `found` are rows that the transaction has to expect besides its own, and the feature level that decides their form.
     package init(
-        transaction: Transaction, found: [KeyRow] = [], written: [KeyRow] = [], changes: StagedChanges? = nil,
-        isStopped: Bool = false, featureLevel: UInt16 = 2
+        transaction: Transaction, found: (rows: [KeyRow], level: UInt16)? = nil, written: [KeyRow] = [], changes: StagedChanges? = nil,
+        isStopped: Bool = false
     ) {
         effects = transaction
         self.found = found
-        self.featureLevel = featureLevel
         self.written = written
         self.changes = changes
         self.isStopped = isStopped
@@ -96,7 +94,10 @@ package final class ProcedureResult: Sendable {
 
     /// What the log gets. It holds the reply. It takes a hash of each long value, which a procedure without an entry is spared.
     package var transaction: Transaction {
-        let expected = found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt, atLevel: featureLevel) }
+        var expected: [ExpectedRow] = []
+        if let (rows, level) = found {
+            expected = rows.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt, atLevel: level) }
+        }
         return Transaction(
             conditions: effects.conditions, expected: expected + effects.expected, commands: effects.commands, reply: effects.reply)
     }

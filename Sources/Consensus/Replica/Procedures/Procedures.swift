@@ -86,8 +86,9 @@ final class Procedures {
         else { return nil }
         return table.readInline(at: point) { applied, machine in
             let now: UInt64 = max(machine.clockOffset.shardTime(of: max(point.time.time, replica.horizon.time)), applied.time)
-            let rows = QuickRows(over: applied, machine, at: now, stepsMax: min(stepsMax, Self.stepsAtOnceMax))
-            rows.horizon = replica.horizon
+            let rows = QuickRows(
+                over: applied, machine, at: now, level: replica.status.level, horizon: replica.horizon,
+                stepsMax: min(stepsMax, Self.stepsAtOnceMax))
             let result: ProcedureResult? = quick.run(procedure, rows: rows)
             if rows.isOverBudget {
                 history.update(name) { $0.slowRunsLeft = slowRuns > 0 ? slowRuns - 1 : nil }

@@ -21,16 +21,18 @@ package final class QuickRows {
     /// Whether another replica may have shown a write to something that the procedure has used.
     private var missesOpenWrite: Bool = false
     /// The table has what is chosen as of this horizon.
-    var horizon = ReadHorizon()
+    private let horizon: ReadHorizon
     /// The level under which its writes enter the log.
-    package internal(set) var featureLevel: UInt16 = FeatureLevel.v3.rawValue
+    package let featureLevel: UInt16
     /// `NeedsOwnThread`, `KeysLocked`, or an error of the table.
     private(set) var failure: (any Error)?
 
     private let tail: LogTail
 
     /// With `showsOnlyApplied` the unapplied commands are ignored.
-    init(_ tail: LogTail, at time: UInt64, showsOnlyApplied: Bool, stepsMax: Int) {
+    init(_ tail: LogTail, at time: UInt64, level: FeatureLevel, horizon: ReadHorizon, showsOnlyApplied: Bool, stepsMax: Int) {
+        featureLevel = level.rawValue
+        self.horizon = horizon
         self.tail = tail
         self.time = time
         preconditions = Preconditions(time: time)
@@ -40,10 +42,17 @@ package final class QuickRows {
     }
 
     /// Over rows that no unapplied command concerns.
-    package convenience init(
-        over rows: any ReadableRows, _ machine: consuming StateMachine = StateMachine(), at time: UInt64, stepsMax: Int
+    convenience init(
+        over rows: any ReadableRows, _ machine: consuming StateMachine, at time: UInt64, level: FeatureLevel, horizon: ReadHorizon,
+        stepsMax: Int
     ) {
-        self.init(LogTail(.empty, over: rows, machine, stepsMax: stepsMax), at: time, showsOnlyApplied: false, stepsMax: stepsMax)
+        let tail = LogTail(.empty, over: rows, machine, stepsMax: stepsMax)
+        self.init(tail, at: time, level: level, horizon: horizon, showsOnlyApplied: false, stepsMax: stepsMax)
+    }
+
+    /// Over rows that belong to no group. No other replica has shown a write, and no older release has to apply one.
+    package convenience init(standalone rows: any ReadableRows, _ machine: consuming StateMachine, at time: UInt64, stepsMax: Int) {
+        self.init(over: rows, machine, at: time, level: .newest, horizon: ReadHorizon(), stepsMax: stepsMax)
     }
 
     /// A step is about one instruction of Lua.

@@ -1,3 +1,4 @@
+import DecreePaxos
 import DecreeRows
 import DecreeShardState
 import Synchronization
@@ -15,15 +16,20 @@ final class ReadingJob: TableJob {
     private let procedures: [Procedure]
     private let horizon: ReadHorizon
     private let time: UInt64
+    private let level: FeatureLevel
     private let port: any QuickProcedurePort
     private let stepsMax: Int
     private let result: Mutex<[Verdict]?> = Mutex(nil)
 
     /// `time` is the group's.
-    init(_ procedures: [Procedure], below horizon: ReadHorizon, at time: UInt64, port: any QuickProcedurePort, stepsMax: Int) {
+    init(
+        _ procedures: [Procedure], below horizon: ReadHorizon, at time: UInt64, level: FeatureLevel, port: any QuickProcedurePort,
+        stepsMax: Int
+    ) {
         self.procedures = procedures
         self.horizon = horizon
         self.time = max(time, horizon.time)
+        self.level = level
         self.port = port
         self.stepsMax = stepsMax
     }
@@ -36,8 +42,7 @@ final class ReadingJob: TableJob {
         var verdicts: [Verdict] = []
         var usedSteps: Int = 0
         for procedure in procedures where usedSteps < stepsMax {
-            let rows: QuickRows = QuickRows(over: applied, machine, at: now, stepsMax: stepsMax)
-            rows.horizon = horizon
+            let rows = QuickRows(over: applied, machine, at: now, level: level, horizon: horizon, stepsMax: stepsMax)
             verdicts.append(try verdict(on: port.run(procedure, rows: rows), rows))
             usedSteps += stepsMax - rows.stepsLeft
         }

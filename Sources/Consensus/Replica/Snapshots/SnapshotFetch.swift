@@ -73,7 +73,7 @@ package struct SnapshotFetch: Hashable {
         func matches(_ chunk: SnapshotChunk) -> Bool { slot == chunk.slot && byteCount == chunk.byteCount && hash == chunk.hash }
     }
 
-    package init(supportedLevel: FeatureLevel = .newest, isWitness: Bool = false) {
+    package init(supportedLevel: FeatureLevel, isWitness: Bool) {
         self.supportedLevel = supportedLevel.rawValue
         self.isWitness = isWitness
     }

@@ -170,7 +170,7 @@ package struct OperationContext {
     /// False where the result has to be that of release 0.3.0.
     var isFourthLevel: Bool { rules >= .fourth }
 
-    package init(slot: UInt64, now: UInt64, valueBytesMax: Int, isSecondLevel: Bool, rules: EntryRules = .newest, answerBytesMax: Int) {
+    package init(slot: UInt64, now: UInt64, valueBytesMax: Int, isSecondLevel: Bool, rules: EntryRules, answerBytesMax: Int) {
         self.slot = slot
         self.now = now
         self.valueBytesMax = valueBytesMax

@@ -27,7 +27,7 @@ package struct KeyExport {
                 file.write(try piece($0, of: collection))
                 try didWrite(&file)
             }
-            if collection.kind == .stream, let end = try rows.streamWithoutEntries(collection) { file.write(.streamEnd(end)) }
+            if collection.kind == .stream, let end = try rows.streamWithoutEntries(collection, .newest) { file.write(.streamEnd(end)) }
         }
         try didWrite(&file)
         return true

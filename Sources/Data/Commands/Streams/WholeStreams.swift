@@ -21,7 +21,7 @@ extension ReadableRows {
 
     /// `budget` is for a reply that names the consumer of each pending entry.
     func streamWithoutEntries(
-        _ stream: Collection, countMax: Int = .max, bytesMax: Int = .max, _ rules: EntryRules = .newest, budget: AnswerBudget = .unlimited
+        _ stream: Collection, countMax: Int = .max, bytesMax: Int = .max, _ rules: EntryRules, budget: AnswerBudget = .unlimited
     ) throws -> WholeStream? {
         let state = stream.streamState
         var whole = WholeStream(last: state.last, removed: state.removed, addedCount: state.addedCount)

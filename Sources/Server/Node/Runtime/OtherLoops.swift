@@ -38,6 +38,10 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
     private(set) var hasTable: Bool = false
     private var reads: SharedReads?
 
+    // The loop that owns the shard reports these.
+    var waits: [Wait] { [] }
+    var connections: [ConnectionID] { [] }
+
     init(_ ordinal: Int, from shards: NodeShards) {
         self.ordinal = ordinal
         self.shards = shards
