@@ -56,8 +56,11 @@ package struct ParsedFile: Sendable {
         let keepsMode: Bool = stat(path, &former) == 0 && (!hasPlainPasswords || (try? ParsedFile(path: path))?.hasPlainPasswords == true)
         let file = try OutputFile(path, mode: keepsMode ? former.st_mode & 0o777 : 0o600)
         try file.write(Array(text.utf8))
-        unlink(path + ".former")
-        guard link(path, path + ".former") == 0 else { throw OutputFile.failure("keep the former cluster file as", path + ".former") }
+        // Some file systems have no hard links, so the former file is copied.
+        guard let formerBytes = FileManager.default.contents(atPath: path) else { throw OutputFile.failure("read", path) }
+        let copy = try OutputFile(path + ".former", mode: former.st_mode & 0o777)
+        try copy.write(Array(formerBytes))
+        try copy.finish()
         try file.finish()
     }
 }
