@@ -126,10 +126,19 @@ struct SnapshotRoomTests {
         defer { for replica in [first, second] { replica.close() } }
         setFree(2 * Self.reserve + 700_000)
         let offer = make(first)
+        first.snapshots.read(SnapshotPiece(token: 1, slot: Slot(4), offset: 0))
         #expect(make(second) == nil)
         try readEnd(of: offer, first)
         #expect(make(second) != nil)
         #expect(files("a") == [])
+    }
+
+    @Test(arguments: [false, true]) func anUnreadSnapshotGivesWay(isOfSameShard: Bool) throws {
+        let (first, second) = (try filled("a"), try filled("b"))
+        defer { for replica in [first, second] { replica.close() } }
+        setFree(2 * Self.reserve + 700_000)
+        try #require(make(first) != nil)
+        #expect(make(isOfSameShard ? first : second) != nil)
     }
 
     @Test func aSnapshotStaysIfDeletingItWouldNotBeEnough() throws {

@@ -63,7 +63,11 @@ struct SnapshotFolder: Sendable {
         set { uses[slot] = newValue }
     }
 
-    func exists(_ slot: Slot) -> Bool { fileSystem.fileNumber(of: filePath(slot)) != nil }
+    /// A file that can't be looked at counts too. It may be the only copy of its writes.
+    func exists(_ slot: Slot) -> Bool {
+        if fileSystem.fileNumber(of: filePath(slot)) != nil { return true }
+        do { return try fileSystem.byteCount(of: filePath(slot)) != nil } catch { return true }
+    }
 
     func offer(at slot: Slot) -> SnapshotOffer? { kept.first { $0.slot == slot } }
 
@@ -83,7 +87,7 @@ struct SnapshotFolder: Sendable {
         uses[slot] = SnapshotUse(isCovered: true)
         let agreed = newestAgreed(atLeast: .none)?.slot
         for old in kept.dropFirst(max(1, countMax)) where old.slot < slot && old.slot != agreed {
-            if self[old.slot].stage != .beingRead || !self[old.slot].isInTransfer { try delete(old.slot) }
+            if !self[old.slot].isInTransfer { try delete(old.slot) }
         }
         return offer
     }
@@ -145,7 +149,8 @@ struct SnapshotFolder: Sendable {
     func expendable(noticed: @escaping @Sendable (String) -> Void) -> [SnapshotSpace.Expendable] {
         kept.reversed().filter { self[$0.slot].isCovered }.map {
             SnapshotSpace.Expendable(
-                path: filePath($0.slot), byteCount: $0.byteCount, isInTransfer: self[$0.slot].isInTransfer, noticed: noticed)
+                path: filePath($0.slot), byteCount: $0.byteCount, isInTransfer: self[$0.slot].isInTransfer,
+                awaitsReader: self[$0.slot].awaitsReader, noticed: noticed)
         }
     }
 }

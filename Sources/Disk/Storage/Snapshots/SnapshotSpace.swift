@@ -24,6 +24,7 @@ struct SnapshotSpace: Sendable {
         let path: String
         let byteCount: UInt64
         let isInTransfer: Bool
+        let awaitsReader: Bool
         let noticed: @Sendable (String) -> Void
     }
 
@@ -95,7 +96,8 @@ struct SnapshotSpace: Sendable {
     func deleteIdle() { registry.state.withLock { _ = delete(existing($0).filter { !$0.isInTransfer }, free: 0, until: .max) } }
 
     private func existing(_ state: SnapshotRegistry.State) -> [Expendable] {
-        state.expendable.sorted { $0.key < $1.key }.flatMap(\.value).filter { fileSystem.fileNumber(of: $0.path) != nil }
+        let all = state.expendable.sorted { $0.key < $1.key }.flatMap(\.value).filter { fileSystem.fileNumber(of: $0.path) != nil }
+        return all.filter { !$0.awaitsReader } + all.filter(\.awaitsReader)
     }
 
     /// Returns the free bytes afterwards. It counts them, since some file systems report freed blocks late.

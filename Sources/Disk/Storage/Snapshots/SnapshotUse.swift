@@ -15,6 +15,8 @@ struct SnapshotUse: Sendable {
     var isCovered: Bool = false
     var areRowsChecked: Bool = false
 
-    var isInTransfer: Bool { (stage == .offered || stage == .beingRead) && idleReviews < Self.transferReviewsMax }
+    var isInTransfer: Bool { stage == .beingRead && idleReviews < Self.transferReviewsMax }
+    /// The reader may never come: some snapshots are made only to learn their size.
+    var awaitsReader: Bool { stage == .offered && idleReviews < Self.transferReviewsMax }
     var isLongUnused: Bool { idleReviews >= Self.unusedReviewsMax }
 }
