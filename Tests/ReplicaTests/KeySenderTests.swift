@@ -449,4 +449,36 @@ struct KeySenderTests {
         #expect(move.isIdle)
         #expect(try move.source.table.answer(.get(key: Self.key)) == .value([1]))
     }
+
+    @Test func aListedKeyThatIsNotFoundIsCheckedBeforeTheHandOver() throws {
+        let move = try Move()
+        try move.source.run(.request("SET m 1"))
+        let notFound = try ShardTable().table.answer(.movingRows(keys: [Self.key]))
+        move.distort = { $0 == .movingRows(keys: [Self.key]) ? notFound : $1 }
+        move.sender.start()
+        #expect(move.run { !move.checked.isEmpty })
+        #expect(move.checked == [.keys([Self.key], after: 0, count: 1024)])
+        #expect(move.sender.stage == .copying)
+    }
+
+    @Test(arguments: [1, 45], [false, true]) func onlyACollectionThatLacksAnElementIsChecked(count: Int, isDamaged: Bool) throws {
+        let move = try Move()
+        try move.source.run(.request("RPUSH ? ?", [Self.key], (1...count).map { [UInt8($0)] }))
+        move.distort = { _, outcome in
+            guard isDamaged, case .transaction(let parts?) = outcome, case .values(let found)? = parts.first, found.last == [UInt8(count)]
+            else { return outcome }
+            return .transaction([.values(found.dropLast(2))])
+        }
+        move.sender.start()
+        #expect(move.run { move.sender.stage == .handingOver })
+        #expect(move.checked == (isDamaged ? [.elements(of: Self.key)] : []))
+    }
+
+    @Test func aFailedReadOfElementsIsNotAnEmptyCollection() throws {
+        let move = try Move()
+        try move.source.run(.request("SADD m a"))
+        move.distort = { if case .transaction = $0 { .transaction([.failed(.answersTooLarge)]) } else { $1 } }
+        move.sender.start()
+        #expect(!move.run(steps: 100) { move.sender.stage == .handingOver })
+    }
 }

@@ -249,6 +249,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) {
         pending.append { [unowned self] in server.completed(.expiry(TableExpiry(time: rows.time, next: nil, expired: []))) }
     }
+    func check(_ missing: MissingRows) {}
     func hashRows(at slot: Slot) { pending.append { [unowned self] in server.completed(.rowsHashed(rowsHash)) } }
 
     func offer(atLeast: Slot, isFresh: Bool) { snapshotCalls.append("offer \(atLeast)\(isFresh ? " fresh" : "")") }

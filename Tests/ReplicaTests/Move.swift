@@ -17,6 +17,9 @@ final class Move: TimingPort {
     private(set) var sender: KeySender!
     private var pending: [() -> Void] = []
     var receiverLevel = FeatureLevel.v4
+    /// Changes the source's answers, as damage would.
+    var distort: (Query, Outcome) -> Outcome = { $1 }
+    private(set) var checked: [MissingRows] = []
     var isLockedUnlessHeld = false
     var transactionsEndAt = Instant.zero
     var now = Instant.zero
@@ -26,6 +29,7 @@ final class Move: TimingPort {
     init(elementsAtOnce: Int = 10, electionTimeout: TimeSpan = .milliseconds(300)) throws {
         let shard = ShardDescription(id: Self.receiver, name: "new", keys: try KeyRange(text: "m*"), preferredLeader: nil)
         let access = TransferAccess(
+            mergedShard: nil,
             write: { [unowned self] mutation, completion in
                 if case .transfer(.handOver) = mutation, now < transactionsEndAt || isLockedUnlessHeld && !sender.holdsWrites {
                     return pending.append { completion(.outcome(.failed(.locked))) }
@@ -40,7 +44,7 @@ final class Move: TimingPort {
                 }
                 if let bytesPerMillisecond { now = now + .milliseconds(100 + Int64(mutation.byteCount) / bytesPerMillisecond) }
                 pending.append { [unowned self] in completion(reply { try self.target.run(mutation) }) }
-            }, hasLocks: { [unowned self] _ in now < transactionsEndAt })
+            }, check: { [unowned self] in checked.append($0) }, time: { 0 }, hasLocks: { [unowned self] _ in now < transactionsEndAt })
         var limits = ShardLimits()
         limits.movedElementsMax = elementsAtOnce
         sender = KeySender(shard, access, self, limits: limits, holdMax: .milliseconds(1_000), electionTimeout: electionTimeout)
@@ -70,7 +74,7 @@ final class Move: TimingPort {
     }
 
     private func read(_ query: Query) throws -> Outcome {
-        let outcome = try source.table.answer(query)
+        let outcome = distort(query, try source.table.answer(query))
         guard let deleted, case .transaction(let parts?) = outcome, case .transaction(let former?) = try deleted.answer(query) else {
             return outcome
         }

@@ -47,8 +47,9 @@ final class DrivenTable {
 
     func read(_ line: String) -> Outcome? { read(.request(line)) }
 
-    func restart() throws {
+    func restart(meanwhile: (_ tablePath: String) throws -> Void = { _ in }) throws {
         replica.close()
+        try meanwhile(replicas.tablePath())
         replica = try replicas.open(recorder)
     }
 }

@@ -113,10 +113,20 @@ import Testing
     @Test func changesOfALongStringShareABatchAlsoWithSmallCaches() throws {
         var replicas = replicas
         replicas.limits.fit(CacheBudget(byteCount: 16 << 20))
+        replicas.writeBudget = WriteBudget(memoryLimit: 64 << 20)
         let replica = try replicas.open()
         replica.table.apply(log(through: 1) + [set(2, "bits", String(repeating: "x", count: 3 << 20))])
         replica.table.apply((3...9).map { entry($0, .request("SETBIT bits \($0) 1")) })
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to < 3 FROM state") == "1")
+    }
+
+    @Test(arguments: [(1, false), (8, true)]) func replicasDivideTheMemoryForBatches(replicaCount: Int, isWritten: Bool) throws {
+        var replicas = replicas
+        replicas.writeBudget = WriteBudget(memoryLimit: 256 << 20)
+        let replica = try replicas.open()
+        replicas.writeBudget.divide(among: replicaCount)
+        replica.table.apply(log(through: 1) + (2...20).map { set($0, "key\($0)", String(repeating: "x", count: 60_000)) })
+        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to > 1 FROM state") == (isWritten ? "1" : "0"))
     }
 
     @Test func aLargeTableIsWrittenInSmallerBatches() throws {

@@ -94,6 +94,8 @@ package protocol TablePort: InlineTable {
     func reportChanges(_ isWanted: Bool)
     /// Asks for the hash that the table's rows had at this slot; answered by `rowsHashed`, in the order of the questions.
     func hashRows(at slot: Slot)
+    /// Fails as damaged if the table has lost these rows. It then answers no later read.
+    func check(_ missing: MissingRows)
 }
 
 /// Work that reads a table's rows with plain calls. It keeps its own results.

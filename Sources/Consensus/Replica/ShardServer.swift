@@ -392,7 +392,8 @@ package final class ShardServer: CommandExecutor {
                 execute(command, isLocal: isLocal, completion: completion)
             }, shard: { [unowned self] in shard($0) }, time: { [unowned self] in replica.expiry.shardTime ?? 0 },
             // Blocked clients have to move to the new shard, and no change of a key would wake them.
-            keysHaveLeft: { [weak self] in self?.queries.blockedClients?.changed(nil) }, transactions: transactions)
+            keysHaveLeft: { [weak self] in self?.queries.blockedClients?.changed(nil) }, transactions: transactions,
+            check: { [unowned self] in replica.table.check($0) })
         return KeySenders(settings, host, timing)
     }
 

@@ -59,6 +59,12 @@ package struct StorageLimits: Hashable, Sendable {
         unwrittenEntriesMax = min(unwrittenEntriesMax, budget.byteCount / 1024)
     }
 
+    /// All replicas replay their logs at once, before their caches have got their shares.
+    package mutating func fit(_ budget: WriteBudget) {
+        replayBytesMax = min(replayBytesMax, budget.share)
+        cachedBytesMax = min(cachedBytesMax, budget.share)
+    }
+
     package mutating func fit(replicaCount: Int) {
         if replicaCount > Self.openReplicasMax {
             idlePassesMax = 3

@@ -22,6 +22,7 @@ package struct Replicas {
     package let directory = TemporaryDirectory()
     package var owner: ReplicaOwner
     package var limits: StorageLimits
+    package var writeBudget = WriteBudget(memoryLimit: nil)
     package let executor = InlineExecutor()
     package let expiredTotals = ExpiredTotals()
 
@@ -40,6 +41,7 @@ package struct Replicas {
 
     package func open(_ recorder: Recorder = Recorder(), incarnation: UInt64 = 0xABC) throws(StorageError) -> OpenReplica {
         var medium = StorageMedium.operatingSystem(limits: limits)
+        medium.writeBudget = writeBudget
         medium.expiredTotals = expiredTotals
         return try ReplicaDirectory(nodeDirectory: directory.path, owner: owner).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,

@@ -157,5 +157,6 @@ final class SimulatedTable: TablePort {
         }
     }
 
+    func check(_ missing: MissingRows) {}
     func hashRows(at slot: Slot) {}
 }

@@ -3,7 +3,8 @@ extension Group {
     /// Whether the log may take more fetched entries. False while too many chosen entries wait for the table to apply them.
     var tableHasRoom: Bool {
         let count = unappliedCount
-        return count == 0 || count <= settings.applyingEntriesMax * 4 && log.byteCount <= 2 * settings.heldBytesMax
+        return count == 0
+            || count <= settings.applyingEntriesMax * 4 && log.byteCount <= min(2 * settings.heldBytesMax, settings.laggingBytesMax)
     }
 
     /// How many chosen slots wait in memory to be applied. Slots that only a snapshot can bring do not count.

@@ -72,6 +72,8 @@ package struct Settings: Hashable, Sendable {
     /// A leader takes no commands while its log in memory holds more bytes than this. The next leader may have to recover all of them over
     /// a connection.
     package var heldBytesMax = 32 << 20
+    /// Under a memory limit, a follower whose table is behind takes no entries while its log in memory holds more bytes than this.
+    package var laggingBytesMax = Int.max
     /// The most entries that the table has been handed and has not applied yet.
     package var applyingEntriesMax = 4096
 

@@ -15,6 +15,8 @@ struct CopiedCollections {
         var firstLeft: Int
         /// `firstLeft`, plus the elements that have changed ahead of the copy.
         var left: Int
+        /// The sum of the checksums of the elements from `next` on. Nil once the collection has changed.
+        var unreadHash: UInt64?
 
         func hasCopied(_ place: [UInt8]) -> Bool { next.map(place.precedes) ?? true }
     }
@@ -41,12 +43,12 @@ struct CopiedCollections {
     static func size(of collection: Collection) -> Int { Int(min(collection.count, 1 << 48)) * (collection.kind == .list ? 1 : 4) }
 
     /// The receiver has the elements of the key's collection below `next`.
-    mutating func add(_ collection: Collection, key: [UInt8], next: [UInt8]) {
+    mutating func add(_ collection: Collection, key: [UInt8], next: [UInt8], unreadHash: UInt64?) {
         let id = collection.id
         let count = Self.size(of: collection)
         // The collection has been renamed.
         if let former = progress[id] { ids[former.key] = nil }
-        progress[id] = Progress(key: key, next: next, size: count, firstLeft: count, left: count)
+        progress[id] = Progress(key: key, next: next, size: count, firstLeft: count, left: count, unreadHash: unreadHash)
         ids[key] = id
         unfinished.append(id)
     }
@@ -98,15 +100,20 @@ struct CopiedCollections {
         return nil
     }
 
-    /// `count` more elements have been read. `next` is nil at the end of the collection.
-    mutating func advance(_ id: UInt64, by count: Int, to next: [UInt8]?) {
+    /// Records elements that have been read. `next` is nil at the end of the collection.
+    mutating func advance(_ id: UInt64, by elements: [Element], to next: [UInt8]?) {
         progress[id]?.next = next
-        progress[id]?.firstLeft -= count
-        progress[id]?.left -= count
+        progress[id]?.firstLeft -= elements.count
+        progress[id]?.left -= elements.count
+        progress[id]?.unreadHash? &-= elements.checksumSum
     }
+
+    /// Whether an unchanged collection has ended without the elements that its row sums up.
+    func lacksElements(_ id: UInt64) -> Bool { progress[id].map { $0.next == nil && $0.unreadHash ?? 0 != 0 } ?? false }
 
     mutating func note(_ change: ElementChange) -> Effect {
         guard let copied = progress[change.collection] else { return .none }
+        progress[change.collection]?.unreadHash = nil
         guard copied.hasCopied(change.subkey) else {
             progress[change.collection]?.left += 1
             return .aheadOfCopy

@@ -43,6 +43,9 @@ struct CopyBacklog {
 
     var hasReadScannedKeys: Bool { if case .scanning = firstPass { false } else { scannedKeys.isEmpty } }
 
+    /// Whether the log has changed the key since its last read began.
+    func hasChanged(_ key: Key) -> Bool { changedKeys.contains(key) }
+
     /// How many changed rows wait. Nil while other rows have yet to be copied for the first time.
     mutating func changedRowCount() -> Int? { isFirstPass || collections.hasUnfinished() ? nil : changedKeys.count + collections.backlog }
 

@@ -14,6 +14,7 @@ final class KeySenders {
         let time: () -> UInt64
         let keysHaveLeft: () -> Void
         let transactions: TransactionRecovery
+        let check: (MissingRows) -> Void
     }
 
     private let senders: [KeySender]
@@ -49,7 +50,7 @@ final class KeySenders {
             receiver: { command, completion in
                 guard let other = host.shard(receiver) else { return completion(.failed(.unavailable("there is no such shard"))) }
                 other.execute(command, isLocal: false, completion: completion)
-            }, time: host.time, hasLocks: host.transactions.hasLocks)
+            }, check: host.check, time: host.time, hasLocks: host.transactions.hasLocks)
     }
 
     /// The keys whose writes have to wait.

@@ -21,6 +21,10 @@ final class RowReader {
     private let keys: KeyBounds
     private let requests: TransferRequests
     private let pass: RowPass
+    /// The last page of the scan. Its keys are read before the next page.
+    private var page: (after: UInt64, keys: Set<Key>) = (0, [])
+    /// The rows that the current step has not found, although no logged change explains that.
+    private var missing: [MissingRows] = []
 
     init(_ keys: KeyBounds, _ requests: TransferRequests, _ pass: RowPass, sizes: BatchSizes, throttle: WriteThrottle) {
         self.keys = keys
@@ -34,10 +38,15 @@ final class RowReader {
     func reset() {
         backlog = CopyBacklog()
         outbox = Outbox()
+        page = (0, [])
+        missing = []
         sizes.step.reset()
     }
 
-    func add(_ changes: KeyChanges) { backlog.add(changes, in: keys, sizes, charging: &throttle) }
+    func add(_ changes: KeyChanges) {
+        for change in changes.changes where !page.keys.isEmpty { page.keys.remove(change.key) }
+        backlog.add(changes, in: keys, sizes, charging: &throttle)
+    }
 
     /// Decides whether the leader holds writes back during the next step.
     func updateThrottle(at now: Instant) {
@@ -53,17 +62,27 @@ final class RowReader {
     func perform(_ read: CopyBacklog.Read, then: @escaping () -> Void) {
         switch read {
         case .scan(let id): scan(after: id, then: then)
-        case .keys(let names): readKeys(names, then: then)
-        case .collections(let parts): readCollections(parts, then: then)
+        case .keys(let names): readKeys(names) { [self] in checkMissing(then: then) }
+        case .collections(let parts): readCollections(parts) { [self] in checkMissing(then: then) }
         case .changedElements(let changes): readChangedElements(changes, then: then)
         }
+    }
+
+    /// The receiver would take a row that this table has lost for a removed one, and all replicas would then delete theirs. So the outbox
+    /// waits for one more read, which a damaged table does not answer.
+    private func checkMissing(then: @escaping () -> Void) {
+        guard !missing.isEmpty else { return then() }
+        for rows in exchange(&missing, with: []) { requests.access.check(rows) }
+        requests.read(.movingRows(keys: [])) { _ in then() }
     }
 
     private func scan(after id: UInt64, then: @escaping () -> Void) {
         let cursor: UInt64 = pass.position(after: id, requests.access.read)
         requests.read(.scan(after: cursor, count: Self.rowsPerScan, pattern: nil, in: nil)) { [self] outcome in
             guard case .page(let next, let found) = outcome else { return requests.onFailure(.transient) }
-            backlog.add(scanned: found.filter { keys.contains($0) }, next: next)
+            let moving = found.filter { keys.contains($0) }
+            page = (cursor, Set(moving))
+            backlog.add(scanned: moving, next: next)
             then()
         }
     }
@@ -74,10 +93,12 @@ final class RowReader {
                 items.count == names.count, slots.count == names.count
             else { return requests.onFailure(.transient) }
             var new: [NewCollection] = []
+            var absent: Set<Key> = []
             for (key, (row, number)) in zip(names, zip(items.map(FoundRow.init), slots)) {
                 let slot: UInt64? = number.map { UInt64(clamping: $0) }
                 let id: UInt64? = if case .collection(let collection)? = row?.content { collection.id } else { nil }
                 let isNew: Bool = !backlog.collections.confirm(key, has: id)
+                if page.keys.remove(key) != nil, row == nil { absent.insert(key) }
                 switch row?.content {
                 case nil: outbox.append(.removed(key: key))
                 case .string(let value): outbox.append(.string(key: key, value: value.bytes, expiresAt: row?.expiresAt, modifiedSlot: slot))
@@ -87,6 +108,7 @@ final class RowReader {
                     if isNew { new.append((key, part, collection)) } else { outbox.append(part) }
                 }
             }
+            if !absent.isEmpty { missing.append(.keys(absent, after: page.after, count: Self.rowsPerScan)) }
             keyCount += names.count
             readFirstElements(of: new) { [self] in
                 sizes.didRead(keyCount: names.count, byteCount: outbox.byteCount)
@@ -103,8 +125,12 @@ final class RowReader {
             for ((key, row, collection), elements) in zip(new, found) {
                 outbox.append(row)
                 append(elements, of: key)
-                guard elements.count == sizes.firstElementCount, let last = elements.last else { continue }
-                backlog.collections.add(collection, key: key, next: last.subkey + [0])
+                let unreadHash: UInt64? = backlog.hasChanged(key) ? nil : collection.hash &- elements.checksumSum
+                guard elements.count == sizes.firstElementCount, let last = elements.last else {
+                    if let unreadHash, unreadHash != 0 { missing.append(.elements(of: key)) }
+                    continue
+                }
+                backlog.collections.add(collection, key: key, next: last.subkey + [0], unreadHash: unreadHash)
                 unreadCount += CopiedCollections.size(of: collection)
             }
             // Two more steps are charged: this one, and the last one, which is seldom full. With less, a client that replaces one
@@ -121,7 +147,8 @@ final class RowReader {
             for (part, elements) in zip(parts, found) {
                 elementCount += elements.count
                 let next: [UInt8]? = elements.count == part.limit ? elements.last.map { $0.subkey + [0] } : nil
-                backlog.collections.advance(part.id, by: elements.count, to: next)
+                backlog.collections.advance(part.id, by: elements, to: next)
+                if backlog.collections.lacksElements(part.id) { missing.append(.elements(of: part.key)) }
                 append(elements, of: part.key)
             }
             sizes.didRead(elementCount: found.reduce(0) { $0 + $1.count }, byteCount: outbox.byteCount)
@@ -148,8 +175,11 @@ final class RowReader {
     private func readElements(_ parts: [(collection: UInt64, range: ElementRange, limit: Int)], then: @escaping ([[Element]]) -> Void) {
         let queries: [Command] = parts.map { .query(.elements(of: $0.collection, $0.range, limit: $0.limit)) }
         requests.read(.transaction(Transaction(conditions: [], commands: queries))) { [self] outcome in
-            guard case .transaction(let outcomes?) = outcome, outcomes.count == parts.count else { return requests.onFailure(.transient) }
-            then(outcomes.map { [Element]($0) ?? [] })
+            guard case .transaction(let outcomes?) = outcome else { return requests.onFailure(.transient) }
+            // A part that has failed is not an empty one.
+            let found: [[Element]] = outcomes.compactMap { [Element]($0) }
+            guard found.count == parts.count else { return requests.onFailure(.transient) }
+            then(found)
         }
     }
 

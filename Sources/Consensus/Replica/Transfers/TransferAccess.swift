@@ -9,6 +9,8 @@ package struct TransferAccess {
     private let own: (Mutation, @escaping Completion) -> Void
     /// Reads this node's own table.
     let read: (Query, @escaping Completion) -> Void
+    /// See `TablePort.check`.
+    let check: (MissingRows) -> Void
     private let receiver: (Command, @escaping Completion) -> Void
     /// The group's time; 0 if it is not known.
     let time: () -> UInt64
@@ -16,14 +18,15 @@ package struct TransferAccess {
     let hasLocks: (KeyBounds) -> Bool
 
     package init(
-        mergedShard: UInt32? = nil, write: @escaping (Mutation, @escaping Completion) -> Void,
+        mergedShard: UInt32?, write: @escaping (Mutation, @escaping Completion) -> Void,
         read: @escaping (Query, @escaping Completion) -> Void, receiver: @escaping (Command, @escaping Completion) -> Void,
-        time: @escaping () -> UInt64 = { 0 }, hasLocks: @escaping (KeyBounds) -> Bool
+        check: @escaping (MissingRows) -> Void, time: @escaping () -> UInt64, hasLocks: @escaping (KeyBounds) -> Bool
     ) {
         self.mergedShard = mergedShard
         own = write
         self.read = read
         self.receiver = receiver
+        self.check = check
         self.time = time
         self.hasLocks = hasLocks
     }

@@ -12,8 +12,12 @@ package struct StorageMedium: Sendable {
     let cacheBudget: CacheBudget?
     /// The tables of a node share one.
     package var batchPace: BatchPace = BatchPace()
+    package var writeBudget = WriteBudget(memoryLimit: nil)
     package var expiredTotals: ExpiredTotals = ExpiredTotals()
     package var snapshotRegistry = SnapshotRegistry()
+
+    /// The bytes that the pages of a batch may take while it is written.
+    var batchPageBytes: Int { min(limits.batchPageBytes, 2 * writeBudget.share) }
 
     package init(
         vfs: String?, pacedVFS: String? = nil, fileSystem: any StorageFileSystem, limits: StorageLimits = StorageLimits(),

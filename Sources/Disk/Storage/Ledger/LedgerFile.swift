@@ -40,6 +40,8 @@ struct LedgerFile: ~Copyable {
     ) throws(StorageError) {
         try DatabaseTemplate.copy(.ledger, to: path, medium)
         let connection = try Database.open(path, .ledger, vfs: medium.vfs)
+        let share = medium.writeBudget.fixedShare
+        if share < DatabaseKind.ledger.cacheBytes { try connection.limitCache(byteCount: share) }
         let found = try LedgerHeader(connection)
         try found?.identity.owner.check(owner, path: path)
         if hasTornTail { try Self.settle(connection) }

@@ -180,6 +180,10 @@ package final class TableStore: TablePort, Sendable {
 
     package func reportChanges(_ isWanted: Bool) { reportsChanges.store(isWanted, ordering: .relaxed) }
 
+    package func check(_ missing: MissingRows) {
+        executor.enqueue { [self] in _ = table.perform { (table) throws(StorageError) in try table.check(missing) } }
+    }
+
     package func hashRows(at slot: Slot) {
         executor.enqueue { [self] in
             let hash = table.perform { (table) throws(StorageError) in table.rowsHash(at: slot) }

@@ -2,7 +2,7 @@ import Foundation
 
 /// The memory that a container or a service manager allows this process.
 package struct MemoryLimit {
-    private let byteCount: Int?
+    let byteCount: Int?
 
     static var ofProcess: MemoryLimit {
         MemoryLimit { (try? FileHandle(forReadingAtPath: $0)?.readToEnd()).map { String(decoding: $0, as: UTF8.self) } }
@@ -26,6 +26,6 @@ package struct MemoryLimit {
 
     var usableBytes: Int { min(byteCount ?? .max, Int(clamping: ProcessInfo.processInfo.physicalMemory)) }
 
-    /// Batches take about as much again, and the kernel counts its cache of the files against the limit too.
+    /// Writes take up to a third of the limit, and the kernel counts its cache of the files against the limit too.
     package var defaultCacheBytes: Int { min(max((byteCount ?? .max) / 8, 16 << 20), 256 << 20) }
 }

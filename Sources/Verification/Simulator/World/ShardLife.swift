@@ -288,6 +288,7 @@ extension ShardLife: LedgerPort, TablePort {
     func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) {
         stores?.table.findExpired(at: time, fromStart: fromStart, onlyDebt: onlyDebt)
     }
+    func check(_ missing: MissingRows) { stores?.table.check(missing) }
     func hashRows(at slot: Slot) { stores?.table.hashRows(at: slot) }
 }
 

@@ -64,8 +64,9 @@ struct AppliedTable: ~Copyable {
     ) {
         let memory = Memory(
             state: state, machine: machine, written: MachineTables(machine),
-            rowsHashes: RowsHashes(state.rowsHash, at: state.appliedUpTo, stringBytesMax: 2 * medium.limits.unwrittenBytesMax),
-            schedule: BatchSchedule(node: state.owner.node, medium.limits))
+            rowsHashes: RowsHashes(
+                state.rowsHash, at: state.appliedUpTo, stringBytesMax: 2 * min(medium.limits.unwrittenBytesMax, medium.writeBudget.share)),
+            schedule: BatchSchedule(node: state.owner.node, medium.limits, medium.writeBudget))
         let replayed = Replayed(memory: memory, rows: OverlaidRows.Memory(state, machine))
         self.init(path: path, replayed, rest: [], isRollingForward: isRollingForward, medium: medium, hashEvery: hashEvery)
     }
@@ -112,7 +113,10 @@ struct AppliedTable: ~Copyable {
     var isDirty: Bool { memory.schedule.isDirty }
 
     /// Whether memory is full until the next batch is taken.
-    var isFull: Bool { memory.schedule.isFull(keyCount: rows.count, valueBytes: rows.memory.changes.valueBytes) }
+    var isFull: Bool {
+        memory.schedule.isFull(
+            keyCount: rows.count, valueBytes: rows.memory.changes.valueBytes, longestPagedBytes: rows.memory.changes.longestPagedBytes)
+    }
 
     /// Whether entries and queries have to wait in the backlog.
     var isWaiting: Bool { isPaused || (isBatchInFlight && isFull) }
@@ -319,6 +323,16 @@ struct AppliedTable: ~Copyable {
         do {
             rows.stored.beginReading()
             try job.run(on: rows, memory.machine)
+            try rows.stored.endReading()
+        } catch {
+            throw StorageError(reading: error, path: path)
+        }
+    }
+
+    func check(_ missing: MissingRows) throws(StorageError) {
+        do {
+            rows.stored.beginReading()
+            try rows.check(missing)
             try rows.stored.endReading()
         } catch {
             throw StorageError(reading: error, path: path)

@@ -25,6 +25,9 @@ struct BatchSchedule {
     /// entries are not written during elections. The first batch ends it, since no intervals pass while a table is idle.
     private var startIntervals: Int = 0
     private let limits: StorageLimits
+    private let budget: WriteBudget
+    /// The budget's share as of the last entry. Another thread must not change whether memory is full.
+    private var budgetBytes: Int
 
     static let intervalsMax = 50
     private static let startIntervalsMax = 20
@@ -36,9 +39,11 @@ struct BatchSchedule {
     /// A table counts as large if its keys exceed this number of full batches.
     private static let largeTableBatches = 6
 
-    init(node: NodeID, _ limits: StorageLimits) {
+    init(node: NodeID, _ limits: StorageLimits, _ budget: WriteBudget) {
         share = Self.intervalsMax - (Int(node.rawValue) - 1) * 17 % Self.intervalsMax
         self.limits = limits
+        self.budget = budget
+        budgetBytes = budget.share
     }
 
     mutating func start(isReplaying: Bool) {
@@ -52,15 +57,18 @@ struct BatchSchedule {
     mutating func applied(byteCount: Int) {
         entryCount += 1
         self.byteCount += byteCount
+        budgetBytes = budget.share
     }
 
     /// Whether memory is full until the next batch is taken.
-    func isFull(keyCount: UInt64, valueBytes: Int) -> Bool {
-        entryCount >= shared(entriesMax(keyCount: keyCount)) || max(byteCount, valueBytes) >= shared(limits.unwrittenBytesMax)
+    func isFull(keyCount: UInt64, valueBytes: Int, longestPagedBytes: Int) -> Bool {
+        // One long string may exceed the budget, or each change of it would fill a batch.
+        if max(byteCount, valueBytes - longestPagedBytes) >= budgetBytes { return true }
+        return entryCount >= shared(entriesMax(keyCount: keyCount)) || max(byteCount, valueBytes) >= shared(limits.unwrittenBytesMax)
     }
 
     /// Half of the memory is kept for other commands while a batch is being written.
-    func hasRoomForSteps(valueBytes: Int) -> Bool { 2 * valueBytes < shared(limits.unwrittenBytesMax) }
+    func hasRoomForSteps(valueBytes: Int) -> Bool { 2 * valueBytes < min(shared(limits.unwrittenBytesMax), budgetBytes) }
 
     private func shared(_ count: Int) -> Int { max(1, count * currentShare / Self.intervalsMax) }
 

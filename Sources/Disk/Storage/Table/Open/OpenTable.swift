@@ -8,7 +8,9 @@ struct OpenTable: ~Copyable {
     var applied: AppliedTable
 
     init(path: String, medium: StorageMedium, expected: TableState, hashEvery: UInt64) throws(StorageError) {
-        let file = try TableFile(path: path, medium: medium, expected: expected)
+        var file = try TableFile(path: path, medium: medium, expected: expected)
+        // A start writes batches before the table has its share of the caches.
+        try file.fitCache(byteCount: medium.batchPageBytes)
         applied = AppliedTable(path: path, file.state, try file.machine(), isRollingForward: true, medium: medium, hashEvery: hashEvery)
         self.file = file
     }

@@ -98,7 +98,7 @@ final class TableWriter: Sendable {
             guard let batch = file.waiting.first else { return .nothingWaits }
             try yieldSpace(to: &file)
             // With a small cache, a batch would write the same pages many times.
-            try fitCache(of: &file, atLeast: medium.limits.batchPageBytes)
+            try fitCache(of: &file, atLeast: medium.batchPageBytes)
             if let obstacle = try file.write(batch) { return .met(obstacle) }
             try fitCache(of: &file)
             file.waiting.removeFirst()

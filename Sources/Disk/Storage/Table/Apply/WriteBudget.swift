@@ -1,0 +1,25 @@
+import Synchronization
+
+/// Divides a node's memory limit among the writes of its replicas (docs/limits.md, "Memory").
+///
+/// Idle replicas count too, since each keeps its last batch and the end of its log.
+package final class WriteBudget: Sendable {
+    /// A replica holds about ten shares: two batches with their maps, their pages, the ledger's pages, and its log.
+    private static let sharesOfLimit = 32
+    private static let shareMin = 128 << 10
+    private static let expectedReplicasMin = 8
+
+    private let byteCount: Int
+    private let replicaCount = Atomic(1)
+
+    /// Without a limit, a share exceeds all other bounds.
+    package init(memoryLimit: Int?) { byteCount = (memoryLimit ?? .max) / Self.sharesOfLimit }
+
+    /// The bytes of one batch. A split makes it smaller for the open replicas too.
+    package var share: Int { max(byteCount / replicaCount.load(ordering: .relaxed), Self.shareMin) }
+
+    /// The share for a bound that is set only once. It leaves memory for the replicas that splits will add.
+    package var fixedShare: Int { min(share, max(byteCount / Self.expectedReplicasMin, Self.shareMin)) }
+
+    package func divide(among count: Int) { replicaCount.store(max(count, 1), ordering: .relaxed) }
+}

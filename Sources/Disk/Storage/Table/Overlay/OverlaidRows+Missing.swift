@@ -1,0 +1,32 @@
+import DecreeReplica
+import DecreeRows
+import DecreeSQLite
+
+extension OverlaidRows {
+    /// Throws `damaged` if the table contradicts itself about these rows. No entry comes between its reads.
+    func check(_ missing: MissingRows) throws {
+        switch missing {
+        case .keys(let names, let id, let count):
+            for row in try keys(after: id, limit: count) where names.contains(row.key) {
+                guard try header(of: HashedKey(row.key))?.id != row.id else { continue }
+                throw StorageError(.damaged, "\(stored.path) is damaged: the index of keys lacks the row with id \(row.id)")
+            }
+        case .elements(let key):
+            guard let row = try header(of: HashedKey(key)), row.kind != nil, !isGone(row, of: key) else { return }
+            let stated = try collection(in: row)
+            guard try checksumSum(of: stated.id) != stated.hash else { return }
+            let problem = "the elements of collection \(stated.id) are not those that its key's row sums up"
+            throw StorageError(.damaged, "\(stored.path) is damaged: \(problem)")
+        }
+    }
+
+    private func checksumSum(of collection: UInt64) throws -> UInt64 {
+        var sum: UInt64 = 0
+        var rest = ElementRange.all
+        while case let page = try elements(in: rest, of: collection, limit: 64), let last = page.last {
+            sum &+= page.checksumSum
+            rest = rest.following(last.subkey)
+        }
+        return sum
+    }
+}
