@@ -77,4 +77,29 @@ extension ClusterTests {
             for command in commands { try cluster.script("if (\(command)) > said 2>&1; then exit 1; fi; ! grep sesame said", says: "") }
         }
     }
+
+    @Test(.timeLimit(.minutes(3))) func nodesWithAClusterFileKeepUsersThatItDrops() async throws {
+        let users = "users: |\n  user default on >sesame ~* +@all\n"
+        try await withCluster(try Cluster(nodeCount: 2, shards: oneShard, settings: users)) { cluster in
+            let (first, second) = (cluster.nodes[0], cluster.nodes[1])
+            let join = [
+                "env", "DECREE_PASSWORD=sesame", DecreeExecutable.path, "serve", "--join", "\(first.client)", "--node", "dc2", "--data",
+                cluster.data(of: second),
+            ]
+            try cluster.start(first)
+            _ = cluster.insist(password: "sesame", "PING")
+            try cluster.start(second, with: join)
+            for node in 0..<2 { _ = cluster.insist(password: "sesame", "SET", "k", "v", at: node) }
+            try cluster.writeConfiguration(shards: oneShard)
+            cluster.expect(Deadline(30).wait { cluster.logText(of: first).contains("have lost their users") }, cluster.lastLines(first))
+            cluster.expect(try RESPClient.ask(first.client, ["GET", "k"]).errorCode == "NOAUTH", "the running node is open")
+
+            cluster.kill(cluster.nodes)
+            try cluster.start(first)
+            cluster.insist("PING")
+            try cluster.start(second, with: join)
+            _ = cluster.insist(password: "sesame", "GET", "k", at: 1)
+            cluster.expect(try RESPClient.ask(second.client, ["GET", "k"]).errorCode == "NOAUTH", "the joining node is open")
+        }
+    }
 }

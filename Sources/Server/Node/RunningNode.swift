@@ -42,6 +42,7 @@ package final class RunningNode: Sendable {
         let users: Users = userChanges.applied(to: filedUsers)
         let groups = NodeGroups(cluster, LoopPlacement(count: loopCount, cluster, node: node.id))
         let mailboxes = (0..<loopCount).map { _ in StorageMailbox() }
+        try StartCheck.requirePorts(of: node, in: cluster, directory: directory)
         let storage = try NodeStorage(directory: directory, groups: groups, node: node, mailboxes: mailboxes, log: log)
         log.notice("decree \(Version.text): node \(node.name) (\(node.datacenter)) of cluster \(cluster.name), data in \(directory)")
         storage.describe(cluster, to: log)

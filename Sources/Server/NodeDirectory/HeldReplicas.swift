@@ -11,11 +11,14 @@ package struct HeldReplicas: Sendable {
     private let files: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
 
     private var parent: String { "\(directory)/\(ClusterDescription.mapName)" }
-    private var folder: String { parent + "/held" }
+    package var folder: String { parent + "/held" }
 
     package init(in directory: String) { self.directory = directory }
 
-    package func contains(_ shard: String) -> Bool { FileManager.default.fileExists(atPath: "\(folder)/\(shard)") }
+    package func contains(_ shard: String) -> Bool { FileLookup.mayExist("\(folder)/\(shard)") }
+
+    /// Throws if `lost` can't know which shards are held.
+    package func checkIsReadable() throws(StorageError) { _ = try FileLookup.names(in: folder) }
 
     /// The held shards that have no replica, ascending. A directory from before release 0.5.0 has only its copy of the map to tell.
     package func lost(by nodeName: String?) -> [String] {
@@ -25,7 +28,7 @@ package struct HeldReplicas: Sendable {
 
     /// Durable on return.
     package func add(_ shards: [String]) throws(StorageError) {
-        if !FileManager.default.fileExists(atPath: folder) {
+        if !FileLookup.mayExist(folder) {
             for path in [parent, folder] { try files.makeDirectory(path) }
         }
         let new = shards.filter { !contains($0) }

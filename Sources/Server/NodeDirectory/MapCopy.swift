@@ -1,3 +1,4 @@
+import DecreeStorage
 package import DecreeClusterFile
 import DecreeSharding
 import DecreeStatus
@@ -20,8 +21,9 @@ package struct MapCopy: Codable, Hashable, Sendable {
     /// Nil if the node has none.
     package static func read(_ directory: String) throws(ExitFailure) -> MapCopy? {
         let path = path(directory)
-        guard FileManager.default.fileExists(atPath: path) else { return nil }
-        guard let data = FileManager.default.contents(atPath: path), CheckedJSON.isSound(data),
+        guard FileLookup.mayExist(path) else { return nil }
+        guard let data = FileManager.default.contents(atPath: path) else { throw OutputFile.failure("read", path) }
+        guard CheckedJSON.isSound(data),
             let copy = try? JSONDecoder().decode(MapCopy.self, from: data)
         else {
             throw .inputOutput(

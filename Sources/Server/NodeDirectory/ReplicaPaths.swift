@@ -1,3 +1,5 @@
+import DecreeSQLite
+import DecreeStorage
 package import DecreeClusterFile
 import DecreeSharding
 import Foundation
@@ -12,7 +14,7 @@ package enum ReplicaPaths {
     package static let decidedRecovery = "recovery.ready"
 
     /// Whether the directory may have replicas from both before and after a recovery.
-    package static func hasUnfinishedRecovery(_ directory: String) -> Bool { access("\(directory)/\(decidedRecovery)", F_OK) == 0 }
+    package static func hasUnfinishedRecovery(_ directory: String) -> Bool { FileLookup.mayExist("\(directory)/\(decidedRecovery)") }
 
     /// The folders of the replicas that the node has set aside, oldest first. Each is laid out like a node's directory.
     package static func setAside(in directory: String) -> [String] {
@@ -23,12 +25,13 @@ package enum ReplicaPaths {
     /// Ascending. This includes replicas that have lost their ledger.
     package static func all(in directory: String) throws(ExitFailure) -> [String] {
         let names: [String]
-        do {
-            names = try FileManager.default.contentsOfDirectory(atPath: directory)
-        } catch {
-            throw .inputOutput("can't read \(directory): is it there, and a directory?")
-        }
-        let paths = names.sorted().map { "\(directory)/\($0)" }.filter(isReplica)
+        do { names = try FileLookup.names(in: directory) } catch { throw ExitFailure(error) }
+        guard FileLookup.mayExist(directory + "/") else { throw .inputOutput("can't read \(directory): is it there, and a directory?") }
+        // Other folders that can't be read, such as `lost+found`, are not the node's.
+        let isNode = names.contains("LOCK") || names.contains(ClusterDescription.mapName)
+        let paths = names.filter { name in
+            (try? hasReplicaFiles("\(directory)/\(name)")) ?? (isNode && !name.contains(".") && name != "lost+found")
+        }.map { "\(directory)/\($0)" }
         guard !paths.isEmpty else {
             if let lost = HeldReplicas(in: directory).lost(by: nil).first {
                 throw .inputOutput(
@@ -42,8 +45,11 @@ package enum ReplicaPaths {
 
     package static func hasLedger(_ directory: String) -> Bool { access(directory + "/ledger.sqlite", F_OK) == 0 && isReplica(directory) }
 
-    package static func isReplica(_ directory: String) -> Bool {
-        let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
+    /// A folder that can't be read counts as a replica. Opening it reports the error, and nothing takes its place.
+    package static func isReplica(_ directory: String) -> Bool { (try? hasReplicaFiles(directory)) ?? true }
+
+    private static func hasReplicaFiles(_ directory: String) throws -> Bool {
+        let names = try FileLookup.names(in: directory)
         let files = names.filter { $0 == "ledger.sqlite" || $0.hasPrefix("table-") && $0.hasSuffix(".sqlite") }
         // The sqlite3 shell leaves an empty file wherever it is sent. A replica whose files were emptied still has its snapshots or a `-wal`.
         return files.contains { name in

@@ -22,7 +22,7 @@ package struct DirectoryVerification {
         let parent = URL(fileURLWithPath: path).deletingLastPathComponent()
         let isMap = parent.lastPathComponent == ClusterDescription.mapName
         let nodeDirectory = isReplica ? (isMap ? parent.deletingLastPathComponent() : parent).path : path
-        let map = ["\(path)/\(ReplicaPaths.mapFolder)"].filter(ReplicaPaths.isReplica)
+        let map = Self.unreadableMap(in: path).isEmpty ? ["\(path)/\(ReplicaPaths.mapFolder)"].filter(ReplicaPaths.isReplica) : []
         guard !RestoreMark.stands(in: nodeDirectory) else { throw .inputOutput(RestoreMark.problem(nodeDirectory)) }
         let replicas = isReplica ? [path] : try ReplicaPaths.all(in: path)
         let lock: NodeLock
@@ -70,7 +70,7 @@ package struct DirectoryVerification {
         let folder = "\(directory)/\(ClusterDescription.mapName)"
         var findings = unreadableMap(in: directory)
         func check(_ path: String, _ body: () throws -> Void) {
-            guard FileManager.default.fileExists(atPath: path) else { return }
+            guard FileLookup.mayExist(path) else { return }
             do {
                 try body()
                 findings.append(Finding(.sound, path, "sound"))
@@ -82,6 +82,7 @@ package struct DirectoryVerification {
         check(MapCopy.path(directory)) { cluster = try MapCopy.read(directory)?.map.rows.cluster(source: "the map") }
         check("\(folder)/\(SavedUsers.name)") { _ = try SavedUsers(in: folder) }
         let held = HeldReplicas(in: directory)
+        do { try held.checkIsReadable() } catch { findings.append(Finding(.unchecked, held.folder, "\(error)")) }
         for name in held.lost(by: replicas.lazy.compactMap { try? StoredReplica(directory: $0).owner.nodeName }.first) {
             findings.append(Finding(.damaged, "\(directory)/\(name)", held.problem(name, in: cluster)))
         }

@@ -31,6 +31,7 @@ struct SQLSource {
         self.path = path
         var isDirectory: ObjCBool = false
         guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) else {
+            do { _ = try FileLookup.exists(path) } catch { throw ExitFailure(error) }
             throw ExitFailure.configuration("\(path) is not there: name the directory of a node, or a backup")
         }
         if !isDirectory.boolValue {
@@ -39,7 +40,7 @@ struct SQLSource {
             }
             backupShards = [Shard(name: try StoredTable(path: path).owner.shardName, path: path, replica: nil)]
             BackupManifest.whole(ofFile: path).map(printWarning)
-        } else if FileManager.default.fileExists(atPath: "\(path)/\(BackupManifest.name)") {
+        } else if FileLookup.mayExist("\(path)/\(BackupManifest.name)") {
             try readBackup(path)
         } else if try FollowManifest.all(in: path).isEmpty {
             try readNode(path)

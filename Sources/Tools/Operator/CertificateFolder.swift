@@ -48,13 +48,14 @@ package struct CertificateFolder {
     private func authority(_ cluster: String) throws -> CertificateMaker {
         let certificatePath = "\(path)/authority.pem"
         let keyPath = "\(path)/authority.key"
-        guard FileManager.default.fileExists(atPath: certificatePath) else {
+        guard Glibc.access(certificatePath, F_OK) == 0 || errno != ENOENT else {
             let maker = try CertificateMaker(cluster: cluster, now: Date())
             try write(try maker.authority(), "authority")
             printNow("\(certificatePath) and .key: the authority of cluster \(cluster)")
             return maker
         }
         guard let key = try? String(contentsOfFile: keyPath, encoding: .utf8) else {
+            if Glibc.access(keyPath, R_OK) != 0, errno != ENOENT { throw OutputFile.failure("read", keyPath) }
             throw ExitFailure.configuration("\(keyPath) is not there: put the authority's key back to let it sign more certificates")
         }
         return try CertificateMaker(

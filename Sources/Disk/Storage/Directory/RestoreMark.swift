@@ -17,7 +17,12 @@ package struct RestoreMark {
     private let directory: String
     private let fileSystem: FileSystem = FileSystem()
 
-    package static func stands(in directory: String) -> Bool { FileSystem.exists("\(directory)/\(name)") }
+    /// False after an error too, which the caller meets when it reads the directory. A start calls `checkIsAbsent`.
+    package static func stands(in directory: String) -> Bool { (try? FileLookup.exists("\(directory)/\(name)")) == true }
+
+    package static func checkIsAbsent(in directory: String) throws(StorageError) {
+        if try FileLookup.exists("\(directory)/\(name)") { throw StorageError(.foreign, problem(directory)) }
+    }
 
     /// A file that prevents a restore into this directory. Nil if the directory is free or missing.
     package static func obstacle(in directory: String) -> String? {
@@ -35,7 +40,8 @@ package struct RestoreMark {
     package init(directory: String) throws(StorageError) {
         path = "\(directory)/\(Self.name)"
         self.directory = directory
-        if Self.stands(in: directory) { try clear() }
+        // A directory that can't be listed has shown no obstacle, and may still have a node's files.
+        if try fileSystem.entries(of: directory).contains(Self.name) { try clear() }
         try fileSystem.write(Array("decree restore has not finished here: run it again.\n".utf8), to: path, at: 0)
         try fileSystem.sync(path)
         try fileSystem.syncDirectory(directory)

@@ -3,8 +3,6 @@ import Glibc
 
 /// The operating system's directories and names. Never use it on an open database file: see rules 2 and 3 of docs/internals/files.md.
 struct FileSystem: StorageFileSystem {
-    static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
-
     func makeDirectory(_ path: String) throws(StorageError) {
         guard mkdir(path, 0o755) == 0 || errno == EEXIST else { throw Self.failure("make directory", path) }
         // Sync the parent even if the directory existed before. The process that made it may have ended before it synced the name.
@@ -22,10 +20,14 @@ struct FileSystem: StorageFileSystem {
         guard let stream = opendir(directory) else { throw Self.failure("list directory", directory) }
         defer { closedir(stream) }
         var names: [String] = []
-        while let entry = readdir(stream) {
+        while true {
+            // Only `errno` tells an error from the end.
+            errno = 0
+            guard let entry = readdir(stream) else { break }
             names.append(
                 withUnsafePointer(to: &entry.pointee.d_name) { String(cString: UnsafeRawPointer($0).assumingMemoryBound(to: CChar.self)) })
         }
+        guard errno == 0 else { throw Self.failure("list directory", directory) }
         return names
     }
 
@@ -45,8 +47,11 @@ struct FileSystem: StorageFileSystem {
         guard symlink(target, part) == 0 else { throw Self.failure("make the link", path) }
         // `scp -r` puts a copy in a link's place. It would never be current again, but it is not ours to delete.
         if length < 0, try byteCount(of: path) ?? 0 > 0 {
-            let number = (1...).first { !Self.exists("\(path).copy\($0)") } ?? 0
-            for suffix in ["-wal", ""] where Self.exists(path + suffix) { try rename(path + suffix, to: "\(path).copy\(number)\(suffix)") }
+            var number = 1
+            while try FileLookup.exists("\(path).copy\(number)") { number += 1 }
+            for suffix in ["-wal", ""] where try FileLookup.exists(path + suffix) {
+                try rename(path + suffix, to: "\(path).copy\(number)\(suffix)")
+            }
         }
         try rename(part, to: path)
     }

@@ -21,6 +21,8 @@ struct FileWatch {
     /// database file, so that a deleted log costs nothing. Call it with the connection that writes, outside of any transaction.
     mutating func check(_ connection: borrowing Connection) throws(StorageError) {
         guard fileSystem.fileNumber(of: path) == file else {
+            // This throws if the file is there, and can't be looked at.
+            _ = try fileSystem.byteCount(of: path)
             throw StorageError(
                 .inputOutput,
                 "\(path) was deleted or replaced while in use: what was written to it since is not in the file that has its name now")

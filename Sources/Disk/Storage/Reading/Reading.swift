@@ -32,7 +32,7 @@ enum Reading {
 
     /// An empty `-wal` without its `-shm` is that of a stopped node's copy. On a read-only disk, SQLite could not open it as a log.
     static func hasLog(_ path: String) -> Bool {
-        FileSystem.exists(path + "-wal") && (FileSystem.exists(path + "-shm") || (try? FileSystem().byteCount(of: path + "-wal")) != 0)
+        FileLookup.mayExist(path + "-wal") && (FileLookup.mayExist(path + "-shm") || (try? FileSystem().byteCount(of: path + "-wal")) != 0)
     }
 
     private static func read<Result>(

@@ -75,7 +75,7 @@ package struct StoredReplica: Sendable {
     /// Throws if a table has applied more than the log has. An older copy of the ledger may name a table that has been replaced since.
     func checkIsNotOlder() throws(StorageError) {
         let newest = try TableFiles(directory, FileSystem()).generations().max() ?? 0
-        let path = FileSystem.exists(tablePath) ? tablePath : ReplicaDirectory.tablePath(directory, generation: newest)
+        let path = FileLookup.mayExist(tablePath) ? tablePath : ReplicaDirectory.tablePath(directory, generation: newest)
         // A damaged table says nothing of the ledger.
         guard let table = try? StoredTable(path: path), table.state.incarnation == identity.incarnation else { return }
         if table.appliedUpTo > lastSlot { throw .olderLedger(ledgerPath, lastSlot: lastSlot, than: path, at: table.appliedUpTo) }

@@ -7,6 +7,7 @@ package enum SnapshotVerification {
     /// `directory` is the replica's (`DIR/shard`). Returns one finding for each snapshot that is kept.
     package static func findings(inReplica directory: String) -> [Finding] {
         let folder = ReplicaDirectory.snapshotsPath(directory)
+        do { _ = try FileLookup.names(in: folder) } catch { return [Finding(.unchecked, folder, error.description)] }
         return StoredReplica.snapshots(in: directory).map { finding($0.slot, folder) }
     }
 

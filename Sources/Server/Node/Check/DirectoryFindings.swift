@@ -11,10 +11,12 @@ struct DirectoryFindings {
     let all: [CheckFinding]
     /// A node runs there.
     let isInUse: Bool
+    /// The error with which a start would end.
+    private(set) var failure: ExitFailure?
 
     init(of directory: String, cluster: ClusterDescription, node: NodeDescription) {
         // A node creates its directory, but not the parent.
-        let existingPath = access(directory, F_OK) == 0 ? directory : Self.parent(of: directory)
+        let existingPath = FileLookup.mayExist(directory) ? directory : Self.parent(of: directory)
         var lockHolder: CheckFinding?
         var findings: [CheckFinding] = []
         do throws(ExitFailure) {
@@ -23,6 +25,7 @@ struct DirectoryFindings {
             findings = try Self.replicas(in: directory, cluster, node)
         } catch {
             findings = [.problem(error)]
+            failure = error
         }
         isInUse = lockHolder != nil
         all =

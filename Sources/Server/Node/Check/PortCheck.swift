@@ -10,6 +10,27 @@ package enum PortCheck {
         case udp = "UDP"
     }
 
+    typealias Port = (role: String, address: Address, networkProtocol: NetworkProtocol)
+
+    /// The ports without which a node does not start, as it binds them.
+    static func neededPorts(of node: NodeDescription, _ settings: ClusterSettings) -> [Port] {
+        var ports: [Port] = [("peer", node.peer, .tcp)]
+        if settings.transport == .udp { ports.append(("peer", node.peer, .udp)) }
+        ports.append(("client", node.client, .tcp))
+        if let sentinel = node.sentinel { ports.append(("sentinel", sentinel, .tcp)) }
+        return ports.map { ($0.role, node.listening(for: $0.address), $0.networkProtocol) }
+    }
+
+    /// A whole line about the first port or socket that keeps a node from starting. Nil if all are free.
+    static func problem(of node: NodeDescription, _ settings: ClusterSettings) -> String? {
+        for (role, address, networkProtocol) in neededPorts(of: node, settings) {
+            guard let reason = problem(with: address, networkProtocol) else { continue }
+            let state = reason == Listening.reason(EADDRINUSE) ? "is in use by another process" : "can't be opened: \(reason)"
+            return "\(role) port \(address) \(state)" + (role == "peer" ? " (\(networkProtocol.rawValue))" : "")
+        }
+        return node.socket.flatMap { problem(with: $0) }
+    }
+
     package static func isFree(_ address: Address) -> Bool { problem(with: address, .tcp) == nil }
 
     /// A whole line that says why a node could not listen at the socket. Nil if it could.

@@ -49,6 +49,15 @@ package struct StartCheck {
         findings += await access.of(node).filter { !findings.contains($0) }
     }
 
+    /// Throws if the node could not listen. A start asks before it migrates any file, since the former release refuses migrated ones.
+    static func requirePorts(of node: NodeDescription, in cluster: ClusterDescription, directory: String) throws(ExitFailure) {
+        guard PortCheck.problem(of: node, cluster.settings) != nil else { return }
+        // The directory's problem says more, as when the same node runs already. That node may also have ended meanwhile.
+        let found = DirectoryFindings(of: directory, cluster: cluster, node: node)
+        guard !found.isInUse, let problem = PortCheck.problem(of: node, cluster.settings) else { return }
+        throw found.failure ?? .unavailable(problem)
+    }
+
     /// Checks the node's certificates and users.
     private static func access(
         _ configurationPath: String, _ cluster: ClusterDescription, _ node: NodeDescription
@@ -60,13 +69,9 @@ package struct StartCheck {
 
     /// One finding for each port that the node opens.
     private static func ports(of node: NodeDescription, _ settings: ClusterSettings) -> [CheckFinding] {
-        var ports: [(role: String, address: Address, networkProtocol: PortCheck.NetworkProtocol)] = [("peer", node.peer, .tcp)]
-        if settings.transport == .udp { ports.append(("peer", node.peer, .udp)) }
-        ports.append(("client", node.client, .tcp))
-        if let sentinel = node.sentinel { ports.append(("sentinel", sentinel, .tcp)) }
-        if let http = node.http { ports.append(("http", http, .tcp)) }
+        var ports = PortCheck.neededPorts(of: node, settings)
+        if let http = node.http { ports.append(("http", node.listening(for: http), .tcp)) }
         return ports.map { role, address, networkProtocol in
-            let address = node.listening(for: address)
             let name = "\(role) port \(address) (\(networkProtocol.rawValue))"
             guard let problem = PortCheck.problem(with: address, networkProtocol) else { return .sound("\(name) is free") }
             let text = "\(name) can't be opened: \(problem)"

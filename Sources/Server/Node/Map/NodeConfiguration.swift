@@ -67,7 +67,7 @@ struct NodeConfiguration: Sendable {
         if let socket = next.node.socket, socket.path != node.socket?.path, let problem = PortCheck.problem(with: socket) {
             throw .configuration(problem)
         }
-        for (address, networkProtocol) in next.ports {
+        for (_, address, networkProtocol) in next.ports {
             // The node holds this port itself, so only the host can be tested.
             let isHeld = ports.contains { $0.address.port == address.port && $0.networkProtocol == networkProtocol }
             if isHeld, ports.contains(where: { $0.address == address }) { continue }
@@ -96,13 +96,5 @@ struct NodeConfiguration: Sendable {
                 + "into it. Such fields change only on the node's own machine")
     }
 
-    private var ports: [(address: Address, networkProtocol: PortCheck.NetworkProtocol)] {
-        let peer = node.listening(for: node.peer)
-        var ports: [(address: Address, networkProtocol: PortCheck.NetworkProtocol)] = [
-            (node.listening(for: node.client), .tcp), (peer, .tcp),
-        ]
-        if let sentinel = node.sentinel { ports.append((node.listening(for: sentinel), .tcp)) }
-        if cluster.settings.transport == .udp { ports.append((peer, .udp)) }
-        return ports
-    }
+    private var ports: [PortCheck.Port] { PortCheck.neededPorts(of: node, cluster.settings) }
 }

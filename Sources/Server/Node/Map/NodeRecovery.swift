@@ -61,8 +61,10 @@ package struct NodeRecovery {
         let lock: NodeLock
         do { lock = try NodeLock(directory: directory) } catch { throw ExitFailure(error) }
         defer { lock.release() }
-        for name in (try? FileManager.default.contentsOfDirectory(atPath: "\(ready)/new")) ?? [] where name != "LOCK" {
-            if FileManager.default.fileExists(atPath: "\(directory)/\(name)") {
+        let names: [String]
+        do { names = try FileLookup.names(in: "\(ready)/new") } catch { throw ExitFailure(error) }
+        for name in names where name != "LOCK" {
+            if FileLookup.mayExist("\(directory)/\(name)") {
                 try move("\(directory)/\(name)", to: "\(ready)/former/\(name)")
             }
             try move("\(ready)/new/\(name)", to: "\(directory)/\(name)")
@@ -70,7 +72,7 @@ package struct NodeRecovery {
         // The slots of the new groups can't be compared with those of a replica that was set aside.
         for path in ReplicaPaths.setAside(in: directory) { try move(path, to: "\(ready)/former/\((path as NSString).lastPathComponent)") }
         let former: String = "\(directory)/\(formerPrefix)\(WallClock.microseconds() / 1000)"
-        if FileManager.default.fileExists(atPath: "\(ready)/former") { try move("\(ready)/former", to: former) }
+        if FileLookup.mayExist("\(ready)/former") { try move("\(ready)/former", to: former) }
         try? FileManager.default.removeItem(atPath: ready)
         return former
     }

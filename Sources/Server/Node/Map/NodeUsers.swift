@@ -36,7 +36,7 @@ actor NodeUsers {
         self.files = files
         self.changes = changes
         path = Self.path(directory)
-        lacksCopy = !FileManager.default.fileExists(atPath: path)
+        lacksCopy = !FileLookup.mayExist(path)
         self.runtime = runtime
         self.passwordGuard = passwordGuard
         self.log = log
@@ -47,10 +47,11 @@ actor NodeUsers {
     static func path(_ directory: String) -> String { "\(directory)/\(ClusterDescription.mapName)/users.json" }
 
     /// A node of an earlier release has only its copy of the map.
-    static func isNew(_ directory: String, hasMap: Bool) -> Bool { !hasMap && !FileManager.default.fileExists(atPath: path(directory)) }
+    static func isNew(_ directory: String, hasMap: Bool) -> Bool { !hasMap && !FileLookup.mayExist(path(directory)) }
 
     static func copy(in directory: String) throws(ExitFailure) -> UserChanges {
-        guard FileManager.default.fileExists(atPath: path(directory)) else { return replicated(in: directory) }
+        guard FileLookup.mayExist(path(directory)) else { return replicated(in: directory) }
+        guard FileManager.default.contents(atPath: path(directory)) != nil else { throw OutputFile.failure("read", path(directory)) }
         guard let text = try? FileText.read(path(directory)), CheckedJSON.isSound(text.utf8), let copy = decoded(text) else {
             throw .inputOutput("\(path(directory)) can't be read as the users of ACL SETUSER: take another node's, or rename it")
         }
@@ -98,8 +99,9 @@ actor NodeUsers {
 
     /// Throws if these users must not replace those of the former files.
     func check(files next: Users) throws(ExitFailure) {
-        guard let refusal = passwordGuard.refusal(ofChangeTo: changes.applied(to: next), from: changes.applied(to: files)) else { return }
-        throw .configuration(refusal)
+        let users = changes.applied(to: next)
+        if let refusal = passwordGuard.refusal(ofChangeTo: users, from: changes.applied(to: files)) { throw .configuration(refusal) }
+        if next.isOpen, !files.isOpen, let refusal = passwordGuard.refusal(ofDroppingUsersFor: users) { throw .configuration(refusal) }
     }
 
     func use(files: Users) async throws(ExitFailure) {

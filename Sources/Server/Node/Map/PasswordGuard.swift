@@ -1,7 +1,7 @@
 package import DecreeGateway
 package import DecreeSharding
 
-/// Keeps a node that has begun as a single one from losing its password while it runs, by `ACL LOAD` or by a change of its files.
+/// Keeps a node from losing its password while it runs, by `ACL LOAD` or by a change of its files.
 package struct PasswordGuard: Sendable {
     /// The cluster as the node runs it now. It may have grown beyond loopback.
     var cluster: ClusterDescription
@@ -29,6 +29,13 @@ package struct PasswordGuard: Sendable {
         guard opens(next, over: current) else { return nil }
         return "the node's files have lost its password, so everybody could read and write: add 'users: |' and below it "
             + "'user default on password-env=DECREE_PASSWORD ~* &* +@all' to each cluster file, or start the node with --no-password"
+    }
+
+    /// Why the node does not take up files that have lost all their users, which would leave it with `next`. Nil if it does.
+    func refusal(ofDroppingUsersFor next: Users) -> String? {
+        guard !next.needsLogin else { return nil }
+        return "the node's files have lost their users, so everybody could read and write: put them back. To let everybody in, "
+            + "write 'user default on nopass ~* &* +@all', or restart the node"
     }
 
     private func opens(_ next: Users, over current: Users) -> Bool {

@@ -64,7 +64,7 @@ struct SecondCluster {
 
     static func checkIsUnmarked(_ directory: String) throws(StorageError) {
         let path: String = markPath(directory)
-        guard FileManager.default.fileExists(atPath: path) else { return }
+        guard try FileLookup.exists(path) else { return }
         let advice: Substring? = (try? FileText.read(path))?.split(separator: "\n").first
         throw StorageError(.foreign, advice.map(String.init) ?? "\(path) marks a second cluster: see \"Two clusters\" in docs/running.md")
     }

@@ -46,8 +46,12 @@ final class LoopReplicas {
     func makeHost() -> ShardHost {
         var limits: ShardLimits = ShardLimits()
         limits.logTailSlots = parts.groups.cluster.settings.logSlots
+        var group = DecreePaxos.Settings()
+        let share = parts.storage.writeBudget.fixedShare
+        group.retainedBytesMax = min(group.retainedBytesMax, share)
+        group.laggingBytesMax = 4 * share
         let host: ShardHost = ShardHost(
-            node: parts.node.id, table: shards.table, groupSettings: DecreePaxos.Settings(), limits: limits, port: self, otherLoops: shards)
+            node: parts.node.id, table: shards.table, groupSettings: group, limits: limits, port: self, otherLoops: shards)
         shards.host = host
         return host
     }

@@ -35,6 +35,7 @@ final class NodeStorage: Sendable {
         /// One for each event loop.
         let mailboxes: [StorageMailbox]
         let cacheBudget: CacheBudget
+        let writeBudget = WriteBudget(memoryLimit: MemoryLimit.ofProcess.byteCount)
         let batchPace: BatchPace = BatchPace()
         let expiredTotals: ExpiredTotals = ExpiredTotals()
         let snapshotRegistry = SnapshotRegistry()
@@ -75,7 +76,10 @@ final class NodeStorage: Sendable {
             limits.snapshotsMax = cluster.settings.snapshotsMax
             limits.keepFree(UInt64(cluster.settings.diskReserveBytes))
             limits.fit(cacheBudget)
-            limits.fit(replicaCount: cluster.shards.count { $0.nodes?.contains(node.id) ?? true })
+            let replicaCount = cluster.shards.count { $0.nodes?.contains(node.id) ?? true }
+            limits.fit(replicaCount: replicaCount)
+            writeBudget.divide(among: replicaCount)
+            limits.fit(writeBudget)
             var replica = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, shard), folder: shard.folder,
                 makesWitness: isWitness ?? shard.witnesses.contains(node.id))
@@ -84,6 +88,7 @@ final class NodeStorage: Sendable {
             if shard.isMap { mkdir("\(directory)/\(shard.folder)", 0o700) }
             var medium = StorageMedium.operatingSystem(limits: limits, cacheBudget: cacheBudget)
             medium.batchPace = batchPace
+            medium.writeBudget = writeBudget
             medium.expiredTotals = expiredTotals
             medium.snapshotRegistry = snapshotRegistry
             let files = try replica.open(
@@ -122,6 +127,7 @@ final class NodeStorage: Sendable {
     private let changes = DispatchQueue(label: "decree.replicas")
 
     var expiredTotals: ExpiredTotals { opener.expiredTotals }
+    var writeBudget: WriteBudget { opener.writeBudget }
 
     init(directory: String, groups: NodeGroups, node: NodeDescription, mailboxes: [StorageMailbox], log: Logger) throws(ExitFailure) {
         self.directory = directory
@@ -318,9 +324,12 @@ final class NodeStorage: Sendable {
     /// Refuses a directory that holds an unfinished restore, a second cluster, or a replica of a shard that the cluster file does not list. Otherwise a shard
     /// that was renamed in the cluster file would silently start empty, and a removed shard would be forgotten.
     static func checkFits(_ directory: String, _ cluster: ClusterDescription) throws(StorageError) {
-        guard !RestoreMark.stands(in: directory) else { throw StorageError(.foreign, RestoreMark.problem(directory)) }
+        try RestoreMark.checkIsAbsent(in: directory)
         try SecondCluster.checkIsUnmarked(directory)
-        let names = (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
+        let held = HeldReplicas(in: directory)
+        try held.checkIsReadable()
+        let names = try FileLookup.names(in: directory)
+        for name in names where held.contains(name) { _ = try FileLookup.names(in: "\(directory)/\(name)") }
         let known = Set((cluster.shards + cluster.removedShards).map(\.name))
         let isReplica = { (name: String) in ReplicaPaths.hasLedger("\(directory)/\(name)") }
         guard let other = names.sorted().first(where: { !known.contains($0) && isReplica($0) }) else { return }

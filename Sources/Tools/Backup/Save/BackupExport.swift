@@ -42,6 +42,7 @@ package struct BackupExport {
         guard !FileManager.default.fileExists(atPath: out) else { throw .configuration("\(out) is there already: name a new file") }
         var isDirectory: ObjCBool = false
         guard FileManager.default.fileExists(atPath: backup, isDirectory: &isDirectory) else {
+            _ = try failing { try FileLookup.exists(backup) }
             throw .configuration("\(backup) is not there: name the directory or the file that decree backup has made")
         }
         guard isDirectory.boolValue else {

@@ -43,6 +43,7 @@ package final class ContinuousBackup {
         if let old = status.nodes.first(where: { $0.status.map { $0.supportedFeatureLevel ?? 0 < FeatureLevel.v3.rawValue } ?? false }) {
             throw ExitFailure.configuration("\(old.name) runs a release that does not give its log: upgrade all nodes first")
         }
+        let names = try failing { try FileLookup.names(in: out) }
         if let other = names.first(where: {
             !["LOCK", "lost+found"].contains($0) && !FollowManifest.isGeneration($0) && !MacMetadata.matches($0)
         }) {
@@ -64,8 +65,6 @@ package final class ContinuousBackup {
             throw error.kind == .inUse ? ExitFailure.unavailable("another decree backup --follow writes into \(out)") : ExitFailure(error)
         }
     }
-
-    private var names: [String] { (try? FileManager.default.contentsOfDirectory(atPath: out)) ?? [] }
 
     private func resume(_ status: ClusterStatus) throws {
         guard let (directory, manifest) = try FollowManifest.all(in: out).last else { return }

@@ -87,8 +87,8 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         directory: String, manifest: FollowManifest
     )] {
         var all: [(directory: String, manifest: FollowManifest)] = []
-        for path in places(in: directory) {
-            guard FileManager.default.fileExists(atPath: "\(path)/\(name)") else { continue }
+        for path in try places(in: directory) {
+            guard FileLookup.mayExist("\(path)/\(name)") else { continue }
             if path == running?.directory, let written = running?.written {
                 all.append((path, written))
             } else {
@@ -102,8 +102,8 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     package static func all(inCopy directory: String) throws -> [(directory: String, manifest: FollowManifest)] {
         var all: [(directory: String, manifest: FollowManifest)] = []
         let named: [String] = generations(in: directory)
-        for path in places(in: directory) {
-            let isListed: Bool = FileManager.default.fileExists(atPath: "\(path)/\(name)")
+        for path in try places(in: directory) {
+            let isListed: Bool = FileLookup.mayExist("\(path)/\(name)")
             if isListed, path == directory || !isCutShort(in: path) {
                 all.append((path, try last(in: path)))
             } else if isListed || named.contains(path),
@@ -117,8 +117,12 @@ package struct FollowManifest: Codable, Hashable, Sendable {
 
     static func isCutShort(in directory: String) -> Bool { JSONText.isCutShort(at: "\(directory)/\(name)") }
 
-    private static func places(in directory: String) -> [String] {
-        [directory] + ((try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []).map { "\(directory)/\($0)" }
+    private static func places(in directory: String) throws(ExitFailure) -> [String] {
+        try failing {
+            // A generation that can't be read may have the newest writes. Other such folders, like `lost+found`, are not the backup's.
+            let names = try FileLookup.names(in: directory).filter { isGeneration($0) || access("\(directory)/\($0)", X_OK) == 0 }
+            return [directory] + names.map { "\(directory)/\($0)" }
+        }
     }
 
     private static func inOrder(_ all: [(directory: String, manifest: FollowManifest)]) -> [(directory: String, manifest: FollowManifest)] {

@@ -20,6 +20,8 @@ package struct SavedUsers {
 
     package init() {}
 
+    init(text: String, from path: String) throws(ExitFailure) { try take(text, from: path) }
+
     /// Reads the file of a backup or of a node's map.
     package init(in directory: String, named name: String = SavedUsers.name) throws(ExitFailure) {
         let path: String = "\(directory)/\(name)"
@@ -65,8 +67,8 @@ package struct SavedUsers {
     /// The newest users of stopped nodes. A node's copy may be a second behind its replica of the map. Nil if there is neither.
     package init?(nodes directories: [String], report: (String) -> Void) throws {
         let folders: [String] = directories.map { "\($0)/\(ClusterDescription.mapName)" }
-        guard folders.contains(where: { FileManager.default.fileExists(atPath: $0) }) else { return nil }
-        for folder in folders where FileManager.default.fileExists(atPath: "\(folder)/\(Self.name)") {
+        guard folders.contains(where: { FileLookup.mayExist($0) }) else { return nil }
+        for folder in folders where FileLookup.mayExist("\(folder)/\(Self.name)") {
             take(try SavedUsers(in: folder).changes)
         }
         for path in directories.map({ "\($0)/\(ReplicaPaths.mapFolder)" }) where ReplicaPaths.isReplica(path) {

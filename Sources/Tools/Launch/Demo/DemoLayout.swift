@@ -1,3 +1,4 @@
+import DecreeStorage
 import DecreeClusterFile
 import DecreeNode
 import DecreeSharding
@@ -22,7 +23,7 @@ struct DemoLayout {
     init(directory: String, port: Int, isRelayed: Bool) throws(ExitFailure) {
         self.directory = directory
         let path = directory + "/cluster.yaml"
-        let former: String? = if FileManager.default.fileExists(atPath: path) { try ParsedFile(path: path).text } else { nil }
+        let former: String? = if FileLookup.mayExist(path) { try ParsedFile(path: path).text } else { nil }
         let text: String = Self.routed(former ?? Self.clusterText(port: port), isRelayed: isRelayed)
         cluster = try ParsedFile(text: text, name: path).cluster
         guard !isRelayed || relayedPorts.count == cluster.nodes.count else {

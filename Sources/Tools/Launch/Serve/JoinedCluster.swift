@@ -1,3 +1,4 @@
+import DecreeStorage
 package import DecreeClient
 package import DecreeClusterFile
 import DecreeNode
@@ -25,18 +26,21 @@ package struct JoinedCluster {
         do throws(QueryError) {
             (text, epoch) = try fetch()
         } catch {
-            guard !error.isAnswer, FileManager.default.isReadableFile(atPath: path) else {
+            guard !error.isAnswer, FileLookup.mayExist(path) else {
                 throw .unavailable("--join \(access.endpoint): \(error)")
             }
             return output("\(access.endpoint) does not answer: going on with \(path)")
         }
         // An older file would count as a local edit, and revert changes.
         if let own = try MapCopy.read(directory)?.map.epoch, own > max(epoch, ClusterMap.firstEpoch),
-            FileManager.default.isReadableFile(atPath: path)
+            FileLookup.mayExist(path)
         {
             return output("\(access.endpoint) has an older map than this node: going on with \(path)")
         }
         let file: ParsedFile = try checked(text)
+        if file.cluster.users == nil, try hasUsers(at: path) {
+            return output("the cluster file of \(access.endpoint) has no users: going on with \(path). Delete that to let everybody in")
+        }
         // The node would not start without its users' passwords.
         _ = try LoginPreview(file.cluster, configurationPath: path, directory: directory)
         guard text != (try? FileText.read(path)) else { return }
@@ -44,6 +48,13 @@ package struct JoinedCluster {
         try OutputFile.makeDirectories(folder)
         try file.write(to: path)
         output("\(path) has come from \(access.endpoint)")
+    }
+
+    /// A file that is not valid any more has none, since the received one has to replace it.
+    private func hasUsers(at path: String) throws(ExitFailure) -> Bool {
+        guard FileLookup.mayExist(path) else { return false }
+        guard Glibc.access(path, R_OK) == 0 else { throw OutputFile.failure("read", path) }
+        return (try? ParsedFile(path: path))?.cluster.users != nil
     }
 
     private func fetch() throws(QueryError) -> (text: String, epoch: Int) {

@@ -28,7 +28,7 @@ package struct SingleNode {
     /// Writes or updates the cluster file. A refusal changes nothing.
     package func prepare() throws(ExitFailure) {
         try checkIsWritable()
-        let isNew: Bool = !FileManager.default.fileExists(atPath: path)
+        let isNew: Bool = !FileLookup.mayExist(path)
         if isNew { try create() } else { try update() }
         let address: Address = try node.preview().node.client
         printNow("\(node.name) starts on \(address). Its data and its cluster.yaml are in \(URL(fileURLWithPath: node.directory).path)")
@@ -38,7 +38,8 @@ package struct SingleNode {
     }
 
     private func create() throws(ExitFailure) {
-        let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: node.directory)) ?? []
+        let names: [String]
+        do { names = try FileLookup.names(in: node.directory) } catch { throw ExitFailure(error) }
         guard names.allSatisfy({ $0 == "lost+found" || MacMetadata.matches($0) || $0 == "cluster.yaml.part" }) else {
             throw .configuration(
                 "\(node.directory) has files, and no cluster.yaml: name its cluster file with --config, or an empty directory with --data")

@@ -64,7 +64,7 @@ struct TableRecovery: Sendable {
 
     /// Call it if the row above `slot` is missing or damaged. Returns the lowest slot at which a snapshot can replace what could not be applied.
     private func slotOfNeededSnapshot(_ ledger: borrowing LedgerFile, above slot: Slot) throws(StorageError) -> Slot {
-        if try isAlone(ledger) { throw .onlyCopy("\(ledger.path) has no sound row at slot \(slot.next)") }
+        if try isAlone(ledger) { throw .onlyCopy("\(ledger.path) has no sound row at slot \(slot.next)", inReplica: directory) }
         let damage = try ledger.newestChosenDamage(above: slot)
         let least = max(damage ?? .none, ledger.acceptor.compactedUpTo)
         handlers.noticed("\(ledger.path) has no sound row at slot \(slot.next): a peer's snapshot, at slot \(least) or above, is needed")
@@ -172,7 +172,7 @@ struct TableRecovery: Sendable {
         }
         let isWhole = ledger.acceptor.compactedUpTo == .none
         // The ledger keeps the table's name, so that an operator can put a missing file back.
-        if !isWhole, try isAlone(ledger) { throw .onlyCopy(reason) }
+        if !isWhole, try isAlone(ledger) { throw .onlyCopy(reason, inReplica: directory) }
         let generation = try files.nextGeneration(above: ledger.acceptor.tableGeneration)
         try ledger.setTable(generation: generation)
         handlers.noticed("\(reason); it is made again, \(isWhole ? "from the log" : "from a peer's snapshot")")
@@ -228,8 +228,15 @@ struct TableRecovery: Sendable {
     private func refuseNewerTable(_ ledger: borrowing LedgerFile) throws(StorageError) {
         guard let newest = try files.generations().max(), newest > ledger.acceptor.tableGeneration, try isAlone(ledger) else { return }
         let path = ReplicaDirectory.tablePath(directory, generation: newest)
-        guard let table = try? open(expected(newest, ledger)) else { return }
-        try refuseOlderLedger(ledger, appliedUpTo: table.applied.appliedUpTo, of: path)
+        let slot: Slot
+        do throws(StorageError) {
+            let table = try open(expected(newest, ledger))
+            slot = table.applied.appliedUpTo
+        } catch {
+            guard error.isOfContents else { throw error }
+            return
+        }
+        try refuseOlderLedger(ledger, appliedUpTo: slot, of: path)
     }
 
     private func refuseOlderLedger(_ ledger: borrowing LedgerFile, appliedUpTo: Slot, of path: String) throws(StorageError) {
