@@ -62,10 +62,7 @@ extension Cluster {
                 return 0;
             }
             """
-        let library = directory + "/ahead.so"
-        try source.write(toFile: library + ".c", atomically: true, encoding: .utf8)
-        let build = try Program.run(["cc", "-shared", "-fPIC", "-o", library, library + ".c"])
-        guard build.ending == .exited(0) else { throw HarnessFailure(description: "cc: \(build.output)") }
-        for node in nodes { try start(node, with: ["env", "LD_PRELOAD=\(library)"] + command(node)) }
+        let prefix = try preloading(source)
+        for node in nodes { try start(node, with: prefix + command(node)) }
     }
 }

@@ -1,0 +1,13 @@
+import DecreeProcesses
+import Foundation
+
+extension Cluster {
+    /// Compiles C functions that replace the system's, and returns the words that make a command use them.
+    func preloading(_ source: String) throws -> [String] {
+        let library = directory + "/preloaded.so"
+        try source.write(toFile: library + ".c", atomically: true, encoding: .utf8)
+        let build = try Program.run(["cc", "-shared", "-fPIC", "-o", library, library + ".c"])
+        guard build.ending == .exited(0) else { throw HarnessFailure(description: "cc: \(build.output)") }
+        return ["env", "LD_PRELOAD=\(library)"]
+    }
+}
