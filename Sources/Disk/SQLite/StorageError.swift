@@ -38,7 +38,7 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
             return "this replica must not vote: move \(directory) away, keep it, and start the node. If it has peers, run \(replace)"
         }
         return "this replica must not vote. If other nodes have the shard, move \(directory) away, keep it, start the node, "
-            + "and run \(replace). Otherwise \(rescueAdvice)"
+            + "and run \(replace). Otherwise \(rescueAdvice(forReplica: directory))"
     }
 
     /// What is left to do for damage that no other replica can mend.

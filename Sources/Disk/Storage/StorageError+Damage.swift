@@ -3,8 +3,9 @@ import DecreeSQLite
 
 /// Damage that SQLite does not notice.
 extension StorageError {
-    static func onlyCopy(_ problem: String) -> StorageError {
-        StorageError(.damaged, "\(problem); the log can't rebuild this table, and the shard has no other replica: \(rescueAdvice)")
+    static func onlyCopy(_ problem: String, inReplica directory: String) -> StorageError {
+        let advice = rescueAdvice(forReplica: directory)
+        return StorageError(.damaged, "\(problem); the log can't rebuild this table, and the shard has no other replica: \(advice)")
     }
 
     static func lostLedger(_ path: String) -> StorageError { .ledgerDamaged(path, "it is missing or empty") }

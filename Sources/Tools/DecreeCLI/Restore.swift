@@ -32,7 +32,7 @@ struct Restore: ParsableCommand {
     @Option(help: "The new cluster's file. By default that of the backup, which the directory then gets.", completion: .file())
     var config: String?
 
-    @Option(help: "The name of the node in the cluster file. By default DECREE_NODE.")
+    @Option(help: "The name of the node in the cluster file. By default DECREE_NODE. A salvage finds it in the directory.")
     var node: String?
 
     @Option(
@@ -45,7 +45,7 @@ struct Restore: ParsableCommand {
             valueName: "directory"))
     var out: String?
 
-    @Flag(help: "Save what is intact in the damaged replicas of stopped nodes, although writes may be missing.")
+    @Flag(help: "Save what is intact in a damaged backup or in stopped nodes, although writes may be missing.")
     var salvage = false
 
     @OptionGroup var log: LogOptions
@@ -61,7 +61,7 @@ struct Restore: ParsableCommand {
         }
         node = node ?? Variable.node.text
         data = data ?? Variable.data.text
-        if node == nil { throw ValidationError("Missing expected argument '--node <node>'") }
+        if node == nil, !salvage { throw ValidationError("Missing expected argument '--node <node>'") }
         if data == nil { throw ValidationError("Missing expected argument '--data <data>'") }
     }
 
@@ -85,7 +85,7 @@ struct Restore: ParsableCommand {
     func run() throws {
         try log.use()
         let point: RestorePoint = try point
-        guard let node, let data else {
+        guard let data else {
             return try RestoreSource.writeBackup(of: from, point: point, salvages: salvage, to: out ?? "", configurationPath: config)
         }
         func prepare(_ paths: [String]) throws -> NodeRestore {
@@ -97,6 +97,6 @@ struct Restore: ParsableCommand {
             return restore
         }
         guard from == [StandardStream.path] else { return try prepare(from).run() }
-        try StreamRestore.run(into: data) { try prepare([$0]) }
+        try StreamRestore.run(into: data, salvages: salvage) { try prepare([$0]) }
     }
 }

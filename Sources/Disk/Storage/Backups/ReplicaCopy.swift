@@ -32,6 +32,20 @@ package struct ReplicaCopy {
     /// The log includes the entries that the replica or the `others` of its group have accepted without learning their fate, since those may
     /// have been acknowledged. A slot without one gets no operation. That is what a leader would do with the promises of these replicas.
     package func write(to table: BackupTable, logPath: String, with others: [StoredReplica]) throws(StorageError) -> BackupLog {
+        if let base { try table.copy(from: base) } else { try table.makeEmpty(for: replica.owner) }
+        return try writeLog(to: logPath, with: others)
+    }
+
+    /// Like `write`, but copies rows instead of pages. The check has not read the free pages and the views, which may be damaged too.
+    package func salvage(to table: BackupTable, logPath: String, with others: [StoredReplica]) throws(StorageError) -> (
+        BackupLog, TableLosses
+    ) {
+        guard let base else { return (try write(to: table, logPath: logPath, with: others), TableLosses()) }
+        let outcome = try TableRepair.run(from: DamagedTable(path: base), to: table, as: replica.owner, slot: .atLeast(start))
+        return (try writeLog(to: logPath, with: others), outcome.losses)
+    }
+
+    private func writeLog(to logPath: String, with others: [StoredReplica]) throws(StorageError) -> BackupLog {
         invariant(others.allSatisfy { $0.genesis == replica.genesis }, "only the logs of one group are merged")
         let known = max(start, replica.chosenUpTo)
         var open: [Slot: SlottedEntry] = [:]
@@ -57,7 +71,6 @@ package struct ReplicaCopy {
             tail.append(row)
         }
         try log.append(tail)
-        if let base { try table.copy(from: base) } else { try table.makeEmpty(for: replica.owner) }
         return log
     }
 }

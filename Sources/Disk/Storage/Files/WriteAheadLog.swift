@@ -24,9 +24,9 @@ struct WriteAheadLog {
     private var links: [FrameChecksum] = []
     private var previousIsCommit = true
 
-    private static let headerBytes = 32
+    static let headerBytes = 32
     private static let frameHeaderBytes = 24
-    private static let frameBytes = frameHeaderBytes + DatabaseKind.pageBytes
+    static let frameBytes = frameHeaderBytes + DatabaseKind.pageBytes
 
     /// Takes the next bytes of the file.
     mutating func read(_ piece: [UInt8]) {

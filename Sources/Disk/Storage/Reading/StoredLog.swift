@@ -19,7 +19,8 @@ package struct StoredLog: Sendable {
     package func forEachPage(after first: Slot = .none, _ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
         let damage = try scan(after: first, body)
         guard let slot = (damage.chosen + damage.open).first?.lowerBound else { return }
-        throw StorageError(.damaged, "\(path) lacks slot \(slot), or its row is damaged; ask another node, \(StorageError.rescueAdvice)")
+        let advice = StorageError.rescueAdvice(forReplica: FileSystem.parent(of: path))
+        throw StorageError(.damaged, "\(path) lacks slot \(slot), or its row is damaged; ask another node, \(advice)")
     }
 
     /// Passes the sound entries behind `first` to `body`, ascending. A read transaction stays open only for one page. A table at

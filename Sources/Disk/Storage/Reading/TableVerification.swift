@@ -8,7 +8,7 @@ package enum TableVerification {
     package static func findings(inReplica directory: String) -> [Finding] {
         guard let replica = try? StoredReplica(directory: directory) else { return [] }
         let path = replica.tablePath
-        if replica.chosenUpTo == .none, !FileSystem.exists(path) { return [Finding(.sound, path, "nothing has been applied yet")] }
+        if replica.chosenUpTo == .none, !FileLookup.mayExist(path) { return [Finding(.sound, path, "nothing has been applied yet")] }
         var lines: [String] = []
         var appliedUpTo = Slot.none
         do throws(StorageError) {
@@ -26,7 +26,7 @@ package enum TableVerification {
         let isContinued = (try? replica.log.scan(after: appliedUpTo))?.chosen.isEmpty == true
         if replica.isAlone, !lines.isEmpty || !isContinued {
             do throws(StorageError) { _ = try ReplicaCopy(of: replica) } catch {
-                return [Finding(.damaged, path, StorageError.onlyCopy(error.description).description, cause: error)]
+                return [Finding(.damaged, path, StorageError.onlyCopy(error.description, inReplica: directory).description, cause: error)]
             }
         }
         if lines.isEmpty { return [Finding(.sound, path, "sound: applied up to \(appliedUpTo), chosen up to \(replica.chosenUpTo)")] }

@@ -18,7 +18,10 @@ package struct FollowedGeneration {
     }
 
     /// The newest one in the follower's directory that reaches the point. Nil if that is no such directory.
-    static func find(_ point: RestorePoint, in path: String) throws -> FollowedGeneration? {
+    /// With `salvages`, a damaged log or a cut snapshot is no obstacle.
+    static func find(_ point: RestorePoint, in path: String, salvages: Bool = false) throws -> FollowedGeneration? {
+        // In a copy of a running follower's directory, a cut snapshot is normal, and the generation before it is whole.
+        if salvages, let whole = try? find(point, in: path) { return whole }
         let listed: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(inCopy: path)
         let unlisted: [String] = FollowManifest.generations(in: path).filter { !listed.map(\.directory).contains($0) }
         guard !listed.isEmpty else {
@@ -30,15 +33,15 @@ package struct FollowedGeneration {
         for (directory, manifest) in listed.reversed() {
             if point == .end, all.contains(where: { notes.isEmpty || $0.manifest.until >= manifest.until }) { break }
             let rounds = RoundFiles(in: directory, StorageMedium.operatingSystem().fileSystem)
-            if point == .end, let damaged = try rounds.damagedPaths(after: manifest.round ?? 0).first {
+            if point == .end, !salvages, let damaged = try rounds.damagedPaths(after: manifest.round ?? 0).first {
                 throw ExitFailure.inputOutput(
                     "\(damaged) has a damaged line; --until \(TimeText.of(manifest.until)) does without it")
             }
-            let copy: GenerationCopy = try GenerationCopy(manifest, in: directory, medium: .operatingSystem())
+            let copy: GenerationCopy = try GenerationCopy(manifest, in: directory, medium: .operatingSystem(), salvages: salvages)
             if let held = copy.manifest { all.insert(FollowedGeneration(held, in: directory), at: 0) }
             guard let shortfall = copy.shortfall else { continue }
             let time: String? = copy.manifest.map { TimeText.of($0.until) }
-            guard !copy.isDamaged || point != .end else {
+            guard !copy.isDamaged || point != .end || salvages else {
                 throw ExitFailure.inputOutput("\(shortfall); --until \(time ?? "with an instant of an earlier generation") does without it")
             }
             let reach: String =
@@ -121,17 +124,34 @@ package struct FollowedGeneration {
         for shard in manifest.shards {
             let table: BackupTable = BackupTable(path: path(shard.name), medium: medium)
             if shard.slot == 0 {
-                try table.makeEmpty(
-                    for: ReplicaOwner(
-                        cluster: manifest.cluster, nodeName: "", node: NodeID(rawValue: 1), shardName: shard.name,
-                        shard: ShardID(name: shard.name)))
+                try table.makeEmpty(for: ReplicaOwner(backupOf: shard.name, in: manifest.cluster))
             } else {
                 try medium.fileSystem.delete(table.path)
                 try medium.fileSystem.copy(FollowManifest.tablePath(of: shard.name, in: directory), to: table.path)
             }
-            let log: BackupLog = manifest.log(of: shard, in: directory, medium)
-            all.append(try LoggedShard(name: shard.name, table: table, log: log, takenBy: manifest.since, followedUntil: manifest.until))
+            all.append(try logged(shard, table, medium))
         }
         return all
+    }
+
+    /// Like `shards`, but each table has only the sound rows of its snapshot.
+    func salvagedShards(found: inout SalvageReport, path: (_ shard: String) -> String) throws -> [LoggedShard] {
+        try manifest.shards.map { shard in
+            let table = BackupTable(path: path(shard.name), medium: .operatingSystem())
+            let owner = ReplicaOwner(backupOf: shard.name, in: manifest.cluster)
+            if shard.slot == 0 {
+                try table.makeEmpty(for: owner)
+                found.losses[shard.name] = TableLosses()
+            } else {
+                let source = try DamagedTable(path: FollowManifest.tablePath(of: shard.name, in: directory))
+                found.losses[shard.name] = try TableRepair.run(from: source, to: table, as: owner, slot: .exactly(Slot(shard.slot))).losses
+            }
+            return try logged(shard, table, .operatingSystem())
+        }
+    }
+
+    private func logged(_ shard: FollowManifest.Shard, _ table: BackupTable, _ medium: StorageMedium) throws(StorageError) -> LoggedShard {
+        let log = manifest.log(of: shard, in: directory, medium)
+        return try LoggedShard(name: shard.name, table: table, log: log, takenBy: manifest.since, followedUntil: manifest.until)
     }
 }

@@ -11,9 +11,13 @@ package struct GenerationCopy {
     /// No copying explains the shortfall.
     private(set) var isDamaged: Bool = false
 
-    /// It reads all logs.
-    package init(_ listed: FollowManifest, in directory: String, medium: StorageMedium) throws {
-        shortfall = listed.missingSnapshot(in: directory, medium.fileSystem)
+    /// It reads all logs. A salvage also takes snapshots that are missing or cut short.
+    package init(_ listed: FollowManifest, in directory: String, medium: StorageMedium, salvages: Bool = false) throws {
+        // A snapshot that can't be looked at is not gone, and an older generation must not take its place.
+        for shard in listed.shards where shard.slot > 0 {
+            _ = try medium.fileSystem.byteCount(of: FollowManifest.tablePath(of: shard.name, in: directory))
+        }
+        shortfall = salvages ? nil : listed.missingSnapshot(in: directory, medium.fileSystem)
         guard shortfall == nil else { return }
         var held: FollowManifest = listed
         for (index, shard) in listed.shards.enumerated() {

@@ -16,12 +16,20 @@ package struct NodeRestore {
     private let directory: String
     /// The source's cluster file, if the node is to run with it.
     private var savedText: String?
+    /// False if the map stands in for the cluster file. It lacks `tls` and the users, so no node may run with it.
+    private var knowsAccess = true
 
-    /// Without `configurationPath` the source's cluster file counts.
-    package init(_ source: RestoreSource, configurationPath: String?, nodeName: String, directory: String) throws(ExitFailure) {
-        let (file, path): (ParsedFile, String) = try source.clusterFile(configurationPath)
+    /// Without `configurationPath` the source's cluster file counts. Without `nodeName` it is the source's node, or the cluster's only one.
+    package init(_ source: RestoreSource, configurationPath: String?, nodeName: String?, directory: String) throws(ExitFailure) {
+        let map = configurationPath == nil ? try source.mapInPlaceOfFile() : nil
+        let (file, path) = if let map { (file: map, path: "the map") } else { try source.clusterFile(configurationPath) }
+        let nodes = file.cluster.nodes
+        guard let nodeName = nodeName ?? (nodes.count == 1 ? nodes[0].name : source.nodeName) else {
+            throw .usage("\(path) has several nodes: name one with --node")
+        }
         try self.init(source, file.cluster, of: path, nodeName: nodeName, directory: directory)
-        savedText = configurationPath == nil ? file.text : nil
+        knowsAccess = map == nil
+        savedText = configurationPath == nil && knowsAccess ? file.text : nil
     }
 
     private init(_ source: RestoreSource, _ cluster: ClusterDescription, of path: String, nodeName: String, directory: String)
@@ -46,8 +54,8 @@ package struct NodeRestore {
 
     package func run() throws(ExitFailure) {
         try fill(reportingSource: printNow, reportingNode: printNow)
-        let next =
-            source.salvages ? "docs/damage.md says how it goes on" : "restore the same backup for every other node, then start them all"
+        let afterSalvage = hasOtherNodes ? "docs/damage.md says how it goes on" : "start the node with this directory as its --data"
+        let next = source.salvages ? afterSalvage : "restore the same backup for every other node, then start them all"
         printNow("\(directory) is restored for node \(node.name): \(next)")
     }
 
@@ -112,7 +120,7 @@ package struct NodeRestore {
             report(
                 "the backup does not know the users of ACL SETUSER: if there were any, put them into the cluster file before a node starts")
         }
-        guard cluster.users == nil, users?.names.contains("default") != true else { return }
+        guard knowsAccess, cluster.users == nil, users?.names.contains("default") != true else { return }
         report("the node will be OPEN: the default user has no password")
     }
 
@@ -130,7 +138,7 @@ package struct NodeRestore {
         var stored: [ShardID: StoredKeys?] = [:]
         for shard in cluster.shards {
             let path: String = plan.items.first { $0.shard.id == shard.id }?.path ?? "\(backup)/\(shard.name).sqlite"
-            if FileManager.default.fileExists(atPath: path) { stored[shard.id] = try StoredKeys(backup: path) }
+            if FileLookup.mayExist(path) { stored[shard.id] = try StoredKeys(backup: path) }
         }
         return stored
     }

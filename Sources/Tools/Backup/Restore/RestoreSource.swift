@@ -19,11 +19,11 @@ package struct RestoreSource {
 
     /// The former cluster's name, and the paths of its tables by shard. A plain backup has no `keys`: its tables are not ours to move.
     /// The `incomplete` shards may lack acknowledged writes.
-    private typealias Tables = (name: String, paths: [String: String], keys: KeyHolders?, incomplete: [String])
+    private typealias Tables = (name: String, paths: [String: String], keys: KeyHolders?, incomplete: [String], users: SavedUsers?)
 
     private let kind: Kind
     private let point: RestorePoint
-    /// Whether damaged replicas of stopped nodes are read as far as they go.
+    /// Whether damaged files are read as far as they go.
     let salvages: Bool
 
     /// A flush that came less than this before the instant is probably the one that should be left out.
@@ -32,13 +32,13 @@ package struct RestoreSource {
     package init(_ paths: [String], point: RestorePoint, salvages: Bool = false) throws(ExitFailure) {
         self.salvages = salvages
         self.point = point
-        if let absent = paths.first(where: { !FileManager.default.fileExists(atPath: $0) }) {
+        if let absent = try failing({ try paths.first { try !FileLookup.exists($0) } }) {
             throw .configuration("\(absent) is not there: name the directory or the file that decree backup has made")
         }
         try TarReader.refuseArchive(at: paths[0])
         if paths.count > 1 || (try? ReplicaPaths.all(in: paths[0])) != nil || !HeldReplicas(in: paths[0]).lost(by: nil).isEmpty {
             kind = .nodes(paths)
-        } else if let generation = try failing({ try FollowedGeneration.find(point, in: paths[0]) }) {
+        } else if let generation = try failing({ try FollowedGeneration.find(point, in: paths[0], salvages: salvages) }) {
             kind = .followed(generation)
         } else {
             guard point == .end else {
@@ -55,13 +55,13 @@ package struct RestoreSource {
             switch kind {
             case .backup(let path): path
             case .followed(let generation): generation.directory
-            case .nodes(let paths): paths.first { FileManager.default.fileExists(atPath: "\($0)/\(SavedClusterFile.name)") } ?? paths[0]
+            case .nodes(let paths): paths.first { FileLookup.mayExist("\($0)/\(SavedClusterFile.name)") } ?? paths[0]
             }
         let own: String = "\(directory)/\(SavedClusterFile.name)"
         if path == nil, case .followed(let generation) = kind, let text = generation.manifest.clusterFile {
             return (try ParsedFile(text: text, name: own), own)
         }
-        guard path != nil || FileManager.default.fileExists(atPath: own) else {
+        guard path != nil || FileLookup.mayExist(own) else {
             throw .configuration("\(directory) has no \(SavedClusterFile.name): name the new cluster's file with --config")
         }
         let file: ParsedFile = try ParsedFile(path: path ?? own)
@@ -69,9 +69,19 @@ package struct RestoreSource {
         return (try failing { try StoppedNodes.presentFile(file, among: paths) }, own)
     }
 
+    /// The map, for the salvage of nodes whose cluster file lies elsewhere. Nil for any other source.
+    func mapInPlaceOfFile() throws(ExitFailure) -> ParsedFile? {
+        guard salvages, case .nodes(let paths) = kind else { return nil }
+        guard !paths.contains(where: { FileLookup.mayExist("\($0)/\(SavedClusterFile.name)") }) else { return nil }
+        return try failing { try StoppedNodes.mapFile(of: paths) }
+    }
+
+    /// Nil unless the source is the directory of one node.
+    var nodeName: String? { if case .nodes(let paths) = kind, paths.count == 1 { StoppedNodes.nodeName(of: paths[0]) } else { nil } }
+
     /// The source itself, if it is a plain backup of these shards.
     func backup(of cluster: ClusterDescription) throws(ExitFailure) -> String? {
-        guard case .backup(let path) = kind else { return nil }
+        guard case .backup(let path) = kind, !salvages else { return nil }
         return try RestorePlan.fits(path, cluster) ? path : nil
     }
 
@@ -80,7 +90,7 @@ package struct RestoreSource {
         throws
     {
         try BackupOutput.write(to: out) { directory in
-            try ScratchDirectory.withBackup(at: paths[0], in: directory) { first in
+            try ScratchDirectory.withBackup(at: paths[0], in: directory, salvages: salvages) { first in
                 let source: RestoreSource = try RestoreSource([first] + paths.dropFirst(), point: point, salvages: salvages)
                 let file: ParsedFile = try source.clusterFile(configurationPath).file
                 try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
@@ -95,7 +105,7 @@ package struct RestoreSource {
     /// `directory` exists, and has no tables.
     package func write(to directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws(ExitFailure) {
         try failing {
-            let (name, tables, keys, incomplete): Tables = try prepareTables(in: directory, for: cluster, report: report)
+            let (name, tables, keys, incomplete, users) = try prepareTables(in: directory, for: cluster, report: report)
             let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
             if keys?.fit(cluster) == true {
                 invariant(cluster.shards.allSatisfy { tables[$0.name] != nil }, "tables that fit a cluster file include each of its shards")
@@ -116,7 +126,7 @@ package struct RestoreSource {
             var manifest: BackupManifest = BackupManifest(
                 cluster: name, takenAt: Date().formatted(.iso8601), version: Version.text, shards: shards)
             manifest.incomplete = incomplete.isEmpty ? nil : incomplete
-            try manifest.write(in: directory, users: try users(report: report))
+            try manifest.write(in: directory, users: users)
         }
     }
 
@@ -133,9 +143,10 @@ package struct RestoreSource {
 
     /// Brings the tables to the point.
     private func prepareTables(in directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws -> Tables {
+        var found = SalvageReport()
         func rewind(_ shards: [LoggedShard], of former: ClusterDescription, named name: String, nodes: StoppedNodes? = nil) throws -> Tables
         {
-            let rewind: Rewind = try Rewind(shards, of: former, to: point, logsMayLag: nodes != nil, allowsGaps: nodes?.salvages == true)
+            let rewind: Rewind = try Rewind(shards, of: former, to: point, logsMayLag: nodes != nil, allowsGaps: salvages)
             if case .until(let time) = point { report("the restore goes back to \(TimeText.of(time))") }
             let used: [LoggedShard] = shards.filter { rewind.cut[$0.name] != nil }
             for shard in used { try describe(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
@@ -146,25 +157,34 @@ package struct RestoreSource {
             if !rewind.isWhole {
                 report("a transaction across shards is only in some of its shards: the log of another one ends before it")
             }
-            return (name, Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }, rewind.keys, incomplete.sorted())
+            let paths = Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }
+            try found.lines(for: paths).forEach(report)
+            return (name, paths, rewind.keys, incomplete.union(found.incomplete).sorted(), try users(report: report))
         }
         switch kind {
+        case .backup(let path) where salvages:
+            let saved = try BackupSalvage(path, for: cluster, report: report) { Self.scratchPath($0, in: directory) }
+            try saved.found.lines(for: saved.tables).forEach(report)
+            let keys = KeyHolders(try saved.tables.mapValues { try BackupTable(path: $0, medium: .operatingSystem()).transfers() })
+            return (saved.clusterName, saved.tables, keys, Set(saved.incomplete + saved.found.incomplete).sorted(), saved.users)
         case .backup(let path):
             let (name, tables): (String, [String: String]) = try RestorePlan.checkedTables(of: path, report: report)
-            return (name, tables, nil, (try? BackupManifest.read(path))?.incomplete ?? [])
+            return (name, tables, nil, (try? BackupManifest.read(path))?.incomplete ?? [], try users(report: report))
         case .followed(let generation):
-            try generation.checkFiles()
+            if !salvages { try generation.checkFiles() }
             generation.notes.forEach(report)
             if point == .end { report("the backup has all writes that were acknowledged before \(TimeText.of(generation.manifest.until))") }
-            let hasFile: Bool = FileManager.default.fileExists(atPath: "\(generation.directory)/\(SavedClusterFile.name)")
+            let hasFile: Bool = FileLookup.mayExist("\(generation.directory)/\(SavedClusterFile.name)")
             let former: ClusterDescription = hasFile || generation.manifest.clusterFile != nil ? try clusterFile(nil).file.cluster : cluster
-            return try rewind(
-                try generation.shards(medium: .operatingSystem()) { Self.scratchPath($0, in: directory) }, of: former,
-                named: generation.manifest.cluster)
+            let path = { Self.scratchPath($0, in: directory) }
+            let shards =
+                try salvages
+                ? generation.salvagedShards(found: &found, path: path) : generation.shards(medium: .operatingSystem(), path: path)
+            return try rewind(shards, of: former, named: generation.manifest.cluster)
         case .nodes(let paths):
             let nodes: StoppedNodes = try StoppedNodes(paths, given: cluster, salvages: salvages)
             defer { withExtendedLifetime(nodes) {} }
-            var shards = try nodes.shards(report: report) { Self.scratchPath($0, in: directory) }
+            var shards = try nodes.shards(found: &found, report: report) { Self.scratchPath($0, in: directory) }
             if point == .end, !nodes.salvaged.isEmpty {
                 // A cut can't lie before a table. Otherwise one transaction would take the sound shards back to where a damaged log ends.
                 for shard in shards { try shard.table.rollForward(shard.log, through: shard.log.last) }

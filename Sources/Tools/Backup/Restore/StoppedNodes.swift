@@ -112,7 +112,7 @@ struct StoppedNodes {
     }
 
     /// Each table is a copy at its `path`, and its log lies beside it.
-    func shards(report: (String) -> Void, path: (_ shard: String) -> String) throws -> [LoggedShard] {
+    func shards(found: inout SalvageReport, report: (String) -> Void, path: (_ shard: String) -> String) throws -> [LoggedShard] {
         for directory in withoutMap {
             report("\(directory) has no copy of the map: if all the others have missed a merge, leave them out, or its writes are lost")
         }
@@ -125,7 +125,7 @@ struct StoppedNodes {
         for shard in cluster.shards where shard.isAdded && !replicas.contains(where: { $0.name == shard.name }) {
             report("\(shard.name): has not begun, as far as these directories show, and counts as empty")
         }
-        let copies = try replicas.compactMap { try $0.copy(to: path($0.name), report: report) }
+        let copies = try replicas.compactMap { try $0.copy(to: path($0.name), losses: &found.losses[$0.name], report: report) }
         guard !copies.isEmpty || !salvages else { throw ExitFailure.inputOutput("no shard has anything left to salvage: restore a backup") }
         return copies
     }
@@ -142,6 +142,17 @@ struct StoppedNodes {
     static func presentFile(_ own: ParsedFile, among paths: [String]) throws -> ParsedFile {
         guard let map = try newestMap(of: paths), map.epoch > ClusterMap.firstEpoch else { return own }
         return map.rows == own.rows ? own : try ParsedFile(text: map.rows.text(withAccessOf: own.text), name: "the map")
+    }
+
+    /// The newest map of `paths` as a cluster file, which lacks `tls` and the users. Nil if they have no map.
+    static func mapFile(of paths: [String]) throws -> ParsedFile? {
+        try newestMap(of: paths).map { try ParsedFile(text: $0.rows.text, name: "the map") }
+    }
+
+    /// Nil if no ledger in the directory can be read.
+    static func nodeName(of path: String) -> String? {
+        let replicas = ["\(path)/\(ReplicaPaths.mapFolder)"] + ((try? ReplicaPaths.all(in: path)) ?? [])
+        return replicas.lazy.compactMap { try? StoredReplica(directory: $0).owner.nodeName }.first
     }
 
     private static func newestMap(of paths: [String]) throws -> ClusterMap? {

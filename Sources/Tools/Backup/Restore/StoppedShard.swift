@@ -16,6 +16,7 @@ struct StoppedShard {
     private let owner: ReplicaOwner
     private let source: Source
     private let damaged: [Damaged]
+    private let salvages: Bool
 
     /// Nil if no replica has keys. Without `salvages`, damage is refused unless the sound replicas have every acknowledged write.
     init?(_ owner: ReplicaOwner, members: [StoredReplica], damaged: [Damaged], salvages: Bool) throws {
@@ -28,18 +29,20 @@ struct StoppedShard {
         var best: ReplicaCopy?
         for replica in members.filter(\.hasKeys).sorted(by: { $0.chosenUpTo > $1.chosenUpTo }) where best == nil {
             do throws(StorageError) { best = try ReplicaCopy(of: replica) } catch {
-                guard error.isOfContents else { throw error }
+                // A bad page may look like any error. The salvage itself refuses a newer release, and a file that it may not open.
+                guard error.isOfContents || salvages && error.kind != .busy else { throw error }
                 damaged.append((replica.directory, error))
             }
         }
         let others = members.filter { $0.directory != best?.replica.directory }
         self.owner = owner
         self.damaged = damaged
+        self.salvages = salvages
         if let first = damaged.first, try best.map({ try Self.isComplete($0.replica, others) }) != true {
             guard salvages else {
                 throw ExitFailure.inputOutput(
                     "\(first.error.cause); that replica may have acknowledged writes: add the directories of other nodes, "
-                        + StorageError.rescueAdvice)
+                        + StorageError.rescueAdvice(forReplica: first.directory))
             }
             let newest = try damaged.map { try ReplicaSalvage(directory: $0.directory) }.max { $0.lastSlot < $1.lastSlot }
             if let newest, best.map({ $0.replica.lastSlot < newest.lastSlot }) ?? true {
@@ -68,14 +71,17 @@ struct StoppedShard {
     }
 
     /// Copies the table to `path`, and the log beside it. Nil if a salvage finds nothing.
-    func copy(to path: String, report: (String) -> Void) throws(StorageError) -> LoggedShard? {
+    func copy(to path: String, losses: inout TableLosses?, report: (String) -> Void) throws(StorageError) -> LoggedShard? {
         for replica in damaged { report("\(name) has a damaged replica: \(replica.error.cause)") }
         let table = BackupTable(path: path, medium: .operatingSystem())
-        let log =
+        let logPath = path + "-log"
+        let (log, found) =
             switch source {
-            case .sound(let best, let others): try best.write(to: table, logPath: path + "-log", with: others)
-            case .salvage(let salvage): try salvage.write(to: table, logPath: path + "-log", as: owner, report: report)
+            case .sound(let best, let others) where salvages: try best.salvage(to: table, logPath: logPath, with: others)
+            case .sound(let best, let others): (try best.write(to: table, logPath: logPath, with: others), TableLosses())
+            case .salvage(let salvage): try salvage.write(to: table, logPath: logPath, as: owner)
             }
+        if salvages { losses = found }
         guard !isSalvaged || log.last > .none else {
             try StorageMedium.operatingSystem().fileSystem.delete(path)
             return nil

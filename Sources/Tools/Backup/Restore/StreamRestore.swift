@@ -5,10 +5,10 @@ import Foundation
 /// `decree restore --from - --data DIR`. It unpacks the stream in the node's directory, which may be the only place with room.
 package enum StreamRestore {
     /// `prepare` gets the path of the unpacked backup. If that or the stream fails, the directory is left as it was.
-    package static func run(into directory: String, prepare: (String) throws -> NodeRestore) throws(ExitFailure) {
+    package static func run(into directory: String, salvages: Bool, prepare: (String) throws -> NodeRestore) throws(ExitFailure) {
         let stream: StandardStream = try StandardStream.input()
         try RestorePlan.checkIsFree(directory)
-        let restore: NodeRestore = try failing { try unpack(stream, in: directory, prepare) }
+        let restore: NodeRestore = try failing { try unpack(stream, in: directory, salvages: salvages, prepare) }
         defer { deleteFiles(in: directory) }
         try restore.run()
     }
@@ -17,10 +17,11 @@ package enum StreamRestore {
 
     private static func folder(in directory: String) -> String { "\(directory)/\(RestoreMark.stream)" }
 
-    private static func unpack(_ stream: StandardStream, in directory: String, _ prepare: (String) throws -> NodeRestore) throws
+    private static func unpack(_ stream: StandardStream, in directory: String, salvages: Bool, _ prepare: (String) throws -> NodeRestore)
+        throws
         -> NodeRestore
     {
-        let isNew: Bool = !FileManager.default.fileExists(atPath: directory)
+        let isNew: Bool = !FileLookup.mayExist(directory)
         let wasMarked: Bool = RestoreMark.stands(in: directory)
         let lock: NodeLock = try NodeLock(directory: directory)
         defer { lock.release() }
@@ -28,7 +29,7 @@ package enum StreamRestore {
         deleteFiles(in: directory)
         do {
             guard mkdir(folder(in: directory), 0o700) == 0 else { throw OutputFile.failure("make", folder(in: directory)) }
-            return try prepare(try TarReader.unpack(stream, into: folder(in: directory)))
+            return try prepare(try TarReader.unpack(stream, into: folder(in: directory), salvages: salvages))
         } catch {
             deleteFiles(in: directory)
             guard !wasMarked else { throw error }

@@ -29,13 +29,15 @@ package enum ScratchDirectory {
     }
 
     /// Passes `path` to `body`, or for `-` the backup that standard input has.
-    static func withBackup<Value>(at path: String, in parent: String? = nil, _ body: (String) throws -> Value) throws -> Value {
+    static func withBackup<Value>(at path: String, in parent: String? = nil, salvages: Bool = false, _ body: (String) throws -> Value)
+        throws -> Value
+    {
         guard path == StandardStream.path else {
             try TarReader.refuseArchive(at: path)
             return try body(path)
         }
         let stream: StandardStream = try StandardStream.input()
-        return try with(in: parent) { try body(try TarReader.unpack(stream, into: $0)) }
+        return try with(in: parent) { try body(try TarReader.unpack(stream, into: $0, salvages: salvages)) }
     }
 
     /// `/tmp` is often in memory. Under a read-only root, the working directory may be the only volume.

@@ -7,6 +7,7 @@ package struct TarReader {
     private let stream: StandardStream
     private let directory: String
     private var offset: Int = 0
+    private var isTruncated = false
     /// What extension headers have said of the next member.
     private var attributes: [String: String] = [:]
 
@@ -17,10 +18,16 @@ package struct TarReader {
     ]
 
     /// `directory` is empty. Returns the path of the backup, which the archive may have wrapped in directories.
-    package static func unpack(_ stream: StandardStream, into directory: String) throws(ExitFailure) -> String {
+    /// With `salvages`, a truncated stream gives what it has.
+    package static func unpack(_ stream: StandardStream, into directory: String, salvages: Bool = false) throws(ExitFailure) -> String {
         var reader: TarReader = TarReader(stream: stream, directory: directory)
-        while let header = try reader.nextHeader() { try reader.take(header) }
-        try reader.readEnd()
+        do throws(ExitFailure) {
+            while let header = try reader.nextHeader() { try reader.take(header) }
+            try reader.readEnd()
+        } catch {
+            guard salvages, reader.isTruncated else { throw error }
+            printNow("THE REST OF THE BACKUP IS LOST: \(error)")
+        }
         var path: String = directory
         while let names = try? FileManager.default.contentsOfDirectory(atPath: path), names.count == 1 { path += "/\(names[0])" }
         return path
@@ -61,7 +68,7 @@ package struct TarReader {
         guard !block.starts(with: "SQLite format".utf8) else {
             throw .inputOutput("the stream is a SQLite file: name that file instead of -")
         }
-        guard block.count == TarHeader.blockBytes else { throw truncation(in: "a header") }
+        guard block.count == TarHeader.blockBytes else { throw noteTruncation(in: "a header") }
         throw .inputOutput("the stream is not a tar archive: pipe in what decree backup --out - has written")
     }
 
@@ -114,7 +121,9 @@ package struct TarReader {
     private mutating func readContents(of header: TarHeader, _ take: ([UInt8]) throws(ExitFailure) -> Void) throws(ExitFailure) {
         var rest: UInt64 = header.byteCount
         while rest > 0 {
-            let piece: [UInt8] = try read(Int(min(rest, UInt64(StandardStream.pieceBytes))), in: header.name)
+            let piece = try stream.read(Int(min(rest, UInt64(StandardStream.pieceBytes))))
+            guard !piece.isEmpty else { throw noteTruncation(in: header.name) }
+            offset += piece.count
             try take(piece)
             rest -= UInt64(piece.count)
         }
@@ -150,12 +159,13 @@ package struct TarReader {
     private mutating func read(_ count: Int, in part: String) throws(ExitFailure) -> [UInt8] {
         let bytes: [UInt8] = try stream.read(count)
         offset += bytes.count
-        guard bytes.count == count else { throw truncation(in: part) }
+        guard bytes.count == count else { throw noteTruncation(in: part) }
         return bytes
     }
 
-    private func truncation(in part: String) -> ExitFailure {
-        .inputOutput("the stream is truncated after \(offset) bytes, in \(part): fetch it again, or take another backup")
+    private mutating func noteTruncation(in part: String) -> ExitFailure {
+        isTruncated = true
+        return .inputOutput("the stream is truncated after \(offset) bytes, in \(part): fetch it again, or take another backup")
     }
 
     private var damage: ExitFailure {

@@ -1,0 +1,37 @@
+import Glibc
+
+extension StorageError {
+    /// What is left to do for damage that no other replica can mend. It ends with a command that can be pasted.
+    package static func rescueAdvice(forReplica directory: String) -> String {
+        "restore a backup, or save what is left with \(salvageCommand(from: nodeDirectory(ofReplica: directory)))"
+    }
+
+    private static func nodeDirectory(ofReplica directory: String) -> String {
+        var parts = directory.split(separator: "/").dropLast()
+        if parts.last == "cluster.map" { parts.removeLast() }
+        if parts.last?.hasPrefix("set-aside.") == true { parts.removeLast() }
+        let path = (directory.hasPrefix("/") ? "/" : "./") + parts.joined(separator: "/")
+        // The operator's shell may be in another directory than the node.
+        guard let resolved = realpath(path, nil) else { return path }
+        defer { free(resolved) }
+        return String(cString: resolved)
+    }
+
+    private static func salvageCommand(from node: String) -> String {
+        // A service may write only into its own directory, and a container keeps only its volume.
+        let fitsBeside = access(node + "/..", W_OK) == 0 && volume(of: node) == volume(of: node + "/..")
+        let first = node + (fitsBeside ? ".salvaged" : "/node.salvaged")
+        let target = (1...100).lazy.map { $0 == 1 ? first : "\(first)-\($0)" }.first { access($0, F_OK) != 0 } ?? first
+        return "decree restore --salvage --from \(shellWord(node)) --data \(shellWord(target))"
+    }
+
+    private static func volume(of path: String) -> UInt? {
+        var status = stat()
+        return stat(path, &status) == 0 ? UInt(status.st_dev) : nil
+    }
+
+    private static func shellWord(_ text: String) -> String {
+        if text.allSatisfy({ $0.isLetter || $0.isNumber || "/._-".contains($0) }) { return text }
+        return "'" + text.unicodeScalars.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
+    }
+}

@@ -1,0 +1,73 @@
+import DecreeSQLite
+
+/// A row or an index entry in SQLite's record format: a header with the type of each column, and then the values.
+struct RawRecord {
+    struct Column {
+        /// `n` for NULL, `i` for an integer, `b` for a blob, `t` for text.
+        fileprivate let letter: Character
+        fileprivate let serialType: Int
+        fileprivate let range: Range<Int>
+    }
+
+    /// Nil in an index, and in a table without rowids.
+    let rowID: Int?
+    let columns: [Column]
+    let payload: [UInt8]
+
+    /// The longest value, with its key and its numbers.
+    static let bytesMax = 513 << 20
+    private static let headerBytesMax = 127
+    private static let integerBytes = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0]
+
+    /// Reads the header at `start`. Nil unless its columns fill exactly `byteCount` bytes, which random bytes seldom do.
+    static func columns(in page: [UInt8], at start: Int, byteCount: Int) -> [Column]? {
+        var offset = start
+        guard let headerBytes = page.varint(at: &offset), headerBytes > 1, headerBytes <= headerBytesMax else { return nil }
+        var columns: [Column] = []
+        var end = headerBytes
+        while offset < start + headerBytes {
+            // No table has a floating-point number, and the types 10 and 11 are reserved.
+            guard let type = page.varint(at: &offset), type >= 0, type != 7, type != 10, type != 11 else { return nil }
+            let size = type < 12 ? integerBytes[type] : (type - 12) / 2
+            guard size <= byteCount - end else { return nil }
+            let letter: Character = type == 0 ? "n" : type < 12 ? "i" : type % 2 == 0 ? "b" : "t"
+            columns.append(Column(letter: letter, serialType: type, range: end..<end + size))
+            end += size
+        }
+        return offset == start + headerBytes && end == byteCount ? columns : nil
+    }
+
+    /// The letters of the columns. A column that is the rowid is stored as NULL. Text counts as a blob, since one bad bit turns a blob
+    /// into text with the same bytes.
+    var shape: String { String(columns.map { $0.letter == "t" ? "b" : $0.letter }) }
+    var id: UInt64 { UInt64(truncatingIfNeeded: rowID ?? 0) }
+
+    /// A row lacks the columns that a migration has added since it was written.
+    func isNull(_ index: Int) -> Bool { index >= columns.count || columns[index].letter == "n" }
+
+    func isText(_ index: Int) -> Bool { index < columns.count && columns[index].letter == "t" }
+
+    func integer(_ index: Int) -> Int64 {
+        guard index < columns.count, case let column = columns[index], column.letter == "i" else { return 0 }
+        if column.range.isEmpty { return column.serialType == 9 ? 1 : 0 }
+        let unusedBits = 64 - 8 * column.range.count
+        return Int64(payload.number(at: column.range.lowerBound, width: column.range.count) << unusedBits) >> unusedBits
+    }
+
+    func unsigned(_ index: Int) -> UInt64 { UInt64(bitPattern: integer(index)) }
+    func bytes(_ index: Int) -> [UInt8] { isNull(index) ? [] : Array(payload[columns[index].range]) }
+    func text(_ index: Int) -> String { String(decoding: bytes(index), as: UTF8.self) }
+
+    /// Binds the first `count` columns to the parameters from 1 on.
+    func bind(to statement: borrowing Statement, count: Int = .max, hasText: Bool = false) throws(StorageError) {
+        for (index, column) in columns.prefix(count).enumerated() {
+            let parameter = Int32(index + 1)
+            switch column.letter {
+            case "i": try statement.bind(integer(index), at: parameter)
+            case "t" where hasText: try statement.bind(text(index), at: parameter)
+            case "b", "t": try bytes(index).bind(to: statement, at: parameter)
+            default: if index == 0 { try statement.bind(id, at: parameter) }
+            }
+        }
+    }
+}

@@ -1,0 +1,71 @@
+package import DecreePaxos
+package import DecreeSQLite
+
+/// What `decree restore --salvage` takes from a damaged replica: the sound rows of its newest table, and the sound entries that follow.
+/// It needs no ledger. The replica's files stay as they are.
+package struct ReplicaSalvage {
+    /// How far the newest table and the sound entries behind it reach.
+    package let lastSlot: Slot
+    private let directory: String
+    /// The tables and snapshots, newest first.
+    private let tables: [(slot: Slot, path: String)]
+
+    package init(directory: String) throws(StorageError) {
+        let replica = try? StoredReplica(directory: directory)
+        var files = StoredReplica.snapshots(in: directory)
+        for generation in try TableFiles(directory, FileSystem()).generations().sorted() {
+            // The ledger compacts only what the table has.
+            files.append((replica?.compactedUpTo ?? .none, ReplicaDirectory.tablePath(directory, generation: generation)))
+        }
+        var tables: [(slot: Slot, path: String)] = []
+        for (least, path) in files.reversed() where replica?.identity.incarnation.isWitness != true {
+            let table = try DamagedTable(path: path)
+            if !table.isOfWitness { tables.append((table.state == nil ? max(table.slot, least) : table.slot, path)) }
+        }
+        tables.sort { $0.slot > $1.slot }
+        var last = tables.first?.slot ?? .none
+        try StoredLog(path: ReplicaDirectory.ledgerPath(directory)).salvage(after: last) { last = $0.last?.slot ?? last }
+        self.directory = directory
+        self.tables = tables
+        lastSlot = last
+    }
+
+    package func write(to table: BackupTable, logPath: String, as owner: ReplicaOwner) throws(StorageError) -> (BackupLog, TableLosses) {
+        let losses = try copyTable(to: table, as: owner)
+        let log = BackupLog(path: logPath, after: try table.position().slot, medium: .operatingSystem())
+        try StoredLog(path: ReplicaDirectory.ledgerPath(directory)).salvage(after: log.start) { (rows) throws(StorageError) in
+            try log.append(rows)
+        }
+        return (log, losses)
+    }
+
+    private func copyTable(to table: BackupTable, as owner: ReplicaOwner) throws(StorageError) -> TableLosses {
+        var skipped: [String] = []
+        for (index, (slot, path)) in tables.enumerated() {
+            let source = try DamagedTable(path: path)
+            var losses = try TableRepair.run(from: source, to: table, as: owner, slot: .atLeast(slot)).losses
+            let older = tables.dropFirst(index + 1).first?.path
+            let lacksKeys = losses.lost.count > 0 || !losses.isCountExact
+            if lacksKeys, older != nil || source.slot == .none, try table.position().keyCount == 0 {
+                skipped.append("\(path) has no sound key, and is left out")
+                continue
+            }
+            if lacksKeys, let older { losses.warnings.append("\(older) may have earlier values of the lost keys: decree sql reads it") }
+            return explained(losses, at: try table.position().slot, skipped)
+        }
+        try table.makeEmpty(for: owner)
+        return explained(TableLosses(), at: .none, skipped)
+    }
+
+    /// A table that is sound in itself may still be too old for the log.
+    private func explained(_ losses: TableLosses, at slot: Slot, _ skipped: [String]) -> TableLosses {
+        var losses = losses
+        losses.warnings += skipped
+        if let compacted = try? StoredReplica(directory: directory).compactedUpTo, slot < compacted {
+            losses.warnings.append("its table stands at slot \(slot), and its log begins behind slot \(compacted)")
+            losses.mayBeOutdated = slot > .none
+            losses.isCountExact = false
+        }
+        return losses
+    }
+}

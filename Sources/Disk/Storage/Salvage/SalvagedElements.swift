@@ -1,0 +1,85 @@
+import DecreeRows
+import DecreeSQLite
+
+/// Copies the elements of collections into a fresh table. A collection stays only if its elements are those that its key's row sums up:
+/// its counts, ranks and groups would not fit a part of them.
+struct SalvagedElements: ~Copyable {
+    private let insert: Statement
+    private let insertLong: Statement
+    private let select: Statement
+
+    init(_ connection: borrowing Connection) throws(StorageError) {
+        try connection.execute(
+            """
+            CREATE TABLE notes.doubtful_elements (collection INTEGER, place BLOB, PRIMARY KEY (collection, place)) WITHOUT ROWID;
+            CREATE TABLE notes.kept_collections (collection INTEGER PRIMARY KEY);
+            CREATE TABLE notes.kept_values (id INTEGER PRIMARY KEY)
+            """)
+        let insert = try connection.prepare("INSERT OR IGNORE INTO element_rows VALUES (?, ?, ?, ?, ?)")
+        let insertLong = try connection.prepare("INSERT OR IGNORE INTO long_values VALUES (?, ?)")
+        let select = try connection.prepare("SELECT place, value, checksum FROM elements WHERE collection = ?1")
+        self.insert = insert
+        self.insertLong = insertLong
+        self.select = select
+    }
+
+    func add(_ row: RawRecord, isDoubtful: Bool, _ connection: borrowing Connection) throws(StorageError) {
+        try row.bind(to: insert)
+        guard try insert.runCounting() > 0, isDoubtful else { return }
+        try connection.prepare("INSERT INTO doubtful_elements VALUES (?1, ?2)").run(with: row.integer(0), row.bytes(1))
+    }
+
+    func add(longValue row: RawRecord) throws(StorageError) {
+        try row.bind(to: insertLong)
+        try insertLong.run()
+    }
+
+    /// Deletes the elements that are not the collection's own. Returns whether it is whole then.
+    func trim(_ collection: Collection, _ connection: borrowing Connection) throws(StorageError) -> Bool {
+        guard case let excess = try excess(of: collection), excess != 0 else { return true }
+        let delete = "DELETE FROM element_rows WHERE collection = ?1 AND"
+        // No checksum covers an element's collection, so a bad bit can move it to another one.
+        if let excess { try connection.prepare("\(delete) checksum = ?2").run(with: collection.id, excess) }
+        guard try self.excess(of: collection) != 0 else { return true }
+        try connection.prepare("\(delete) place IN (SELECT place FROM doubtful_elements WHERE collection = ?1)").run(with: collection.id)
+        return try self.excess(of: collection) == 0
+    }
+
+    /// Drops the keys that are not whole, and the elements that nothing owns. `drafts` are the whole collections of long commands.
+    /// Returns the largest number of a collection.
+    func settle(drafts: [Collection], lost: inout TableLosses.Keys, _ connection: borrowing Connection) throws(StorageError) -> UInt64 {
+        let keep = try connection.prepare("INSERT OR IGNORE INTO kept_collections VALUES (?1)")
+        let drop = try connection.prepare("DELETE FROM key_values WHERE id = ?1")
+        let rows = try connection.prepare("SELECT id, key, value FROM key_values WHERE kind > 0 ORDER BY modified_slot DESC, id")
+        while try rows.step() {
+            // Which kind it is makes no difference here.
+            if let own = Collection(kind: .set, bytes: rows.bytes(2)), try trim(drafts.first { $0.id == own.id } ?? own, connection) {
+                try keep.bind(own.id, at: 1)
+                // An older page may have the same collection under the name that it had before.
+                if try keep.runCounting() > 0 { continue }
+            }
+            lost.add(rows.bytes(1))
+            try drop.run(with: rows.integer(0))
+        }
+        for draft in drafts { try keep.run(with: draft.id) }
+        try connection.execute(
+            """
+            DELETE FROM element_rows WHERE collection NOT IN kept_collections;
+            INSERT OR IGNORE INTO kept_values SELECT long_value FROM element_rows WHERE long_value IS NOT NULL;
+            DELETE FROM long_values WHERE id NOT IN kept_values
+            """)
+        return UInt64(clamping: try connection.integer("SELECT max(collection) FROM kept_collections") ?? 0)
+    }
+
+    /// By how much the elements' checksums exceed the collection's hash. Nil if an element is damaged.
+    private func excess(of collection: Collection) throws(StorageError) -> UInt64? {
+        defer { select.reset() }
+        try select.bind(collection.id, at: 1)
+        var sum: UInt64 = 0
+        while try select.step() {
+            guard Element.checksum(select.bytes(0), select.bytes(1)) == select.unsigned(2) else { return nil }
+            sum &+= select.unsigned(2)
+        }
+        return sum &- collection.hash
+    }
+}

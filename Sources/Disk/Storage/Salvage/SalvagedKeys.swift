@@ -1,0 +1,94 @@
+import DecreeSQLite
+
+/// Copies the rows of keys into a fresh table, and finds out which are missing or too old. The state row's hash and count are one witness
+/// of that, and the index of keys is another.
+struct SalvagedKeys: ~Copyable {
+    private let insert: Statement
+    private let list: Statement
+    /// The sum of the copied rows' checksums.
+    private(set) var hash: UInt64 = 0
+    private(set) var lastWrite: UInt64 = 0
+    /// The sums of the damaged rows' checksums. The damage has hit either the stored one, or what it is computed of.
+    private var damaged: (stored: UInt64, computed: UInt64) = (0, 0)
+    /// Two used pages have the same key, so they are of different times.
+    private var hasTwoVersions = false
+
+    private static let isUnlisted = "NOT EXISTS (SELECT 1 FROM listed WHERE listed.key = key_values.key AND listed.id = key_values.id)"
+
+    init(_ connection: borrowing Connection) throws(StorageError) {
+        try connection.execute(
+            """
+            CREATE TABLE notes.listed (key BLOB PRIMARY KEY, id INTEGER) WITHOUT ROWID;
+            CREATE TABLE notes.damaged_keys (id INTEGER PRIMARY KEY, key BLOB);
+            CREATE TABLE notes.doubtful_keys (id INTEGER PRIMARY KEY)
+            """)
+        let insert = try connection.prepare("INSERT OR IGNORE INTO key_values VALUES (?, ?, ?, ?, ?, ?, ?, ?)")
+        let list = try connection.prepare("INSERT INTO listed VALUES (?1, ?2) ON CONFLICT DO UPDATE SET id = max(id, ?2)")
+        self.insert = insert
+        self.list = list
+    }
+
+    /// Of two rows with the same key or id, the later one stays.
+    mutating func add(_ row: RawRecord, isDoubtful: Bool, _ connection: borrowing Connection) throws(StorageError) {
+        try row.bind(to: insert)
+        if try insert.runCounting() == 0 {
+            hasTwoVersions = hasTwoVersions || !isDoubtful
+            let older = try connection.prepare(
+                "DELETE FROM key_values WHERE (id = ?1 OR key = ?2) AND modified_slot < ?3 RETURNING checksum")
+            try row.bind(to: older, count: 2)
+            try older.bind(row.integer(5), at: 3)
+            while try older.step() { hash &-= older.unsigned(0) }
+            try row.bind(to: insert)
+            guard try insert.runCounting() > 0 else { return }
+        }
+        hash &+= row.unsigned(7)
+        lastWrite = max(lastWrite, row.modifiedSlot)
+        if isDoubtful { try connection.prepare("INSERT OR IGNORE INTO doubtful_keys VALUES (?1)").run(with: row.id) }
+    }
+
+    mutating func note(damaged row: RawRecord, _ connection: borrowing Connection) throws(StorageError) {
+        damaged.stored &+= row.unsigned(7)
+        damaged.computed &+= row.keyChecksum
+        try connection.prepare("INSERT OR IGNORE INTO damaged_keys VALUES (?1, ?2)").run(with: row.id, row.bytes(1))
+    }
+
+    func note(indexEntry entry: RawRecord) throws(StorageError) { try list.run(with: entry.bytes(0), entry.integer(1)) }
+
+    /// Drops the keys that were deleted. With `hasDestroyedRows`, a missing key may be one whose checksum is gone with it.
+    mutating func settle(statedHash: UInt64?, statedCount: Int?, hasDestroyedRows: Bool, _ connection: borrowing Connection)
+        throws(StorageError) -> TableLosses
+    {
+        var losses = TableLosses()
+        guard hash != statedHash else { return losses }
+        let isIndexWhole = try Self.count("listed", connection) == statedCount
+        if isIndexWhole { losses.deleted = try dropUnlisted(connection) }
+        guard hash != statedHash else { return losses }
+        let unlisted = isIndexWhole ? "" : "UNION ALL SELECT key FROM damaged_keys WHERE id NOT IN (SELECT id FROM listed)"
+        try losses.lost.add(
+            selectedBy: "SELECT key FROM (SELECT key FROM listed \(unlisted)) WHERE key NOT IN (SELECT key FROM key_values)", connection)
+        let missingCount = try (statedCount ?? 0) - Self.count("key_values", connection)
+        losses.lost.count = max(losses.lost.count, missingCount)
+        guard hash &+ damaged.stored != statedHash, hash &+ damaged.computed != statedHash else { return losses }
+        try losses.doubtful.add(selectedBy: "SELECT key FROM doubtful_keys JOIN key_values USING (id)", connection)
+        let isExplained = hasDestroyedRows && missingCount > 0 && !hasTwoVersions && losses.deleted.count == 0
+        losses.mayBeOutdated = !isExplained
+        losses.isCountExact = isIndexWhole || isExplained
+        return losses
+    }
+
+    /// Returns those that stood in used pages. It is no news that the remains of a deleted row lie elsewhere.
+    private mutating func dropUnlisted(_ connection: borrowing Connection) throws(StorageError) -> TableLosses.Keys {
+        var deleted = TableLosses.Keys()
+        let rows = try connection.prepare("SELECT key, checksum, id IN doubtful_keys FROM key_values WHERE \(Self.isUnlisted)")
+        while try rows.step() {
+            hash &-= rows.unsigned(1)
+            if rows.integer(2) == 0 { deleted.add(rows.bytes(0)) }
+        }
+        try connection.execute("DELETE FROM key_values WHERE \(Self.isUnlisted)")
+        return deleted
+    }
+
+    private static func count(_ table: String, _ connection: borrowing Connection) throws(StorageError) -> Int {
+        Int(try connection.integer("SELECT count(*) FROM \(table)") ?? 0)
+    }
+}

@@ -1,0 +1,167 @@
+import DecreeMigrations
+package import DecreePaxos
+import DecreeRows
+package import DecreeSQLite
+import DecreeShardState
+
+/// Fills a fresh table with the sound rows of a damaged one (docs/internals/salvage.md).
+package struct TableRepair: ~Copyable {
+    package struct Outcome {
+        package let losses: TableLosses
+        /// The unchecked text of the users, which only a backup in one file has.
+        package let users: String?
+    }
+
+    /// What other files say of the table's slot.
+    package enum KnownSlot {
+        case exactly(Slot)
+        /// This counts only if the state row does not.
+        case atLeast(Slot)
+    }
+
+    private let source: DamagedTable
+    private var keys: SalvagedKeys
+    private let elements: SalvagedElements
+    private var damaged: Set<MachineRow> = []
+    private var users: String?
+
+    package static func run(from source: DamagedTable, to table: BackupTable, as owner: ReplicaOwner, slot: KnownSlot) throws(StorageError)
+        -> Outcome
+    {
+        // The lists of keys may be larger than memory.
+        let notes = (table.path.hasPrefix("/") ? "" : "./") + table.path + "-notes"
+        try FileSystem().delete(notes)
+        defer { try? FileSystem().delete(notes) }
+        try table.makeEmpty(for: owner)
+        let connection = try Database.connect(table.path, .readWrite, vfs: nil)
+        try connection.prepare("ATTACH ?1 AS notes").run(with: notes)
+        try connection.execute("PRAGMA synchronous = OFF; PRAGMA notes.synchronous = OFF")
+        try connection.limitCache(byteCount: DatabaseKind.table.cacheBytes)
+        let transaction = try connection.begin()
+        var repair = try TableRepair(source, connection)
+        let outcome = try repair.fill(slot: slot, connection)
+        try transaction.commit()
+        try connection.execute("DETACH notes")
+        if let problem = try TableCheck.problems(of: connection).first { throw .damaged(source.path, problem) }
+        return outcome
+    }
+
+    private init(_ source: DamagedTable, _ connection: borrowing Connection) throws(StorageError) {
+        let keys = try SalvagedKeys(connection)
+        let elements = try SalvagedElements(connection)
+        self.source = source
+        self.keys = keys
+        self.elements = elements
+    }
+
+    /// Nil also if the row's page is older than the keys.
+    private var stated: TableState? { source.state.flatMap { $0.appliedUpTo.rawValue >= keys.lastWrite ? $0 : nil } }
+
+    private mutating func fill(slot: KnownSlot, _ connection: borrowing Connection) throws(StorageError) -> Outcome {
+        var scan = try RecordScan(source.pages)
+        try scan.visitUsedPages { (record, tree) throws(StorageError) in try take(record, in: tree, connection) }
+        damaged.formUnion(MachineRow.allCases.filter { scan.isBroken($0.rawValue) })
+        try scan.visitDoubtfulRecords { (record) throws(StorageError) in try take(doubtful: record, connection) }
+        // An older file beneath a newer log has broken trees too, and outdated rows with them.
+        let hasDestroyedRows = scan.isBroken("key_values") && !source.pages.hasLog
+        let statedCount = stated.map { Int($0.keyCount) }
+        var losses = try keys.settle(statedHash: source.rowsHash, statedCount: statedCount, hasDestroyedRows: hasDestroyedRows, connection)
+        try compareMachineHash(hasOlderKeys: losses.mayBeOutdated, connection)
+        let drafts = try settleLongCommands(connection)
+        let lastCollection = try elements.settle(drafts: drafts, lost: &losses.lost, connection)
+        // With a part of these rows the table would disown keys. Without any, it claims all that it has.
+        if damaged.contains(.transfer) { try TransferTable.write([], connection) }
+        losses.warnings = MachineRow.allCases.filter(damaged.contains).map(\.warning)
+        if try writeState(slot: slot, lastCollection: lastCollection, connection) != stated?.appliedUpTo {
+            losses.warnings.append("its state row is damaged or of another time, so its last writes MAY BE MISSING")
+        }
+        return Outcome(losses: losses, users: users)
+    }
+
+    private mutating func take(_ record: RawRecord, in tree: String?, _ connection: borrowing Connection) throws(StorageError) {
+        let kind = RecordKind(record)
+        if let expected = tree.flatMap(MachineRow.init), kind != .machine(expected) { damaged.insert(expected) }
+        switch kind {
+        case .key: try keys.add(record, isDoubtful: false, connection)
+        case .damagedKey: try keys.note(damaged: record, connection)
+        // The index of the libraries' names has the same columns as that of the keys.
+        case .indexEntry: if tree != "sqlite_autoindex_function_libraries_1" { try keys.note(indexEntry: record) }
+        case .element: try elements.add(record, isDoubtful: false, connection)
+        case .longValue: try elements.add(longValue: record)
+        case .machine(let row): try Self.insert(record, as: row, connection)
+        case .migration: try refuse(ifNewer: record)
+        case .users: if tree == "saved_users" || users == nil { users = record.text(0) }
+        case .state, nil: break
+        }
+    }
+
+    private mutating func take(doubtful record: RawRecord, _ connection: borrowing Connection) throws(StorageError) {
+        switch RecordKind(record) {
+        case .key: if keys.hash != source.rowsHash { try keys.add(record, isDoubtful: true, connection) }
+        case .element: try elements.add(record, isDoubtful: true, connection)
+        case .longValue: try elements.add(longValue: record)
+        case .machine(let row):
+            // A finished command or transaction that came back would be applied twice.
+            if damaged.contains(row), row == .session || row == .library { try Self.insert(record, as: row, connection) }
+        case .users: if users == nil, record.text(0).hasPrefix("{") { users = record.text(0) }
+        case .damagedKey, .indexEntry, .migration, .state, nil: break
+        }
+    }
+
+    private static func insert(_ record: RawRecord, as row: MachineRow, _ connection: borrowing Connection) throws(StorageError) {
+        let parameters = try connection.rows("PRAGMA table_info(\(row.rawValue))") { _ in "?" }
+        let insert = try connection.prepare("INSERT OR IGNORE INTO \(row.rawValue) VALUES (\(parameters.joined(separator: ", ")))")
+        try record.bind(to: insert, hasText: row == .part)
+        try insert.run()
+    }
+
+    /// The rows of a newer release would pass for damage. A migration's name repeats its number, so one bad bit does not look like one.
+    private func refuse(ifNewer migration: RawRecord) throws(StorageError) {
+        guard migration.id > Migration.table.count, UInt64(migration.text(1).dropFirst().prefix(4)) == migration.id else { return }
+        throw StorageError(.newerVersion, "\(source.path) is of a newer release: salvage it with decree \(migration.text(4)) or newer")
+    }
+
+    /// The hash clears all these tables of suspicion. It also reveals an older page, but not of which table.
+    private mutating func compareMachineHash(hasOlderKeys: Bool, _ connection: borrowing Connection) throws(StorageError) {
+        guard stated != nil, let expected = source.machineHash else {
+            // Nothing shows that the libraries are newer than the keys.
+            if hasOlderKeys { damaged.insert(.library) }
+            return
+        }
+        let sums = MachineRow.allCases.map { "(SELECT ifnull(sum(checksum >> 24), 0) FROM \($0.rawValue))" }
+        if try connection.integer("SELECT " + sums.joined(separator: " + ")) == expected {
+            damaged = []
+        } else if damaged.isEmpty {
+            damaged = Set(MachineRow.allCases)
+        }
+    }
+
+    /// Returns the collections that long commands are building. If a command can't go on, all are dropped, since they have an order.
+    private mutating func settleLongCommands(_ connection: borrowing Connection) throws(StorageError) -> [Collection] {
+        if let drafts = try DeferredTable.rows(connection)?.drafts {
+            var wholeCount = 0
+            for draft in drafts where try elements.trim(draft, connection) { wholeCount += 1 }
+            if wholeCount == drafts.count { return drafts }
+        }
+        damaged.insert(.deferred)
+        // The outcomes and the clock's offset stay.
+        try connection.execute("DELETE FROM deferred WHERE id % 4 < 2")
+        return []
+    }
+
+    /// Returns the table's slot. A guess is never too high, and the sessions refuse the entries that the table has applied already.
+    private func writeState(slot: KnownSlot, lastCollection: UInt64, _ connection: borrowing Connection) throws(StorageError) -> Slot {
+        guard var state = try TableState.read(connection) else { throw .missingRow(id: 1, of: "state", in: connection.path) }
+        switch slot {
+        case .exactly(let slot): state.appliedUpTo = slot
+        case .atLeast(let slot): state.appliedUpTo = stated?.appliedUpTo ?? max(slot, Slot(max(keys.lastWrite, 1)))
+        }
+        let lastStamp = try SessionTable.read(connection).map(\.lastStamp).max()
+        state.stamp = stated?.stamp ?? Stamp(rawValue: lastStamp ?? 0)
+        state.time = source.state?.time ?? 0
+        state.largestID = max(source.state?.largestID ?? 0, lastCollection)
+        try TableCheck.count(connection, state).state.update(with: try connection.prepare(TableState.update))
+        try connection.execute("INSERT OR REPLACE INTO refusals SELECT applied_up_to, 'unknown' FROM state")
+        return state.appliedUpTo
+    }
+}

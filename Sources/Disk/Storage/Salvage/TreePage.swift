@@ -1,0 +1,104 @@
+import DecreeSQLite
+
+/// What can be read of a b-tree page, whatever its bytes are (<https://www.sqlite.org/fileformat2.html#b_tree_pages>).
+struct TreePage {
+    struct Cell {
+        fileprivate let rowID: Int?
+        fileprivate let columns: [RawRecord.Column]
+        fileprivate let byteCount: Int
+        /// The part of the record that the page itself has.
+        fileprivate let local: Range<Int>
+
+        fileprivate var end: Int { local.upperBound + (local.count < byteCount ? 4 : 0) }
+    }
+
+    private enum Kind: UInt8 { case indexInterior = 2, tableInterior = 5, indexLeaf = 10, tableLeaf = 13 }
+
+    private(set) var cells: [Cell] = []
+    private(set) var children: [Int] = []
+    /// Whether cells and free blocks fill the page's content area exactly. Then no cell is hidden.
+    private(set) var isWellFormed = false
+    private let bytes: [UInt8]
+
+    init(_ number: Int, of pages: RawPages) throws(StorageError) {
+        bytes = try pages.read(number)
+        let header = number == 1 && Kind(rawValue: bytes[0]) == nil ? 100 : 0
+        guard let kind = Kind(rawValue: bytes[header]) else { return }
+        let isInterior = kind == .indexInterior || kind == .tableInterior
+        let count = min(bytes.number(at: header + 3, width: 2), RawPages.size / 2)
+        let contentStart = bytes.number(at: header + 5, width: 2)
+        var usedBytes = Int(bytes[header + 7]) + freeBytes(from: bytes.number(at: header + 1, width: 2))
+        var starts: Set<Int> = []
+        for index in 0..<count {
+            let start = bytes.number(at: header + (isInterior ? 12 : 8) + 2 * index, width: 2)
+            guard start >= contentStart, !starts.contains(start) else { continue }
+            var offset = start + (isInterior ? 4 : 0)
+            if kind == .tableInterior {
+                guard bytes.varint(at: &offset) != nil else { continue }
+            } else {
+                guard let cell = cell(at: offset, hasRowID: kind == .tableLeaf) else { continue }
+                cells.append(cell)
+                offset = cell.end
+            }
+            if isInterior { children.append(bytes.number(at: start, width: 4)) }
+            starts.insert(start)
+            usedBytes += max(offset - start, 4)
+        }
+        if isInterior { children.append(bytes.number(at: header + 8, width: 4)) }
+        isWellFormed = starts.count == count && contentStart + usedBytes == RawPages.size
+    }
+
+    /// Tries each offset, for a page that has lost its cell pointers. The last cell comes first, since the remains of former cells lie
+    /// before the present ones.
+    func carvedCells() -> [Cell] {
+        bytes.indices.reversed().filter { bytes[$0] != 0 }.flatMap { offset in [true, false].compactMap { cell(at: offset, hasRowID: $0) } }
+    }
+
+    /// Follows the overflow pages. Nil if one is missing or begins with a blank sector. After any other break the rest is zeros.
+    func record(of cell: Cell, in pages: RawPages) throws(StorageError) -> RawRecord? {
+        guard cell.byteCount / RawPages.size <= pages.countMax else { return nil }
+        var payload = Array(bytes[cell.local])
+        payload.reserveCapacity(cell.byteCount)
+        var next = bytes.number(at: cell.local.upperBound, width: 4)
+        while payload.count < cell.byteCount, next != 0 {
+            guard pages.contains(next) else { return nil }
+            let page = try pages.read(next)
+            payload += page[4...].prefix(cell.byteCount - payload.count)
+            next = page.number(at: 0, width: 4)
+            if payload.count < cell.byteCount, page.prefix(RawFile.sectorBytes).allSatisfy({ $0 == 0 }) { return nil }
+        }
+        payload += repeatElement(0, count: cell.byteCount - payload.count)
+        return RawRecord(rowID: cell.rowID, columns: cell.columns, payload: payload)
+    }
+
+    private func cell(at start: Int, hasRowID: Bool) -> Cell? {
+        var offset = start
+        guard let byteCount = bytes.varint(at: &offset), byteCount > 0, byteCount <= RawRecord.bytesMax else { return nil }
+        let rowID = hasRowID ? bytes.varint(at: &offset) : nil
+        guard let columns = RawRecord.columns(in: bytes, at: offset, byteCount: byteCount) else { return nil }
+        let local = offset..<offset + Self.localBytes(of: byteCount, hasRowID: hasRowID)
+        let cell = Cell(rowID: rowID, columns: columns, byteCount: byteCount, local: local)
+        return cell.end <= bytes.count ? cell : nil
+    }
+
+    /// The format's rule for how much of a record stays in its page.
+    private static func localBytes(of byteCount: Int, hasRowID: Bool) -> Int {
+        let most = hasRowID ? RawPages.size - 35 : (RawPages.size - 12) * 64 / 255 - 23
+        guard byteCount > most else { return byteCount }
+        let least = (RawPages.size - 12) * 32 / 255 - 23
+        let fitting = least + (byteCount - least) % (RawPages.size - 4)
+        return fitting <= most ? fitting : least
+    }
+
+    private func freeBytes(from first: Int) -> Int {
+        var sum = 0
+        var previous = 0
+        var block = first
+        while block > previous {
+            sum += bytes.number(at: block + 2, width: 2)
+            previous = block
+            block = bytes.number(at: block, width: 2)
+        }
+        return sum
+    }
+}

@@ -1,0 +1,72 @@
+import DecreeClusterFile
+import DecreePaxos
+import DecreeSharding
+import DecreeStorage
+import Foundation
+
+/// What `decree restore --salvage` takes from a plain backup, in a directory or in one file. The hashes of its tables do not count.
+struct BackupSalvage {
+    private typealias File = (shard: String, path: String, slot: TableRepair.KnownSlot)
+
+    private(set) var clusterName: String
+    /// The paths of the fresh tables, by their shards' names.
+    private(set) var tables: [String: String] = [:]
+    private(set) var found = SalvageReport()
+    /// The shards that the backup itself may have had only in part.
+    private(set) var incomplete: [String] = []
+    /// Nil if the backup does not have them any more.
+    private(set) var users: SavedUsers?
+
+    init(_ path: String, for cluster: ClusterDescription, report: (String) -> Void, target: (_ shard: String) -> String) throws {
+        clusterName = cluster.name
+        var isDirectory: ObjCBool = false
+        _ = FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory)
+        let files = try isDirectory.boolValue ? readDirectory(path, cluster, report) : [readFile(path, cluster)]
+        for (shard, file, slot) in files {
+            let table = BackupTable(path: target(shard), medium: .operatingSystem())
+            let owner = ReplicaOwner(backupOf: shard, in: clusterName)
+            let outcome = try TableRepair.run(from: DamagedTable(path: file), to: table, as: owner, slot: slot)
+            tables[shard] = table.path
+            found.losses[shard] = outcome.losses
+            // The restore warns if it has no users.
+            if !isDirectory.boolValue, let text = outcome.users { users = try? SavedUsers(text: text, from: file) }
+        }
+        let hasKeys = try tables.values.contains { try BackupTable(path: $0, medium: .operatingSystem()).position().keyCount > 0 }
+        guard hasKeys || found.losses.values.contains(where: { $0.isCountExact && $0.lost.count == 0 }) else {
+            throw ExitFailure.inputOutput("\(path) has no key left to salvage: take another copy or backup")
+        }
+    }
+
+    private mutating func readFile(_ path: String, _ cluster: ClusterDescription) throws -> File {
+        let owner = try DamagedTable(path: path).owner
+        clusterName = owner?.cluster ?? clusterName
+        return ((cluster.shards.first { $0.name == owner?.shardName } ?? cluster.shards[0]).name, path, .atLeast(.none))
+    }
+
+    private mutating func readDirectory(_ path: String, _ cluster: ClusterDescription, _ report: (String) -> Void) throws -> [File] {
+        if let manifest = try? BackupManifest.read(path) {
+            manifest.warning.map(report)
+            clusterName = manifest.cluster
+            incomplete = manifest.incomplete ?? []
+            users = try SavedUsers(backup: path)
+            return manifest.shards.map { ($0.name, "\(path)/\($0.file)", .exactly(Slot($0.slot))) }
+        }
+        guard !BackupManifest.lacksItsLog("\(path)/\(BackupManifest.name)") else {
+            throw ExitFailure.configuration("\(path) is only a part of a node or of a followed backup: name the directory above it")
+        }
+        let names = try FileManager.default.contentsOfDirectory(atPath: path)
+        let shards = names.filter { $0.hasSuffix(".sqlite") }.map { String($0.dropLast(".sqlite".count)) }.filter { !$0.contains(".") }
+            .sorted()
+        report("\(BackupManifest.name) can't be read, so SHARDS MAY BE MISSING: the backup has tables of \(shards.count)")
+        incomplete = cluster.shards.map(\.name)
+        if names.contains(SavedUsers.name) { users = try SavedUsers(in: path) }
+        return shards.map { ($0, "\(path)/\($0).sqlite", .atLeast(.none)) }
+    }
+}
+
+extension ReplicaOwner {
+    /// The owner of a table that no node has yet.
+    init(backupOf shard: String, in cluster: String) {
+        self.init(cluster: cluster, nodeName: "", node: NodeID(rawValue: 1), shardName: shard, shard: ShardID(name: shard))
+    }
+}

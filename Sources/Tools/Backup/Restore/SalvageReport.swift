@@ -1,0 +1,41 @@
+import DecreeRows
+import DecreeSQLite
+import DecreeSharding
+import DecreeStorage
+
+/// What a salvage has lost of each shard, and how it tells the operator.
+struct SalvageReport {
+    /// By the name of the shard.
+    var losses: [String: TableLosses] = [:]
+
+    /// The shards that may lack something.
+    var incomplete: [String] { losses.filter { !$0.value.isEmpty }.keys.sorted() }
+
+    /// `tables` are the paths of the finished tables, by their shards' names.
+    func lines(for tables: [String: String]) throws(StorageError) -> [String] {
+        var all: [String] = []
+        for (name, own) in losses.sorted(by: { $0.key < $1.key }) {
+            var lines = own.warnings
+            lines += Self.lines(own.deleted, "had been deleted, by the index of keys: its row is left out")
+            lines += Self.lines(own.doubtful, "comes from a damaged page, and MAY BE OUTDATED or deleted")
+            lines += Self.lines(own.lost, "IS LOST")
+            if own.mayBeOutdated {
+                lines.append("VALUES MAY BE OUTDATED, and deleted keys may be back: no hash shows that these rows are the last ones")
+            }
+            var keptCount: UInt64 = 0
+            if let path = tables[name] { keptCount = try BackupTable(path: path, medium: .operatingSystem()).position().keyCount }
+            let isExact = own.isCountExact && tables[name] != nil
+            lines.append("kept \(keptCount) \(keptCount == 1 ? "key" : "keys"), lost \(own.lost.count)\(isExact ? "" : " or more")")
+            all += lines.map { "\(name): \($0)" }
+        }
+        return all
+    }
+
+    private static func lines(_ keys: TableLosses.Keys, _ fate: String) -> [String] {
+        let named = keys.names.map { key in
+            let number = Database(of: key).number
+            return "the key \(KeyText.quoted(Database.name(of: key)))\(number == 0 ? "" : " of database \(number)") \(fate)"
+        }
+        return named + (keys.count > named.count ? ["each of \(keys.count - named.count) keys that are not named here \(fate)"] : [])
+    }
+}
