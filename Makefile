@@ -82,8 +82,8 @@ test-past: test-program ## give real clusters a random history, rescue their dat
 soak: dependencies ## run all cases of all tests, and the random checks on fresh seeds (options: MINUTES=60 for each timed one, HISTORIES, DAMAGES)
 	DECREE_SOAK=1 DECREE_SEED=$(SEED) $(MAKE) -j1 --keep-going ONLY=. test test-long test-past test-damage second-opinion fuzz simulate
 
-test-damage: test-program ## damage a running node's files in every listed way, and at random (options: DAMAGES=100)
-	DECREE_SEED=$(SEED) DECREE_DAMAGES=$(DAMAGES) $(TEST) --minutes 0 ClusterTests/Damaged
+test-damage: test-program ## damage a running node's files in every listed way, and at random (options: DAMAGES=100, ONLY=aBadPage)
+	DECREE_SEED=$(SEED) DECREE_DAMAGES=$(DAMAGES) $(TEST) --minutes 0 'ClusterTests/Damaged.*($(value ONLY))'
 
 second-opinion: test-program ## send random commands to real nodes and to Redis, and compare (options: MINUTES=60)
 	DECREE_NO_SKIPS=1 DECREE_SEED=$(SEED) DECREE_MINUTES=$(MINUTES) $(TEST) --minutes 0 ClusterTests/secondOpinion
