@@ -26,13 +26,13 @@ struct DamageTrial {
         }
     }
 
-    /// Whether a running node's searches may pass the damaged row by. Only the tools, which read all rows, have to notice that.
-    private var hidesRow: Bool { "\(damage)".contains(/table-.*(key_values\.(id|key)|element_rows\.(collection|place))$/) }
+    /// Whether the damage is in what SQLite searches by.
+    private var isInSearchKey: Bool { "\(damage)".contains(/table-.*(key_values\.(id|key)|element_rows\.(collection|place))$/) }
 
     func run() throws {
         try layOut()
         let verdict = try decree("verify", target)
-        cluster.expect(!hidesRow || verdict.output.contains(/DAMAGED|repairable/), "verify misses a hidden row")
+        cluster.expect(!isInSearchKey || verdict.output.contains(/DAMAGED|repairable/), "verify misses a hidden row")
         if folder != "followed" { expectRows(try decree("sql", target, Specimen.query), mayBeOlder: mayGoUnnoticed) }
         let isRestored = try restore()
         cluster.expect(isRestored || !verdict.isDone, "verify passes what restore refuses: \(verdict.output)")
@@ -179,7 +179,7 @@ struct DamageTrial {
         guard let rows = awaitRows() else {
             return try mayRetry && cluster.lastLines(victim, 3).contains(" critical ") && start(mayRetry: false)
         }
-        expectRows((true, rows), mayBeOlder: mayGoUnnoticed && isAlone || hidesRow, from: "a start")
+        expectRows((true, rows), mayBeOlder: mayGoUnnoticed && isAlone, from: "a start")
         return true
     }
 
