@@ -128,7 +128,7 @@ let package = Package(
         library("Consensus/Sharding", ["Paxos"]),
         library("Consensus/Replica", ["ShardState", "Sharding"]),
         .systemLibrary(name: "DecreeCSQLite", path: "Sources/Disk/CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
-        library("Disk/SQLite", ["CSQLite"], linking: [.unsafeFlags(runPath(of: "sqlite3"))]),
+        library("Disk/SQLite", ["CSQLite", "Hashing"], linking: [.unsafeFlags(runPath(of: "sqlite3"))]),
         library("Disk/Migrations", resources: [.embedInCode("sql/ledger"), .embedInCode("sql/table")]),
         library("Disk/Storage", ["Measurements", "Replica", "SQLite", "Migrations", "HeapModule"]),
 
@@ -181,7 +181,7 @@ let package = Package(
         library("Fixtures/StorageFixtures", in: "Tests", ["Storage"]),
         tests("Bench", ["Bench"]),
         tests("ClusterFile", ["ClusterFile"]),
-        tests("Cluster", ["Hashing", "Bench", "Linearizability", "Fuzzing", "Yams"]),
+        tests("Cluster", ["StorageFixtures", "Bench", "Linearizability", "Fuzzing", "Yams"]),
         tests("Decree", ["Decree", "UnixSignals"]),
         tests("Encryption", ["Randomness", "Encryption"]),
         tests("Explorer", ["Explorer"]),

@@ -150,6 +150,13 @@ groups:
           summary: "Another program keeps {{ $labels.instance }} from writing {{ $labels.shard }}"
           action: "decree status names its process. End that query, or leave its shell."
 
+      - alert: DecreeTableFailed
+        expr: decree_table_failures_total > 0 unless decree_table_failures_total == decree_table_failures_total offset 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "A table of {{ $labels.instance }} was not as written"
+          action: "Its log names the file, and says whether it was damaged. If so, check the disk: the node has made the table again."
+
       - alert: DecreeBackupOld
         expr: min(decree_backup_age_seconds) > 26 * 3600 or absent(decree_backup_age_seconds)
         for: 10m

@@ -15,8 +15,8 @@ import Testing
             handlers: Recorder().handlers, medium: machine.medium, random: { 0xABC })
     }
 
-    /// Two for the directories, four for the ledger, and three for the table.
-    @Test func aNewReplicaTakesNineSyncs() throws {
+    /// Two for the directories, four for the ledger, three for the table, and one for its sums.
+    @Test func aNewReplicaTakesTenSyncs() throws {
         let machine: Machine = try Machine(seed: 1)
         let syncCount: Atomic<Int> = Atomic(0)
         machine.disk.watch { operation in
@@ -24,7 +24,7 @@ import Testing
             return nil
         }
         let replica: OpenReplica = try open(on: machine)
-        withExtendedLifetime(replica) { #expect(syncCount.load(ordering: .relaxed) == 9) }
+        withExtendedLifetime(replica) { #expect(syncCount.load(ordering: .relaxed) == 10) }
     }
 
     /// The template is made once, at any time of day. A simulation must not see that time.

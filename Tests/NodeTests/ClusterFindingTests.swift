@@ -61,6 +61,19 @@ import Testing
         #expect(found.map { $0.contains("replaces it by itself") } == [isAutomatic && slot == 0])
     }
 
+    @Test func aShardWithoutAnyTableNeedsASalvage() throws {
+        let fetching = #""fetching": { "slot": 0, "storedBytes": 0, "byteCount": 0 },"#
+        let found = try findings((1...3).map { status("dc\($0)", role: "follower", leader: nil, more: fetching) }, withAdvice: true)
+        #expect(found.map { $0.hasPrefix("failure: shard1 has no sound table") } == [true])
+        #expect(found.map { $0.contains("--salvage") } == [true])
+    }
+
+    @Test func aReplicaThatChecksItsTableIsNotLost() throws {
+        let checking = status("dc3", role: "none", more: #""isCheckingTable": true,"#)
+        let found = try findings([status("dc1", role: "leader"), status("dc2", role: "follower"), checking])
+        #expect(found == ["warning: D3 (dc3) checks its replica of shard1, since a table was not as written."])
+    }
+
     @Test func aHealthyClusterHasNone() throws {
         let reports = [status("dc1", role: "leader"), status("dc2", role: "follower"), status("dc3", role: "follower")]
         #expect(try findings(reports) == [])

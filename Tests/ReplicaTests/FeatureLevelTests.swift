@@ -71,17 +71,17 @@ import Testing
         }
     }
 
-    @Test func aReplicaThatIsRemovedAnswersAllThatWaits() throws {
+    @Test func aClosedReplicaPassesOnWhatWaitsForTheLevel() throws {
         let shard = try LoneShard(nodes: 3)
         shard.holdsReads = true
         var replies: [ServiceReply] = []
-        shard.server.execute(.query(.count), isLocal: false) { replies.append($0) }
         shard.server.execute(.query(.count), isLocal: true) { replies.append($0) }
         shard.server.execute(.query(.transfers), isLocal: false) { replies.append($0) }
-        #expect(!shard.server.close(isOverdue: false))
-        #expect(shard.server.close(isOverdue: true))
+        var forwarded: [Command] = []
+        shard.server.close { command, _, _ in forwarded.append(command) }
         shard.server.execute(.query(.count), isLocal: false) { replies.append($0) }
-        #expect(replies == Array(repeating: .failed(.replicaRemoved), count: 4))
+        #expect(forwarded == [.query(.transfers)])
+        #expect(replies == Array(repeating: .failed(.replicaRemoved), count: 2))
     }
 
     @Test func withoutALeaderItIsRefusedInTime() throws {
@@ -89,9 +89,9 @@ import Testing
         shard.run()
         var replies: [ServiceReply] = []
         shard.server.execute(.mutation(.request("SETRANGE ? 0 ?", [key], [key])), isLocal: false) { replies.append($0) }
-        #expect(shard.server.load.hasClients, "a replica that is removed now would drop the command")
+        #expect(shard.server.load.awaitingLevel == 1)
         shard.run(for: .milliseconds(6_000))
-        #expect(!shard.server.load.hasClients)
+        #expect(shard.server.load.awaitingLevel == 0)
         #expect(replies == [.failed(.unavailable("no leader was reached in time: nothing happened"))])
     }
 }

@@ -132,6 +132,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
 
     /// As when the replica moves to another node.
     func removeServer() {
+        server.close { _, _, _ in }
         pending = []
         server = nil
     }

@@ -6,5 +6,4 @@ protocol StandInShard: CommandExecutor {}
 extension StandInShard {
     var hasTable: Bool { false }
     var waits: [Wait] { [] }
-    var connections: [ConnectionID] { [] }
 }

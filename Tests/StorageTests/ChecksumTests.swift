@@ -13,7 +13,7 @@ import Testing
     let replicas = Replicas()
     let recorder = Recorder()
 
-    /// A replica with three keys. Its file was changed while it was closed, in a way that SQLite's own checks do not notice.
+    /// A replica with three keys. Its file was changed while it was closed, in a way that neither SQLite nor the sums notice.
     private func changed(by sql: String) throws -> Replicas {
         let replica = try replicas.open(recorder)
         replica.ledger.commit(LedgerWrite(number: 1, entries: log(through: 4), chosenUpTo: Slot(4)))
@@ -21,6 +21,7 @@ import Testing
         replica.close()
         _ = try shell(replicas.tablePath(), sql)
         #expect(try shell(replicas.tablePath(), "PRAGMA integrity_check") == "ok")
+        try blessPages(of: replicas.tablePath())
         return replicas
     }
 
@@ -33,9 +34,7 @@ import Testing
         #expect(recorder.seen.answers.last == .value(bytes("value2")))
         replica.table.read([.get(key: bytes(assignment.hasPrefix("key") ? "key3x" : "key3"))])
         #expect(recorder.seen.answers.count == 1)
-        #expect(recorder.seen.failures.map(\.kind) == [.inputOutput])
-        let line = recorder.seen.failures.first?.description ?? ""
-        #expect(line.contains("key_values does not match its checksum") && line.contains("the next start makes the table again"), "\(line)")
+        #expect(recorder.seen.damages.map { $0.contains("key_values does not match its checksum") } == [true])
         replica.close()
         let again = Recorder()
         let second = try replicas.open(again)
@@ -107,7 +106,7 @@ import Testing
             """)
         try replicas.open(recorder).close()
         #expect(try shell(replicas.tablePath(), sums) == before)
-        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "20\n20")
+        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "21\n21")
     }
 
     private static func history(through last: UInt64) -> [SlottedEntry] {

@@ -94,7 +94,7 @@ import Testing
         try run("/bin/cp", [older.tablePath(), replicas.tablePath()])
         if isRead { replica.table.read([.get(key: bytes("key4"))]) } else { replicas.executor.runDelayed() }
         #expect(recorder.seen.answers.isEmpty)
-        #expect(recorder.seen.failures.count == 1)
-        #expect(try shell(replicas.ledgerPath, "SELECT table_generation FROM acceptor") == "2")
+        #expect(recorder.seen.damages.count == 1)
+        #expect(FileManager.default.fileExists(atPath: replicas.tablePath() + "-suspect"))
     }
 }

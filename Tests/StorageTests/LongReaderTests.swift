@@ -6,16 +6,29 @@ import DecreeStorageFixtures
 import Foundation
 import Testing
 
-/// A reader that stays must not make a write-ahead log grow without a limit.
+/// A reader that stays must not fill the disk with a write-ahead log.
 @Suite struct LongReaderTests {
     let recorder = Recorder()
+    /// Its disk counts as short of space.
     let replicas: Replicas
+    let roomy: Replicas
 
     init() {
         var limits = StorageLimits()
         limits.ledgerCheckpointFrames = 4
         limits.ledgerFramesMax = 40
+        roomy = Replicas(limits: limits)
+        limits.readerFreeBytesMin = .max
         replicas = Replicas(limits: limits)
+    }
+
+    @Test func withFreeSpaceItStopsNothing() throws {
+        let replica = try roomy.open(recorder)
+        let reader = try Connection(path: roomy.ledgerPath, access: .readOnly, busyTimeout: 0)
+        try reader.execute("BEGIN; SELECT count(*) FROM log")
+        #expect(fillTheLog(replica) == 201)
+        #expect(recorder.seen.stalls.isEmpty)
+        try reader.execute("COMMIT")
     }
 
     /// Commits until a commit is not answered. Returns how many were answered.

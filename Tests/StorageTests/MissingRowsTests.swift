@@ -34,13 +34,17 @@ import Testing
                 bytes[place.lowerBound] ^= 1
             }
             try bytes.write(to: URL(fileURLWithPath: path))
+            try blessPages(of: path)
         }
         table.replica.table.check(Self.key)
         #expect(try failure.contains("is damaged: the index of keys lacks"))
     }
 
     @Test func aLostElementIsDamage() throws {
-        try table.restart { _ = try shell($0, "DELETE FROM element_rows WHERE place = (SELECT max(place) FROM elements)") }
+        try table.restart { path in
+            _ = try shell(path, "DELETE FROM element_rows WHERE place = (SELECT max(place) FROM elements)")
+            try blessPages(of: path)
+        }
         table.replica.table.check(Self.elements)
         #expect(try failure.contains("is damaged: the elements of collection"))
     }

@@ -71,7 +71,7 @@ import Testing
         let first = Recorder()
         let replica = try replicas.open(first)
         let isLeftToTheNextStart = entriesMax > 1
-        #expect(first.seen.failures.map(\.kind) == (isLeftToTheNextStart ? [.inputOutput] : []))
+        #expect(first.seen.damages.count == (isLeftToTheNextStart ? 1 : 0))
         #expect(first.seen.notices.count == (isLeftToTheNextStart ? 0 : 1), "\(first.seen.notices)")
         replica.close()
         let recorder = Recorder()

@@ -201,13 +201,14 @@ import Testing
         from.snapshots.offer(atLeast: Slot(1), isFresh: false)
         let offer = try #require(sent.seen.offers.last.flatMap { $0 })
         let sound = try piece(from, sent, offer, 0)
-        var bytes = sound.bytes
+        if !isHashKept { _ = try shell(source.path + "/snapshots/20.sqlite", tableOfRelease5) }
+        var bytes = [UInt8](try fileContents(source.path + "/snapshots/20.sqlite"))
         let place = try #require(bytes.indices.first { bytes[$0...].starts(with: Array("value7".utf8)) })
         bytes[place] ^= 1
-        // If the peer's disk changed the file before it was hashed, the hash fits. Then the checksums of the rows reveal the damage.
+        // Release 0.5.0 hashes what its disk has changed before. Then the checksums of the rows reveal the damage.
         let hash = isHashKept ? offer.hash : Checksum.of(bytes)
         let to = try receiver.open(received, incarnation: 0xDEF)
-        to.snapshots.store(SnapshotChunk(slot: 20, byteCount: offer.byteCount, hash: hash, offset: 0, bytes: bytes))
+        to.snapshots.store(SnapshotChunk(slot: 20, byteCount: UInt64(bytes.count), hash: hash, offset: 0, bytes: bytes))
         to.snapshots.install(slot: Slot(20), replayThrough: Slot(20))
         #expect(received.seen.installed.isEmpty && received.seen.failures.isEmpty)
         #expect(received.seen.refusals.count == 1)
@@ -284,20 +285,6 @@ import Testing
         replica.snapshots.read(SnapshotPiece(token: 1, slot: Slot(20), offset: 0))
         #expect(recorder.seen.chunks == [nil])
         #expect(recorder.seen.failures == [])
-    }
-
-    @Test func damageThatWasCopiedFromTheTableIsSentOnlyOnce() throws {
-        try filled(source, through: 20, Recorder()).close()
-        try spoil(source.tablePath())
-        let recorder = Recorder()
-        let replica = try source.open(recorder)
-        defer { replica.close() }
-        replica.snapshots.offer(atLeast: Slot(1), isFresh: false)
-        replica.snapshots.judge(Slot(20), .isRight)
-        replica.snapshots.read(SnapshotPiece(token: 1, slot: Slot(20), offset: 0))
-        for _ in 0..<2 { replica.snapshots.offer(atLeast: Slot(1), isFresh: false) }
-        #expect(recorder.seen.offers.map { $0?.slot } == [Slot(20), nil, nil])
-        #expect(recorder.seen.notices.count { $0.contains("the table has the same damage") } == 1)
     }
 
     @Test func aSnapshotStandsAtTheSlotThatWasAnnounced() throws {

@@ -31,8 +31,8 @@ struct TableComparisonTests {
 
     @Test func oneThatDiffersIsGivenUpAndMadeAgainFromTheLog() throws {
         try filled { $0 &+ 1 }.close()
-        #expect(recorder.seen.failures.first?.description.contains("differs from what a quorum has at slot 1024") == true)
-        #expect(recorder.seen.failures.first?.kind == .inputOutput, "the next start is to try again")
+        #expect(recorder.seen.damages.first?.contains("differs from what a quorum has at slot 1024") == true)
+        #expect(recorder.seen.failures.count == 1)
         // The log still contains the other hash, so the rebuilt table differs from it too.
         let later = Recorder()
         let again = try replicas.open(later)
@@ -50,7 +50,7 @@ struct TableComparisonTests {
     @Test func aSnapshotThatContradictsAQuorumTakesItsTableWithIt() throws {
         let replica = try filled { $0 }
         replica.snapshots.judge(Slot(1024), .isWrong)
-        #expect(recorder.seen.failures.first?.description.contains("a snapshot of it has other rows") == true)
+        #expect(recorder.seen.damages.first?.contains("a snapshot of it has other rows") == true)
         replica.close()
         let later = Recorder()
         try replicas.open(later).close()

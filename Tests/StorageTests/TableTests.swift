@@ -120,6 +120,15 @@ import Testing
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to < 3 FROM state") == "1")
     }
 
+    @Test func changesOfTwoLongStringsShareABatchUnderAMemoryLimit() throws {
+        var replicas = replicas
+        replicas.writeBudget = WriteBudget(memoryLimit: 16 << 20)
+        let replica = try replicas.open()
+        replica.table.apply(log(through: 1) + (2...3).map { set($0, "bits\($0 % 2)", String(repeating: "x", count: 1 << 20)) })
+        replica.table.apply((4...12).map { entry($0, .request("SETBIT bits\($0 % 2) \($0 * 8) 1")) })
+        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to < 4 FROM state") == "1")
+    }
+
     @Test(arguments: [(1, false), (8, true)]) func replicasDivideTheMemoryForBatches(replicaCount: Int, isWritten: Bool) throws {
         var replicas = replicas
         replicas.writeBudget = WriteBudget(memoryLimit: 256 << 20)

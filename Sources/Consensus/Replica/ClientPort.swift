@@ -11,8 +11,6 @@ package protocol CommandExecutor: AnyObject {
     var hasTable: Bool { get }
     /// What waits in this shard, as far as this node and this thread know.
     var waits: [Wait] { get }
-    /// The connections whose commands have no answer yet. One may come several times.
-    var connections: [ConnectionID] { get }
 
     /// The writes of one connection take effect in their order.
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
@@ -52,11 +50,8 @@ package protocol ClientPort: AnyObject {
     var onChanges: (KeyChanges?) -> Void { get set }
     /// The next moment at which `tick` has something to do.
     var deadline: Instant { get }
-    var connections: [ConnectionID] { get }
     var writeCount: Int { get }
     var queryCount: Int { get }
-    /// Whether a caller waits for a write. Each such wait ends by itself, but a long command may outlast any timeout.
-    var awaitsOutcomes: Bool { get }
 
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
     func received(_ message: ServiceMessage, from node: NodeID)
@@ -64,7 +59,5 @@ package protocol ClientPort: AnyObject {
     func leaderIs(_ leader: NodeID?, isNotMember: Bool)
     /// Whether a peer has to report changed keys, because this node does not apply the shard's log.
     func watchChanges(_ isWanted: Bool)
-    /// Gives up all reads. The caller has to answer them.
-    func removeQueries() -> [(ServiceReply) -> Void]
     func tick()
 }

@@ -93,7 +93,10 @@ struct ElectionGate {
         if leader != old.leader { limiter.elected(leader, at: lastLedAt) }
     }
 
-    mutating func remove() {
+    /// `status` is the replica's last.
+    mutating func remove(_ status: GroupStatus) {
+        limiter.changed(from: status.isCandidate, to: false)
+        if status.leads != nil, !status.isQuiescent { limiter.awakeLeaderCount -= 1 }
         endFounding()
         note(owedCount: 0)
     }

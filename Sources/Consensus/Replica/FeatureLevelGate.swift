@@ -31,7 +31,6 @@ final class FeatureLevelGate {
     private var raisedAt: Instant { firstLedAt.map { $0 + Self.raisingTime } ?? .distantFuture }
 
     var count: Int { waiting.count }
-    var connections: [ConnectionID] { waiting.map(\.waiting.connection) }
 
     /// The next moment at which `ready` has something to do.
     var deadline: Instant { waiting.first.map { min($0.until, raisedAt) } ?? .distantFuture }
@@ -73,7 +72,7 @@ final class FeatureLevelGate {
         return all.filter { $0.level <= status.level.rawValue }.map(\.waiting)
     }
 
-    func removeAll() -> [(ServiceReply) -> Void] { exchange(&waiting, with: []).map(\.waiting.completion) }
+    func removeFirst() -> Waiting? { waiting.isEmpty ? nil : waiting.removeFirst().waiting }
 
     /// A router takes `below(.v3)` to mean that older nodes are in the cluster, and gives up atomicity across shards.
     private func refusal(_ level: UInt16) -> ServiceReply { .failed(isBeginning ? .beginning : .below(FeatureLevel(rawValue: level))) }

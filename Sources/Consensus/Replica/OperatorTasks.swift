@@ -5,6 +5,9 @@ final class OperatorTasks {
     /// Called after each input to the group. The server has to carry out the group's requests before the task goes on.
     var onStep: () -> Void = {}
     private var handovers: Handovers = Handovers()
+    /// The completions of the tasks that have no answer yet, by a number that ascends.
+    private var open: [UInt64: (AdministrationReply) -> Void] = [:]
+    private var lastNumber: UInt64 = 0
     private let shardName: String
     private let replica: Replica
     private let hashes: TableHashExchange
@@ -34,9 +37,13 @@ final class OperatorTasks {
     /// `dispute` finds the tables that differ, as the replica's report shows them.
     func perform(
         _ task: ShardTask, senders: KeySenders, dispute: @autoclosure () -> TableDispute?,
-        completion: @escaping (AdministrationReply) -> Void
+        completion answer: @escaping (AdministrationReply) -> Void
     ) {
+        lastNumber += 1
+        open[lastNumber] = answer
+        let completion: (AdministrationReply) -> Void = { [weak self, lastNumber] in self?.open.removeValue(forKey: lastNumber)?($0) }
         switch task {
+        case .checkSnapshot(let slot): backups.checkSnapshot(slot: slot, completion: completion)
         case .makeSnapshot: backups.makeSnapshot(completion: completion)
         case .readSnapshot(let slot, let offset): backups.readSnapshot(slot: slot, offset: offset, completion: completion)
         case .findLogEnd: backups.findEnd(through: clients, completion: completion)
@@ -62,6 +69,14 @@ final class OperatorTasks {
         replica.step(.handoverWanted)
         onStep()
         handovers.add(until: timing.now + replica.group.settings.handoverTimeout, completion: completion)
+    }
+
+    /// Answers all who wait, since the replica ends.
+    func close() {
+        while let done = handovers.takeFinished(isLeader: false, at: timing.now) { done() }
+        while let answer = open.keys.min().flatMap({ open.removeValue(forKey: $0) }) {
+            answer(.unavailable("this node's replica of \(shardName) was closed meanwhile: see its log and decree status"))
+        }
     }
 
     func finishHandovers() {

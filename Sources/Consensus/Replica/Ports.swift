@@ -176,6 +176,8 @@ package enum SnapshotJudgement: Hashable, Sendable {
     case isDisputed
     /// A quorum had other rows. The snapshot is deleted, and the table that it was made from is discarded.
     case isWrong
+    /// A backup has found damaged rows in the snapshot. The replica reads them itself, and if they are damaged, checks its table.
+    case isDoubted
 }
 
 package struct SnapshotPiece: Hashable, Sendable {
@@ -293,6 +295,8 @@ package enum StorageEvent: Sendable {
     case parts(PartChanges)
     case expiry(TableExpiry)
     case jobDone
+    /// The table answers nothing more, for this reason. The replica has to be closed and opened again, which checks or rebuilds the table.
+    case tableDamaged(String)
     /// A checkpoint has made the table durable up to here. Its rows do not need the log any more.
     case tableDurable(upTo: Slot)
     /// The free disk space has fallen below the reserve, or is above it again.

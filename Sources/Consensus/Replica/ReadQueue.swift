@@ -59,7 +59,7 @@ struct ReadQueue {
 
     /// Of the local reads in all stages.
     var localCompletions: [(ServiceReply) -> Void] {
-        (reading.map(\.read) + long.reads + locked.map(\.read)).compactMap {
+        (long.reads + reading.map(\.read) + locked.map(\.read)).compactMap {
             if case .local(let completion) = $0.reader { completion } else { nil }
         }
     }

@@ -33,6 +33,8 @@ final class Replica {
     /// The number of machine pauses that the group has been told of.
     private var pauseCount: Int = 0
     private var elections: ElectionGate
+    /// A closed replica sends, writes and grants nothing. Another one may have its files already.
+    private(set) var isClosed = false
 
     let proposals: ProposalQueue
     var sessions: SessionOrder = SessionOrder()
@@ -77,7 +79,13 @@ final class Replica {
         }
     }
 
-    deinit { elections.remove() }
+    /// Gives up the lease, and this replica's part in what the node's replicas share.
+    func close() {
+        if status.isQuiescent { leases.remove(&group) }
+        elections.remove(status)
+        isClosed = true
+        readLease.publish(nil)
+    }
 
     /// The requests since the last call, in order. The owner calls this after each call that may step the group.
     func takeRequests() -> [ReplicaRequest] { requests.isEmpty ? [] : exchange(&requests, with: []) }
@@ -123,7 +131,7 @@ final class Replica {
     private func publishLease() {
         var terms: ReadLease.Terms?
         let hasTime: Bool = status.leads == nil ? expiry.clockLead != nil : expiry.hasTimeForReads(at: status.level)
-        if status.readsUnder != nil, hasTime, let endsAt = readStatus.leaseEnd {
+        if !isClosed, status.readsUnder != nil, hasTime, let endsAt = readStatus.leaseEnd {
             terms = ReadLease.Terms(
                 endsAt: endsAt, chosenUpTo: status.chosenUpTo, horizon: status.horizon, level: status.level,
                 clockLead: status.level >= .v2 ? expiry.clockLead : nil,
@@ -257,6 +265,7 @@ final class Replica {
 
     /// Whether this replica holds the leader's lease or a read lease, and knows the group's time.
     var holdsLeaseAndTime: Bool {
+        guard !isClosed else { return false }
         watchClocks()
         let now = timing.now
         // An update can only extend the lease, and costs more than a read.
@@ -382,7 +391,7 @@ final class Replica {
         }
     }
 
-    private var isFresh: Bool { readStatus.staleness(at: timing.now).map { $0 <= stalenessMax } ?? false }
+    var isFresh: Bool { readStatus.staleness(at: timing.now).map { $0 <= stalenessMax } ?? false }
 
     /// Runs `body` with the lease up to date, and then asks for what the reads that it has answered still need.
     private func finishReads(_ body: () -> Void) {
@@ -449,7 +458,7 @@ final class Replica {
             timing.requestIteration()
         case .parts: retryLocked()
         case .hashed, .rowsHashed, .tableDurable, .snapshotSealed, .snapshotLacksRoom, .snapshotOffered, .snapshotRead, .snapshotStored,
-            .snapshotRefused, .jobDone:
+            .snapshotRefused, .jobDone, .tableDamaged:
             break
         }
     }
@@ -529,6 +538,7 @@ final class Replica {
     }
 
     @discardableResult func step(_ input: Input) -> [Notice] {
+        guard !isClosed else { return [] }
         if status.isQuiescent { leases.remove(&group) }
         let output = group.step(input, at: timing.now)
         if output.status.isQuiescent { leases.add(group) }

@@ -18,9 +18,6 @@ package struct ShardLoad: Hashable, Sendable {
     package var loopback: Int = 0
     package var group: GroupLoad = .none
 
-    /// Whether a client of this node waits for an answer.
-    package var hasClients: Bool { writes + queries + localReads + awaitingLevel > 0 }
-
     package static let none: ShardLoad = ShardLoad()
 }
 

@@ -18,7 +18,8 @@ package final class ShardServer: CommandExecutor {
     private var timer: WakeTimer = WakeTimer()
     /// The client or the replica is handling input. A command that arrives now comes from one of their completions.
     private var isHandlingInput: Bool = false
-    private var isClosed: Bool = false
+    /// The commands that completions bring during `close`. They follow those that were there before.
+    private var lateCommands: [FeatureLevelGate.Waiting]?
     private let levelGate: FeatureLevelGate
     private let procedurePort: (any ProcedurePort)?
     private let proposals: ClientProposals
@@ -50,6 +51,9 @@ package final class ShardServer: CommandExecutor {
     package var onWrongRole: (_ isWitness: Bool) -> Void = { _ in }
     /// Called if the group has replaced this replica, and would take an empty one at this node.
     package var onReplaced: () -> Void = {}
+
+    /// Called if the replica has to be closed and opened again, with the reason.
+    package var onTableDamaged: (String) -> Void = { _ in }
 
     /// Called for problems with tables and snapshots that an operator should know of.
     package var onProblem: (ShardProblem) -> Void = { _ in }
@@ -97,8 +101,8 @@ package final class ShardServer: CommandExecutor {
             shard: settings.shard.name, replica, hashes, backups, transactions, changes, clients: clients, timing: timing)
         connectParts()
         if let range = settings.firstRange {
-            claim = RangeClaim(range, settings, replica, procedures: procedurePort) { [unowned self] in
-                execute(.query(.transfers), isLocal: false, completion: $0)
+            claim = RangeClaim(range, settings, replica, procedures: procedurePort) { [weak self] in
+                self?.execute(.query(.transfers), isLocal: false, completion: $0)
             }
         }
         timing.requestIteration()
@@ -217,6 +221,7 @@ package final class ShardServer: CommandExecutor {
             transactions.changed(changes)
             queries.partsChanged()
             proposals.procedures?.keysWereFreed()
+        case .tableDamaged(let reason): onTableDamaged(reason)
         case .hashed(let hash): hashes.hashed(hash)
         case .rowsHashed(let hash): hashes.rowsHashed(hash)
         case .tableDurable(let slot):
@@ -320,16 +325,23 @@ package final class ShardServer: CommandExecutor {
 
     // MARK: Commands
 
-    /// A witness has no table, and a non-member gets no heartbeats that bound its staleness. The leader's answer is newer in any case.
+    /// A witness has no table, nor has a replica that awaits a snapshot a current one. A non-member gets no heartbeats that bound its
+    /// staleness. The leader's answer is newer in any case.
     package var forwardsLocalReads: Bool {
-        replica.isWitness || !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
+        replica.isWitness || snapshots.isFetching || !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
+    }
+
+    /// Whether the table is known to be within the bound on staleness.
+    package func checkFreshness() -> Bool {
+        replica.updateLease()
+        return replica.isFresh
     }
 
     package var featureLevel: UInt16 { replica.status.level.rawValue }
     package var hasTable: Bool { replica.hasTable }
 
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        guard !isClosed else { return completion(.failed(.replicaRemoved)) }
+        guard !replica.isClosed else { return executeWhileClosing(command, of: connection, completion: completion) }
         // An older leader would end the stream at a command that it does not know. A witness or a lock sends a local read there too.
         if levelGate.holds(command, replica.status), !isLocal || command.awaitsFourthLevel {
             levelGate.take(command, of: connection, completion: completion)
@@ -410,15 +422,23 @@ package final class ShardServer: CommandExecutor {
         timing.requestIteration()
     }
 
-    /// Call it before the replica is removed. Returns false while it has to stay for its clients; with `isOverdue`, only for their writes.
-    /// Otherwise it refuses what still waits, and all later commands: a request of several steps may come back to this server.
-    package func close(isOverdue: Bool) -> Bool {
+    /// Ends the replica as a crash would. `forward` gets the commands that have not reached the node's client yet, in their order.
+    package func close(forward: (Command, ConnectionID, @escaping (ServiceReply) -> Void) -> Void) {
+        replica.close()
+        lateCommands = []
+        senders.followLeader(nil)
+        for completion in replica.reads.localCompletions { completion(.failed(.replicaRemoved)) }
         localProcedures?.forwardAll()
-        guard !load.hasClients || isOverdue && !clients.awaitsOutcomes else { return false }
-        isClosed = true
-        replica.readLease.publish(nil)
-        for refuse in levelGate.removeAll() + clients.removeQueries() + replica.reads.localCompletions { refuse(.failed(.replicaRemoved)) }
-        return true
+        operatorTasks.close()
+        while let (command, connection, completion) = levelGate.removeFirst() { forward(command, connection, completion) }
+        while lateCommands?.isEmpty == false, let (command, connection, completion) = lateCommands?.removeFirst() {
+            forward(command, connection, completion)
+        }
+        lateCommands = nil
+    }
+
+    private func executeWhileClosing(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+        if lateCommands?.append((command, connection, completion)) == nil { completion(.failed(.replicaRemoved)) }
     }
 
     // MARK: Status
@@ -433,7 +453,6 @@ package final class ShardServer: CommandExecutor {
     }
 
     package var waits: [Wait] { replica.proposals.waiting.waits + clients.waits }
-    package var connections: [ConnectionID] { levelGate.connections + clients.connections + (localProcedures?.connections ?? []) }
 
     package var load: ShardLoad {
         ShardLoad(

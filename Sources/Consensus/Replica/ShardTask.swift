@@ -4,6 +4,7 @@ package import DecreeShardState
 /// An operator's request to one shard, with the names of shards and nodes resolved.
 package enum ShardTask: Hashable, Sendable {
     case makeSnapshot
+    case checkSnapshot(slot: Slot)
     case readSnapshot(slot: Slot, offset: UInt64)
     case findLogEnd
     case readLog(from: Slot)

@@ -45,5 +45,6 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 18, name: "V0018_ttl_counts", release: "0.4.0", sql: PackageResources.V0018_ttl_counts_sql),
         Migration(number: 19, name: "V0019_state_checksum", release: "0.5.0", sql: PackageResources.V0019_state_checksum_sql),
         Migration(number: 20, name: "V0020_guide_and_refusals", release: "0.5.0", sql: PackageResources.V0020_guide_and_refusals_sql),
+        Migration(number: 21, name: "V0021_page_sums", release: "0.6.0", sql: PackageResources.V0021_page_sums_sql),
     ]
 }

@@ -12,10 +12,11 @@ package struct Connection: ~Copyable {
     }
 
     let database: DatabaseHandle
+    private let hasSums: Bool
 
     /// `busyTimeout` is how long one call waits for another connection's lock, in milliseconds. `vfs` names the SQLite virtual file system that holds
-    /// the file. Nil is the operating system's.
-    package init(path: String, access: Access, busyTimeout: Int32, vfs: String? = nil) throws(StorageError) {
+    /// the file. Nil is the operating system's. With `sums` every page is checked, and the VFS has to add a `FileLayer`.
+    package init(path: String, access: Access, busyTimeout: Int32, vfs: String? = nil, sums: PageSums? = nil) throws(StorageError) {
         if let problem = SQLiteLibrary.problem { throw StorageError(.other, "\(path): \(problem)") }
         _ = SQLiteLibrary.prepare
         var pointer: OpaquePointer?
@@ -35,7 +36,11 @@ package struct Connection: ~Copyable {
         }
         try database.check(sqlite3_busy_timeout(pointer, busyTimeout))
         database.watchCommits()
+        if let sums, sqlite3_file_control(pointer, "main", FileLayer.useSums, Unmanaged.passUnretained(sums).toOpaque()) != SQLITE_OK {
+            throw StorageError(.other, "\(path): its pages can't be checked with this system's SQLite")
+        }
         self.database = database
+        hasSums = sums != nil
     }
 
     package var path: String { database.path }
@@ -100,6 +105,24 @@ package struct Connection: ~Copyable {
         }
         defer { sqlite3_free(start) }
         return [UInt8](UnsafeBufferPointer(start: start, count: Int(byteCount)))
+    }
+
+    /// Reads the file itself, without the write-ahead log, the cache, locks or a check. Bytes beyond its end are zeros. It uses SQLite's
+    /// descriptor, since closing another one would drop SQLite's locks.
+    package borrowing func readFile(at offset: Int, count: Int) throws(StorageError) -> [UInt8] {
+        var file: UnsafeMutablePointer<sqlite3_file>?
+        try database.check(sqlite3_file_control(database.pointer, "main", SQLITE_FCNTL_FILE_POINTER, &file))
+        guard let file, let methods = file.pointee.pMethods else { throw StorageError(.other, "\(path) is not a file") }
+        var bytes = [UInt8](repeating: 0, count: count)
+        let code = bytes.withUnsafeMutableBytes { [hasSums] in
+            hasSums
+                ? FileLayer.readUnchecked(file, into: $0, at: offset)
+                : methods.pointee.xRead(file, $0.baseAddress, Int32(count), Int64(offset))
+        }
+        guard code == SQLITE_OK || code == SQLiteError.shortRead else {
+            throw StorageError(SQLiteError(code: code, database: nil), path: path)
+        }
+        return bytes
     }
 
     package borrowing func setBusyTimeout(milliseconds: Int32) {

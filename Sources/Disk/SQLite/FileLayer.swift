@@ -1,7 +1,8 @@
 package import DecreeCSQLite
 import Glibc
 
-/// Stands between SQLite and an open database or write-ahead log of any VFS. It gathers a log's frames (`FrameBuffer`), and may pace writes.
+/// Stands between SQLite and an open database or write-ahead log of any VFS. It gathers a log's frames (`FrameBuffer`). It may check
+/// pages (`PageChecker`), and pace writes.
 ///
 /// A paced file is synced after each 256 KiB, and the writer rests. Without this, a checkpoint of thousands of pages would leave them all to
 /// the one sync at its end. Every other sync, the ledgers' too, would have to wait for as long as the disk takes for that.
@@ -17,6 +18,8 @@ package final class FileLayer {
     private static let pieceBytes: Int = 256 << 10
     /// The first of the locks in a log's shared memory is the writer's.
     private static let writeLock: Int32 = 0
+    /// The file control whose argument is a `PageSums`. SQLite leaves the numbers above 100 to programs.
+    static let useSums: Int32 = 0x4463_7253
 
     private let file: File
     private let base: UnsafePointer<sqlite3_io_methods>
@@ -24,10 +27,14 @@ package final class FileLayer {
     private var frames: FrameBuffer?
     /// Of a database.
     private var log: FileLayer?
+    /// A database shares it with its log.
+    private var checker: PageChecker?
+    private let isWritable: Bool
     private var pace: WritePace?
     private var unsyncedBytes: Int = 0
 
-    private init(_ file: File, _ base: UnsafePointer<sqlite3_io_methods>, isLog: Bool, isPaced: Bool) {
+    private init(_ file: File, _ base: UnsafePointer<sqlite3_io_methods>, isLog: Bool, isWritable: Bool, isPaced: Bool) {
+        self.isWritable = isWritable
         self.file = file
         self.base = base
         frames = isLog ? FrameBuffer() : nil
@@ -38,11 +45,25 @@ package final class FileLayer {
     package static func add(to file: UnsafeMutablePointer<sqlite3_file>, path: UnsafePointer<CChar>?, flags: Int32, isPaced: Bool) {
         guard flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL) != 0, let base = file.pointee.pMethods else { return }
         let isLog: Bool = flags & SQLITE_OPEN_WAL != 0
-        let layer: FileLayer = FileLayer(file, base, isLog: isLog, isPaced: isPaced)
-        if isLog { of(sqlite3_database_file_object(path)).log = layer }
+        let layer = FileLayer(file, base, isLog: isLog, isWritable: flags & SQLITE_OPEN_READWRITE != 0, isPaced: isPaced)
+        if isLog {
+            let database = of(sqlite3_database_file_object(path))
+            database.log = layer
+            layer.checker = database.checker
+            layer.checker?.isLogOpen = true
+        }
         let table: UnsafeMutablePointer<Table> = .allocate(capacity: 1)
         table.initialize(to: Table(methods: methods(over: base.pointee), layer: layer))
         file.pointee.pMethods = UnsafeRawPointer(table).assumingMemoryBound(to: sqlite3_io_methods.self)
+    }
+
+    private var isLog: Bool { frames != nil }
+
+    /// Reads from a database's file as it is, without a check.
+    static func readUnchecked(_ file: UnsafeMutablePointer<sqlite3_file>, into bytes: UnsafeMutableRawBufferPointer, at offset: Int)
+        -> Int32
+    {
+        of(file).readThrough(into: bytes, at: offset)
     }
 
     private static func table(of file: File?) -> UnsafeMutablePointer<Table> {
@@ -55,16 +76,17 @@ package final class FileLayer {
     private static func methods(over base: sqlite3_io_methods) -> sqlite3_io_methods {
         var methods: sqlite3_io_methods = base
         methods.xWrite = { FileLayer.of($0).write(UnsafeRawBufferPointer(start: $1, count: Int($2)), at: $3) }
-        methods.xRead = { FileLayer.of($0).read(into: $1, count: $2, at: $3) }
-        methods.xSync = { file, flags in FileLayer.of(file).flushed { $0.sync(flags) } }
-        methods.xTruncate = { file, size in FileLayer.of(file).flushed { $0.base.pointee.xTruncate(file, size) } }
+        methods.xRead = { FileLayer.of($0).read(into: UnsafeMutableRawBufferPointer(start: $1, count: Int($2)), at: $3) }
+        methods.xSync = { file, flags in FileLayer.of(file).flushed { $0.syncForSQLite(flags) } }
+        methods.xTruncate = { file, size in FileLayer.of(file).flushed { $0.truncate(to: size) } }
+        methods.xFileControl = { FileLayer.of($0).control($1, $2) }
         methods.xFileSize = { file, size in FileLayer.of(file).flushed { $0.base.pointee.xFileSize(file, size) } }
         if base.xShmLock != nil { methods.xShmLock = { FileLayer.of($0).lock($1, count: $2, flags: $3) } }
         methods.xClose = { file in
             let table: UnsafeMutablePointer<Table> = FileLayer.table(of: file)
             let layer: FileLayer = table.move().layer
             table.deallocate()
-            layer.frames = nil
+            if layer.frames.take() != nil { layer.checker?.isLogOpen = false }
             file?.pointee.pMethods = layer.base
             return layer.base.pointee.xClose(file)
         }
@@ -72,14 +94,47 @@ package final class FileLayer {
     }
 
     private func write(_ bytes: UnsafeRawBufferPointer, at offset: Int64) -> Int32 {
-        frames?.write(bytes, at: offset, writeThrough) ?? writeThrough(bytes, at: offset)
+        guard isLog else {
+            return checker?.writeFile(bytes, at: Int(offset)) { writeThrough(bytes, at: offset) } ?? writeThrough(bytes, at: offset)
+        }
+        let code: Int32 = checker?.willWriteLog(bytes, at: Int(offset)) ?? SQLITE_OK
+        return code == SQLITE_OK ? frames?.write(bytes, at: offset, writeThrough) ?? code : code
     }
 
-    private func read(into bytes: UnsafeMutableRawPointer?, count: Int32, at offset: Int64) -> Int32 {
-        let code: Int32 = frames?.willRead(count: count, at: offset, writeThrough) ?? SQLITE_OK
+    private func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int64) -> Int32 {
+        let code: Int32 = frames?.willRead(count: Int32(bytes.count), at: offset, writeThrough) ?? SQLITE_OK
         guard code == SQLITE_OK else { return code }
-        func read() -> Int32 { base.pointee.xRead(file, bytes, count, offset) }
+        func read() -> Int32 {
+            guard let checker else { return readThrough(into: bytes, at: Int(offset)) }
+            return isLog
+                ? checker.readLog(into: bytes, at: Int(offset), readThrough) : checker.readFile(into: bytes, at: Int(offset), readThrough)
+        }
         return NonblockingReads.current?.perform(read) ?? read()
+    }
+
+    private func readThrough(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) -> Int32 {
+        base.pointee.xRead(file, bytes.baseAddress, Int32(bytes.count), Int64(offset))
+    }
+
+    private func truncate(to size: Int64) -> Int32 {
+        let code: Int32 = base.pointee.xTruncate(file, size)
+        if code == SQLITE_OK, !isLog { checker?.recordTruncation(to: Int(size)) }
+        return code
+    }
+
+    private func syncForSQLite(_ flags: Int32) -> Int32 {
+        guard let checker, !isLog else { return sync(flags) }
+        return checker.syncFile { sync(flags) }
+    }
+
+    private func control(_ operation: Int32, _ argument: UnsafeMutableRawPointer?) -> Int32 {
+        if operation == Self.useSums, let argument {
+            checker = PageChecker(Unmanaged<PageSums>.fromOpaque(argument).takeUnretainedValue())
+            return SQLITE_OK
+        }
+        if operation == SQLITE_FCNTL_CKPT_START { checker?.isCheckpointBeginning = true }
+        if operation == SQLITE_FCNTL_COMMIT_PHASETWO { checker?.recordCommit() }
+        return base.pointee.xFileControl(file, operation, argument)
     }
 
     private func flushed(_ next: (FileLayer) -> Int32) -> Int32 {
@@ -90,6 +145,8 @@ package final class FileLayer {
     /// Frames that are left have been rolled back. Written later, they would land among those of another writer.
     private func lock(_ first: Int32, count: Int32, flags: Int32) -> Int32 {
         if first == Self.writeLock, flags & SQLITE_SHM_UNLOCK != 0, log?.frames != nil { log?.frames = FrameBuffer() }
+        // A reader takes this lock too, to repair the log's index.
+        if first == Self.writeLock, flags & SQLITE_SHM_LOCK != 0, isWritable { checker?.beginTransaction() }
         return base.pointee.xShmLock(file, first, count, flags)
     }
 

@@ -8,13 +8,20 @@ struct SQLiteError: CustomStringConvertible {
     /// `SQLITE_IOERR_SHMSIZE`: the index of the write-ahead log could not grow.
     private static let sharedMemorySize = SQLITE_IOERR | 19 << 8
 
+    /// `SQLITE_IOERR_SHORT_READ`: the file ends early, and the rest of the buffer has zeros.
+    static let shortRead = SQLITE_IOERR | 2 << 8
+    /// `SQLITE_IOERR_DATA`, which SQLite leaves to layers that check pages.
+    static let pageMismatch = SQLITE_IOERR | 32 << 8
+    /// `SQLITE_IOERR_CORRUPTFS`: the disk can't read a sector. A statement reports that as `SQLITE_CORRUPT`, and other calls do not.
+    private static let badSector = SQLITE_IOERR | 33 << 8
+
     /// SQLite's extended result code (<https://www.sqlite.org/rescode.html>).
     let code: Int32
     let message: String
 
     init(code: Int32, message: String) {
         self.code = code
-        self.message = message
+        self.message = code == Self.pageMismatch ? "a page does not match its sum" : message
     }
 
     /// The error that a call on `database` has just returned.
@@ -42,6 +49,7 @@ struct SQLiteError: CustomStringConvertible {
         case SQLITE_BUSY, SQLITE_LOCKED: .busy
         case SQLITE_FULL: .full
         case SQLITE_CORRUPT, SQLITE_NOTADB: .damaged
+        case SQLITE_IOERR where code == Self.pageMismatch || code == Self.badSector: .damaged
         // All statements are our own, and fit the tables that the migrations made. If one fails like this, the file is damaged.
         case SQLITE_CONSTRAINT, SQLITE_MISMATCH: .damaged
         case SQLITE_ERROR: isOfChangedSchema ? .damaged : .other

@@ -41,9 +41,6 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
             + "and run \(replace). Otherwise \(rescueAdvice(forReplica: directory))"
     }
 
-    /// What is left to do for damage that no other replica can mend.
-    package static let rescueAdvice = "restore a backup, or save what is left with decree restore --salvage --from NODE-DIRECTORY"
-
     package static func damaged(_ path: String, _ problem: String) -> StorageError { StorageError(.damaged, "\(path): \(problem)") }
 
     package static func ledgerDamaged(_ path: String, _ problem: String) -> StorageError {

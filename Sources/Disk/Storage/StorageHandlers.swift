@@ -5,7 +5,8 @@ package import DecreeSQLite
 package struct StorageHandlers: Sendable {
     /// Receives completions. Those of one store come in the order of its calls.
     package let completed: @Sendable (StorageEvent) -> Void
-    /// Ends the process with exit code 74 and the error's line. Afterwards the store does nothing and answers nothing.
+    /// Ends the process with exit code 74 and the error's line. Afterwards the store does nothing and answers nothing. Damage to a table
+    /// is the event `tableDamaged` instead.
     package let failed: @Sendable (StorageError) -> Void
     /// Receives a report that a write waits. The write continues by itself once the obstacle is gone.
     package let stalled: @Sendable (StorageStall) -> Void

@@ -3,10 +3,12 @@ package struct StorageLimits: Hashable, Sendable {
     /// A checkpoint is due when a commit leaves this many frames (of 4 KiB) in the file's write-ahead log.
     package var ledgerCheckpointFrames = DatabaseKind.ledger.checkpointFrames
     package var tableCheckpointFrames = DatabaseKind.table.checkpointFrames
-    /// A long-running read transaction makes a write-ahead log grow. With this many frames in it, nothing more is written until the reader has
-    /// left.
+    /// A long-running read transaction makes a write-ahead log grow. With this many frames in it, and less free space than
+    /// `readerFreeBytesMin`, nothing more is written until the reader has left.
     package var ledgerFramesMax = 16_384
     package var tableFramesMax = 65_536
+    /// Nil stands for twice the reserve, so that the other shards can go on.
+    package var readerFreeBytesMin: UInt64?
     /// A table applies entries in memory first, and then writes them into its file in one batch. A batch is due at this many entries, or at this many
     /// bytes of entries or of the values that they have changed. As much again may gather while the batch is being written.
     package var unwrittenEntriesMax = 65_536
@@ -34,8 +36,10 @@ package struct StorageLimits: Hashable, Sendable {
     package var tableFreePagesKept = 1024
     /// How many snapshots are kept, counted from the newest. Older ones are deleted.
     package var snapshotsMax = 2
-    /// The time between two steps of the scrub. Each step reads about a hundred of the table's rows.
+    /// The time between two steps of the scrub. Each step reads 32 of the table's pages.
     package var scrubMilliseconds: Int64 = 100
+    /// The first start on a table of an older release checks all of its rows, up to this size. That takes half a second.
+    package var upgradeCheckBytesMax = 16 << 20
     /// The space that the node keeps free on its disk. With less, it accepts only writes that free space.
     package var reserveBytes: UInt64 = 64 << 20
 

@@ -51,8 +51,8 @@ package struct HeldReplicas: Sendable {
         }
         // An empty replica would not know which keys the shard has given away, or got.
         let hasMovedKeys = cluster.history.stretches.contains { $0.holders.count > 1 && $0.holders.contains(shard.id) }
-        return cause + StorageError.rescueAdvice
-            + (hasMovedKeys ? "" : ". To begin the shard again without its keys, delete \(folder)/\(name)")
+        return cause + StorageError.rescueAdvice(forReplica: "\(directory)/\(name)")
+            + (hasMovedKeys ? "" : " (to begin the shard again without its keys, delete \(folder)/\(name) instead)")
     }
 
     private func placedShards(at nodeName: String?) -> [String] {

@@ -9,6 +9,8 @@ package enum AdministrationRequest: Hashable, Sendable {
     case makeSnapshot(shard: String)
     /// Reads a piece of a finished snapshot; answered by `bytes`, which are empty at the end.
     case readSnapshot(shard: String, slot: UInt64, offset: UInt64)
+    /// Has the node read all rows of that snapshot, in which a backup has found damage.
+    case checkSnapshot(shard: String, slot: UInt64)
     /// Asks the leader up to which slot the log is chosen; answered by `count`.
     case findLogEnd(shard: String)
     /// Reads chosen entries; answered by `bytes`, which are a `LogPage`.
@@ -81,6 +83,7 @@ extension Router {
     package func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void) {
         switch request {
         case .makeSnapshot(let shard): administer(shard, .makeSnapshot, completion)
+        case .checkSnapshot(let shard, let slot): administer(shard, .checkSnapshot(slot: Slot(slot)), completion)
         case .readSnapshot(let shard, let slot, let offset): administer(shard, .readSnapshot(slot: Slot(slot), offset: offset), completion)
         case .findLogEnd(let shard): administer(shard, .findLogEnd, completion)
         case .readLog(let shard, let slot): administer(shard, .readLog(from: Slot(slot)), completion)

@@ -43,7 +43,6 @@ final class ArrivingShard: CommandExecutor {
     var hasTable: Bool { own().hasTable && route.server.hasTable }
     // The shards behind this route report their own.
     var waits: [Wait] { [] }
-    var connections: [ConnectionID] { [] }
 
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         switch command {

@@ -25,7 +25,6 @@ struct DeferredWrites {
     init(timeout: TimeSpan) { self.timeout = timeout }
 
     var count: Int { writes.count }
-    var all: [PendingWrite] { writes.values.map(\.pending) }
     subscript(id: CommandID) -> PendingWrite? { writes[id]?.pending }
 
     private var interval: TimeSpan { min(timeout / 4, .milliseconds(1000)) }

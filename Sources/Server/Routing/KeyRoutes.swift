@@ -78,13 +78,6 @@ final class KeyRoutes {
         return executor
     }
 
-    /// Commands from now on go to this executor.
-    func use(_ executor: any CommandExecutor, for id: ShardID, at ordinal: Int) {
-        shards[id] = executor
-        if !(lanes[ordinal] is ArrivingShard) { lanes[ordinal] = executor }
-        for route in mergedRoutes[ordinal] where route.arriving == nil { lanes[route.lane] = executor }
-    }
-
     /// `ordinal` is that of the key's owner.
     func lane(of key: Key, ordinal: Int, isLocal: Bool = false) -> Int {
         guard hasMergedRoutes, let last = mergedRoutes[ordinal].last,
@@ -130,7 +123,6 @@ private final class RemovedShard: CommandExecutor {
     var featureLevel: UInt16 { 0 }
     var hasTable: Bool { false }
     var waits: [Wait] { [] }
-    var connections: [ConnectionID] { [] }
 
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         switch command {

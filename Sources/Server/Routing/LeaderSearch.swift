@@ -31,10 +31,12 @@ struct LeaderSearch {
 
     /// Returns whether the leader has changed. A replica that is not a member and knows no leader starts with the first peer.
     mutating func replicaNames(_ named: NodeID?, isNotMember: Bool) -> Bool {
-        if isNotMember != asksPeers { source = isNotMember ? .peers(answered: nil) : .replica }
-        guard named != leaderOfReplica || isNotMember && leader == nil else { return false }
+        let isSourceNew = isNotMember != asksPeers
+        if isSourceNew { source = isNotMember ? .peers(answered: nil) : .replica }
+        guard isSourceNew || named != leaderOfReplica || isNotMember && leader == nil else { return false }
         leaderOfReplica = named
-        return use(named ?? (isNotMember ? peers.first : nil))
+        // A replica that has gone may have had reads of this client.
+        return use(named ?? (isNotMember ? peers.first : nil)) || isSourceNew
     }
 
     /// Returns whether the leader has changed.

@@ -45,7 +45,6 @@ final class PendingQueries {
     }
 
     var count: Int { queries.openCount + locked.count }
-    var connections: [ConnectionID] { (queries.all + locked).map(\.connection) }
 
     /// When the oldest query expires, or the locked ones are due.
     var deadline: Instant { min(queries[queries.base]?.deadline ?? .distantFuture, retryLockedAt) }
@@ -185,9 +184,6 @@ final class PendingQueries {
         }
     }
 
-    /// The caller has to answer them.
-    func removeAll() -> [ShardClient.Completion] { (queries.numbers.compactMap { remove($0) } + removeLocked()).map(\.completion) }
-
     // MARK: Locked keys
 
     /// Handles a query that has found its keys locked. Returns the queries that the caller has to put into the log. The later queries of
@@ -209,9 +205,8 @@ final class PendingQueries {
     }
 
     /// The caller has to add them again.
-    func removeLocked(dueAt now: Instant) -> [PendingQuery] { now >= retryLockedAt ? removeLocked() : [] }
-
-    private func removeLocked() -> [PendingQuery] {
+    func removeLocked(dueAt now: Instant) -> [PendingQuery] {
+        guard now >= retryLockedAt else { return [] }
         retryLockedAt = .distantFuture
         lockedConnections = []
         return exchange(&locked, with: [])

@@ -14,7 +14,6 @@ struct PendingRing<Element> {
     var next: UInt64 { base + UInt64(elements.count) }
     var count: Int { elements.count }
     var isEmpty: Bool { elements.isEmpty }
-    var all: [Element] { elements.compactMap { $0 } }
 
     mutating func append(_ element: Element) -> UInt64 {
         let number = next

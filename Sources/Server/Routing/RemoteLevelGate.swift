@@ -13,7 +13,7 @@ final class RemoteLevelGate {
     private let failures: ShardFailures
     /// The commands that wait for the leader to say its level. The later ones of their connections wait too, to keep their order.
     private var waiting: [Waiting] = []
-    private(set) var connections: Set<ConnectionID> = []
+    private var connections: Set<ConnectionID> = []
 
     init(_ clients: ShardClients, waitingMax: Int, shardName: String) {
         self.clients = clients
@@ -21,8 +21,10 @@ final class RemoteLevelGate {
         failures = ShardFailures(shardName: shardName)
     }
 
+    func holds(_ connection: ConnectionID) -> Bool { !waiting.isEmpty && connections.contains(connection) }
+
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        guard !allows(command) || connections.contains(connection) else {
+        guard !allows(command) || holds(connection) else {
             return clients.execute(command, of: connection, completion: completion)
         }
         guard waiting.count < waitingMax else { return completion(.failed(failures.full)) }

@@ -194,17 +194,6 @@ package final class Router: CommandService {
         return lanes[routes.lane(of: key, ordinal: ordinal)].answerInline(procedure).map { ($0, ordinal) }
     }
 
-    /// Commands from now on go to this executor. The earlier one still answers those that it has.
-    package func use(_ executor: any CommandExecutor, forGroup id: ShardID) {
-        if id == ClusterDescription.mapID { map = executor }
-        guard let ordinal = cluster.shards.firstIndex(where: { $0.id == id }) else { return }
-        if reportsChanges {
-            routes.known(id).reportChanges(false)
-            executor.reportChanges(true)
-        }
-        routes.use(executor, for: id, at: ordinal)
-    }
-
     package var shardCount: Int { cluster.shards.count }
     package private(set) var replicasOfEachWrite = 0
 

@@ -90,9 +90,7 @@ final class ShardClient {
     /// Where queries go. Nil while none may be sent.
     private var queryDestination: NodeID? { retryAt == nil ? leader : nil }
     var waits: [Wait] { deferred.waits(at: timing.now) }
-    var connections: [ConnectionID] { (writes.all + deferred.all).map { $0.reader ?? $0.connection } + queries.connections }
     var writeCount: Int { writes.openCount + deferred.count }
-    var awaitsOutcomes: Bool { deferred.count > 0 || firstWaiting != nil }
     var queryCount: Int { queries.count }
     private var keepAliveInterval: TimeSpan { limits.sessionTimeToLive / 3 }
     private var keepAliveAt: Instant { isKeptAlive && session.isOpen && writes.isEmpty ? lastSentAt + keepAliveInterval : .distantFuture }
@@ -114,8 +112,6 @@ final class ShardClient {
         guard queryCount < limits.queriesMax else { return completion(.failed(failures.full)) }
         queries.add(query, of: connection, firstDeadline: firstDeadline, sendingTo: queryDestination, completion: completion)
     }
-
-    func removeQueries() -> [Completion] { queries.removeAll() }
 
     private func openSessionIfNeeded() {
         guard case .none = session else { return }

@@ -108,8 +108,6 @@ package final class ShardClients: ClientPort {
         }
     }
 
-    package func removeQueries() -> [(ServiceReply) -> Void] { ([main] + others).flatMap { $0.removeQueries() } }
-
     package func tick() {
         if let (node, hasLost) = subscription.nodeToAsk(among: peers, at: timing.now) {
             send(.changesWanted, node)
@@ -131,8 +129,6 @@ package final class ShardClients: ClientPort {
 
     package var forwardedReadCount: Int { main.queries.forwardedCount }
     package var waits: [Wait] { ([main] + others).flatMap(\.waits) }
-    package var connections: [ConnectionID] { ([main] + others).flatMap(\.connections) }
     package var writeCount: Int { others.reduce(main.writeCount) { max($0, $1.writeCount) } }
-    package var awaitsOutcomes: Bool { main.awaitsOutcomes || others.contains(where: \.awaitsOutcomes) }
     package var queryCount: Int { max(main.queryCount, forLongPolls?.queryCount ?? 0) }
 }

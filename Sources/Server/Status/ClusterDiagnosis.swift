@@ -18,6 +18,8 @@ package struct ClusterDiagnosis {
         case stall(node: Int, String, stopsShard: Bool)
         case stuckTable(node: Int, stopsShard: Bool)
         case fetching(node: Int)
+        case checkingTable(node: Int, stopsShard: Bool)
+        case noTable
     }
 
     private let status: ClusterStatus
@@ -85,7 +87,11 @@ package struct ClusterDiagnosis {
                 row.nodes[node].status?.peers.contains { $0.node == replica.leader && $0.path != "down" && !row.answers($0.node) } ?? false
             }
         let voters: [String] = all.map(\.replica).max { $0.configuration < $1.configuration }?.voters ?? row.newestShards.first?.nodes ?? []
-        let absent: [String] = voters.filter { !["leader", "follower"].contains(row.replica(of: name, on: $0)?.role) }
+        // A replica that checks its table comes back by itself.
+        let checking: [String] = row.nodes.filter { $0.status?.shards.first?.isCheckingTable == true }.map(\.name)
+        let absent: [String] = voters.filter {
+            !checking.contains($0) && !["leader", "follower"].contains(row.replica(of: name, on: $0)?.role)
+        }
         let hung: [String] = voters.filter { !absent.contains($0) && row.replica(of: name, on: $0)?.isDiskHung == true }
         let isStalled: Bool = all.contains { $0.replica.stall != nil }
         let isLost: Bool = !isLed && !absent.isEmpty && absent.count * 2 >= voters.count
@@ -98,11 +104,17 @@ package struct ClusterDiagnosis {
             missing.formUnion(absent)
         } else if !hung.isEmpty, (hung.count + absent.count) * 2 >= voters.count {
             note(.hungDisks(nodes: hung))
-        } else if !isLed, !isStalled {
+        } else if !isLed, absent.isEmpty, checking.isEmpty, Self.awaitEachOther(all.map(\.replica)) {
+            return note(.noTable)
+        } else if !isLed, !isStalled, checking.isEmpty {
             note(.noLeader)
         }
         for (index, node) in row.nodes.enumerated() where node.status?.shards.first?.hasReplica == false {
-            if leader?.voters.contains(node.name) == true { note(.lost(node: index)) }
+            if node.status?.shards.first?.isCheckingTable == true {
+                note(.checkingTable(node: index, stopsShard: !isLed))
+            } else if leader?.voters.contains(node.name) == true {
+                note(.lost(node: index))
+            }
         }
         if leader?.hasRoom == false { note(.noRoom) }
         if let dispute = row.dispute(in: name) { note(.dispute(nodes: dispute.tables.map(\.node))) }
@@ -170,6 +182,12 @@ package struct ClusterDiagnosis {
                     .failure, "\(names) can't begin: \(its) nodes were not all restored from the same backup.",
                     "Stop the nodes, and restore the same backup into a new directory for each. Keep the present ones until the cluster serves."
                 )
+            case .noTable:
+                (
+                    .failure, "\(names) \(has) no sound table: each replica waits for a snapshot from another.",
+                    "Restore a backup, or stop all nodes and run decree restore --salvage with a --from for each node's directory, "
+                        + "--config and --out. The damaged tables are still there."
+                )
             case .noLeader:
                 (
                     .failure, "\(names) \(has) no leader: \(its) commands wait.",
@@ -218,6 +236,11 @@ package struct ClusterDiagnosis {
                     stopsShard ? .failure : .warning, "\(name(node)) can't write \(names): \(cause).",
                     "End that query, or leave its shell. The replica then goes on by itself."
                 )
+            case .checkingTable(let node, let stopsShard):
+                (
+                    stopsShard ? .failure : .warning, "\(name(node)) checks its \(replica) of \(names), since a table was not as written.",
+                    "Its log names the file. It keeps a sound table, and makes a damaged one again. Check its disk then."
+                )
             case .stuckTable(let node, let stopsShard):
                 (
                     stopsShard ? .failure : .warning,
@@ -231,6 +254,11 @@ package struct ClusterDiagnosis {
                 )
             }
         return ClusterFinding(weight: weight, text: text, advice: advice)
+    }
+
+    private static func awaitEachOther(_ replicas: [StatusDocument.Shard]) -> Bool {
+        let withKeys = replicas.filter(\.hasKeys)
+        return !withKeys.isEmpty && withKeys.allSatisfy { $0.fetching != nil }
     }
 
     private func keyCounts(of sides: [[String]]) -> String {

@@ -25,6 +25,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var map: Map?
     /// How long ago the last write was acknowledged that the newest backup surely has. Nil if this node knows of no backup.
     package var backupAgeSeconds: Int64?
+    /// How often this process has closed a replica, to check its table or to make it again.
+    package var tableFailures: Int?
     /// Nil without TLS.
     package var certificate: Certificate?
     /// True with `replace: automatic`. Nil otherwise.
@@ -143,6 +145,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var tableBytes: UInt64?
         /// Another program that keeps this replica from writing its files.
         package var stall: String?
+        /// True while the replica is closed, to check its table or to make it again.
+        package var isCheckingTable: Bool?
         /// Whether a restart would find the newest configuration in force. Nil before release 0.4.0.
         package var isConfigurationStored: Bool?
         /// Set while the disk is slow: how long a sync of the ledger takes.

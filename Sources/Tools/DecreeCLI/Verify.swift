@@ -6,7 +6,7 @@ import Foundation
 
 struct Verify: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Check every row and page of a backup, or of a node's files while the node is down.",
+        abstract: "Check every row and page of a backup, or of a node's files. The node may run.",
         discussion: "It prints a line for each file, and exits with 74 if something is damaged, is missing or can't be checked.")
 
     @Argument(help: "A backup, - for its stream on standard input, a node's directory, or a replica's in it.", completion: .file())

@@ -6,7 +6,7 @@ import DecreeSharding
 import DecreeStorage
 import Foundation
 
-/// `decree verify`: checks the files of a stopped node, or of one of its replicas.
+/// `decree verify`: checks the files of a node, or of one of its replicas.
 package struct DirectoryVerification {
     /// One line for each item that was checked.
     package let lines: [String]
@@ -15,7 +15,7 @@ package struct DirectoryVerification {
     package let repairableCount: Int
     package let uncheckedCount: Int
 
-    /// `directory` belongs to a node, or to one replica in it. Takes the node's lock, so that nothing changes during the check.
+    /// `directory` belongs to a node, or to one replica in it. A stopped node can't start during the check.
     package init(of directory: String) throws(ExitFailure) {
         let path = directory.count > 1 && directory.hasSuffix("/") ? String(directory.dropLast()) : directory
         let isReplica = ReplicaPaths.isReplica(path)
@@ -25,10 +25,14 @@ package struct DirectoryVerification {
         let map = Self.unreadableMap(in: path).isEmpty ? ["\(path)/\(ReplicaPaths.mapFolder)"].filter(ReplicaPaths.isReplica) : []
         guard !RestoreMark.stands(in: nodeDirectory) else { throw .inputOutput(RestoreMark.problem(nodeDirectory)) }
         let replicas = isReplica ? [path] : try ReplicaPaths.all(in: path)
-        let lock: NodeLock
-        do throws(StorageError) { lock = try NodeLock(reading: nodeDirectory) } catch { throw ExitFailure(error) }
+        var lock: NodeLock?
+        do throws(StorageError) { lock = try NodeLock(reading: nodeDirectory) } catch {
+            guard error.kind == .inUse else { throw ExitFailure(error) }
+        }
+        let isRunning = lock == nil
         let findings = withExtendedLifetime(lock) {
-            (replicas + map).flatMap(Self.findings(ofReplica:)) + (isReplica ? [] : Self.findings(ofNode: path, replicas + map))
+            (replicas + map).flatMap { Self.findings(ofReplica: $0, isRunning: isRunning) }
+                + (isReplica ? [] : Self.findings(ofNode: path, replicas + map))
         }
         lines = findings.map(Self.text)
         replicaCount = replicas.count
@@ -54,9 +58,10 @@ package struct DirectoryVerification {
         }
     }
 
-    private static func findings(ofReplica replica: String) -> [Finding] {
-        LedgerVerification.findings(inReplica: replica) + TableVerification.findings(inReplica: replica)
-            + SnapshotVerification.findings(inReplica: replica)
+    private static func findings(ofReplica replica: String, isRunning: Bool) -> [Finding] {
+        let ledger = LedgerVerification.findings(inReplica: replica, isRunning: isRunning)
+        let table = isRunning ? TableVerification.findings(inRunningReplica: replica) : TableVerification.findings(inReplica: replica)
+        return ledger + table + SnapshotVerification.findings(inReplica: replica)
     }
 
     private static func unreadableMap(in directory: String) -> [Finding] {

@@ -96,6 +96,10 @@ package struct DiskProcess: Sendable {
             case .failedSync:
                 if let spoiled, action == .sync { return try spoiled(&state) }
                 throw .inputOutput
+            case .lostWrite, .misdirectedWrite:
+                state.writeFault = fault
+                defer { state.writeFault = nil }
+                return try body(&state)
             case .error: throw .inputOutput
             case .full: throw action == .write ? .full : .inputOutput
             case .powerLoss:

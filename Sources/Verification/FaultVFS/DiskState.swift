@@ -14,6 +14,8 @@ struct DiskState {
     var operationCount: UInt64 = 0
     /// The limit in bytes for all files together. Nil means no limit.
     var capacity: Int?
+    /// What goes wrong with the write that is being done, without an error.
+    var writeFault: Fault?
     var watch: (@Sendable (Operation) -> Fault?)?
 
     init(seed: UInt64) { random = SplitMix64(seed: seed) }
@@ -41,7 +43,12 @@ struct DiskState {
     mutating func write(_ bytes: UnsafeRawBufferPointer, at offset: Int, to file: FileID) throws(DiskError) {
         let growth = offset + bytes.count - (files[file]?.contents.count ?? 0)
         if let capacity, growth > 0, usedBytes + growth > capacity { throw .full }
-        files[file]?.write(bytes, at: offset)
+        guard let writeFault, let length = files[file]?.contents.count else { return files[file]?.write(bytes, at: offset) ?? () }
+        // The file system knows the new length, whatever the disk does with the bytes.
+        if growth > 0 { files[file]?.truncate(to: length + growth) }
+        guard writeFault == .misdirectedWrite else { return }
+        let page = Int.random(in: 0...(length + max(growth, 0) - bytes.count) / 4096, using: &random)
+        files[file]?.write(bytes, at: page * 4096)
     }
 
     mutating func truncate(_ file: FileID, to length: Int) { files[file]?.truncate(to: length) }

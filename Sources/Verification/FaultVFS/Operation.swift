@@ -32,6 +32,10 @@ package enum Fault: Hashable, Sendable {
     /// The machine stops during the call. Afterwards a write may be kept, dropped or torn, and a sync may be done in part. Nothing is answered from
     /// here on, until `SimulatedDisk.crash` starts the machine again.
     case powerLoss
+    /// A write succeeds, and the file keeps its former bytes. Other calls are not affected.
+    case lostWrite
+    /// Likewise, and the bytes land at another page of the same file.
+    case misdirectedWrite
 }
 
 /// Why a call on the disk failed.

@@ -49,7 +49,9 @@ extension sqlite3_vfs {
                 errno = EIO
                 return SQLITE_CANTOPEN
             }
-            if vfs.isLayered { FileLayer.add(to: file, path: name, flags: flags, isPaced: false) }
+            // A table can't be opened without its sums.
+            let isTable = name.map { strstr($0, "/table-") != nil || strstr($0, "/snapshots/") != nil } ?? false
+            if vfs.isLayered || isTable { FileLayer.add(to: file, path: name, flags: flags, isPaced: false) }
             flagsResult?.pointee = flags
             return SQLITE_OK
         }

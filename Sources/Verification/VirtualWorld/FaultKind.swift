@@ -29,6 +29,8 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case flippedLedgerLog = "bit flipped in a ledger's log"
     case flippedTable = "bit flipped in a table"
     case flippedTableLog = "bit flipped in a table's log"
+    case lostWrite = "write of a table lost"
+    case misdirectedWrite = "write of a table misdirected"
     case lostTable = "table lost"
     case wrongRow = "row wrong in a table"
     case flippedSnapshot = "bit flipped in a snapshot"
@@ -47,7 +49,9 @@ package enum FaultKind: String, CaseIterable, Sendable {
     case holderCutWithLeader = "holder cut off with its leader"
 
     /// All kinds but those that belong to runs which are selected separately.
-    package static let usual = allCases.filter { $0 != .absence && $0 != .lostReplies && $0.category != .holder }
+    package static let usual = allCases.filter {
+        ![.absence, .lostReplies, .lostWrite, .misdirectedWrite].contains($0) && $0.category != .holder
+    }
 
     /// The faults that need nothing but a `VirtualNetwork`.
     package static let ofLinks = usual.filter { $0.category == .network }
@@ -57,6 +61,9 @@ package enum FaultKind: String, CaseIterable, Sendable {
         .flippedLedger, .lostLedger, .lostLedger, .lostTable, .flippedTableLog, .flippedSnapshot, .wrongRow, .wrongRow, .rolledBack,
         .rolledBack,
     ]
+
+    /// Damage to the pages of tables, which a run draws separately.
+    package static let ofPages: [FaultKind] = [.lostWrite, .lostWrite, .misdirectedWrite, .flippedTable]
 
     package enum Category { case process, disk, rest, network, clock, leadership, holder }
 
@@ -68,7 +75,7 @@ package enum FaultKind: String, CaseIterable, Sendable {
             .brokenConnection, .lossyNetwork, .lostReplies:
             .network
         case .flippedLedger, .flippedLedgerLog, .flippedTable, .flippedTableLog, .flippedSnapshot, .lostTable, .wrongRow, .lostLedger,
-            .rolledBack, .absence:
+            .rolledBack, .absence, .lostWrite, .misdirectedWrite:
             .rest
         case .clockJump, .clockRate, .clockBeyondBound: .clock
         case .handover, .contestedLease: .leadership

@@ -27,7 +27,7 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
         case cluster = 1
         case limits, network, faults, play, releases, lastingCut, absence, speeds, judgement, members, transfers, lulls, witnesses
         case maps, formerRelease, plan, programs, wholeNode, merges, readLeases, readSwitches, readModes, holderFaults, lastRelease
-        case replacement
+        case replacement, badPages
     }
 
     package mutating func next() -> UInt64 { numbers.next() }

@@ -19,6 +19,8 @@ package final class Recorder: Sendable {
         package var answers: [Outcome] = []
         package var longAnswers: [Outcome?] = []
         package var failures: [StorageError] = []
+        /// The failures that end only the replica.
+        package var damages: [String] = []
         package var stalls: [StorageStall] = []
         package var notices: [String] = []
         package var room: [Bool] = []
@@ -72,6 +74,9 @@ package final class Recorder: Sendable {
                     case .snapshotRefused(_, let line): seen.refusals.append(line)
                     case .longAnswer(_, _, let outcome): seen.longAnswers.append(outcome)
                     case .snapshotLacksRoom(let shortage): seen.shortages.append(shortage)
+                    case .tableDamaged(let line):
+                        seen.damages.append(line)
+                        seen.failures.append(StorageError(.damaged, line))
                     case .jobDone, .answeredLate, .wantsStep, .parts: break
                     }
                 }

@@ -63,6 +63,12 @@ final class BackupRequests {
         if !isTaken { completion(tooMany) }
     }
 
+    /// Storage works in order, so the answer to a read shows that the check is over. Reads are bounded, and so are checks.
+    func checkSnapshot(slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
+        let isTaken = snapshots.readSnapshot(slot: slot, offset: 0, isDoubted: true) { completion(.count($0 == nil ? 0 : 1)) }
+        if !isTaken { completion(tooMany) }
+    }
+
     /// A follower asks its leader, whose port for clients may be full or out of the backup's reach.
     func findEnd(through clients: any ClientPort, completion: @escaping (AdministrationReply) -> Void) {
         guard replica.status.leads == nil, replica.status.leader != nil, replica.status.level >= .v3 else {

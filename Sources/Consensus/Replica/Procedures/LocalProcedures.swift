@@ -43,7 +43,6 @@ final class LocalProcedures {
     }
 
     var deadline: Instant? { heads.first.map { $0.since + Self.waitMax } }
-    var connections: [ConnectionID] { Array(lines.keys) }
 
     /// Returns false if the command has to go to the leader now.
     func takes(_ command: Command, of connection: ConnectionID, completion: @escaping Completion) -> Bool {

@@ -73,6 +73,8 @@ final class SnapshotExchange {
 
     // MARK: Input
 
+    var isFetching: Bool { fetch.need != nil }
+
     func wanted(_ need: SnapshotNeed) { perform(fetch.wanted(need, others: peers, leader: replica.status.leader, at: timing.now)) }
 
     func endFetch() { fetch.end() }
@@ -190,8 +192,9 @@ final class SnapshotExchange {
     }
 
     /// False if too many requests wait.
-    func readSnapshot(slot: Slot, offset: UInt64, completion: @escaping (SnapshotChunk?) -> Void) -> Bool {
+    func readSnapshot(slot: Slot, offset: UInt64, isDoubted: Bool = false, completion: @escaping (SnapshotChunk?) -> Void) -> Bool {
         guard localReads.count < Self.requestsMax else { return false }
+        if isDoubted { port.judge(slot, .isDoubted) }
         localToken += 1
         localReads[localToken] = completion
         port.read(SnapshotPiece(token: localToken, slot: slot, offset: offset))

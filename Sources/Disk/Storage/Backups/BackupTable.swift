@@ -5,7 +5,7 @@ package import DecreeShardState
 
 /// A backup's copy of a table, which no other program has open. It goes on through the state machine, as a replica's table does. The file is
 /// open only during a call, so that a backup of many shards has one of them in memory at a time.
-package struct BackupTable {
+package struct BackupTable: Sendable {
     package let path: String
     private let medium: StorageMedium
 
@@ -34,6 +34,9 @@ package struct BackupTable {
         try SnapshotFile.finish(path, group, vfs: medium.vfs)
     }
 
+    /// Reads all pages and rows, as a restore does. Throws `damaged` if that would refuse the file.
+    package func check() throws(StorageError) { _ = try SnapshotContents(path: path, vfs: medium.vfs) }
+
     /// The last entry that it has applied, and how many keys it has.
     package func position() throws(StorageError) -> (slot: Slot, stamp: Stamp, keyCount: UInt64) {
         guard let state = try TableState.read(reader()) else { throw StorageError(.damaged, "\(path) has no state row") }
@@ -44,6 +47,7 @@ package struct BackupTable {
     package func record(_ transfers: KeyTransfers) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: medium.vfs)
         try TransferTable.write(transfers.all, connection)
+        try MachineTables.writeHash(connection)
     }
 
     package func transfers() throws(StorageError) -> KeyTransfers { try KeyTransfers(TransferTable.read(reader())) }
@@ -128,7 +132,8 @@ package struct BackupTable {
         var group: GroupRecord = try GroupRecord.read(reader())
         // The table has to be closed before its write-ahead log can go.
         func apply() throws(StorageError) {
-            var table: OpenTable = try OpenTable(path: path, medium: medium, expected: state, hashEvery: .max)
+            let sums = PageSums(PageMap(unknownBytes: try medium.fileSystem.byteCount(of: path) ?? 0), isVerified: false)
+            var table = try OpenTable(path: path, sums: sums, medium: medium, expected: state, hashEvery: .max)
             try body(&table, &group)
             if table.applied.isDirty { try table.writeBatch() }
         }

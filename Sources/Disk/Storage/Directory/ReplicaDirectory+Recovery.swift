@@ -44,7 +44,8 @@ extension ReplicaDirectory {
         }
         let memory = recovered.replayed.memory
         let rest = recovered.rest
-        let applied = AppliedTable(path: recovered.file.path, recovered.replayed, rest: rest, medium: medium, hashEvery: hashEvery)
+        let applied = AppliedTable(
+            path: recovered.file.path, sums: recovered.file.sums, recovered.replayed, rest: rest, medium: medium, hashEvery: hashEvery)
         let appliedUpTo = rest.last?.slot ?? memory.state.appliedUpTo
         let state = try startState(ledger, memory.state, appliedUpTo: appliedUpTo, leastSlot: recovered.leastSlot)
         let file = recovered.file

@@ -31,7 +31,8 @@ package enum ReplicaRestore {
         let expected = TableState(owner: replica.owner, incarnation: incarnation, generation: 0)
         if replica.makesWitness { try SnapshotFile.makeWithoutRows(copy, of: expected, at: origin.slot, medium) }
         try StoredUsers.remove(fromCopy: copy, vfs: medium.vfs)
-        let table = try TableFiles(replica.path, fileSystem).adopt(copy, as: expected, forgetsSessions: true, medium)
+        let sums = try TableSums(path: copy, medium: medium).compute()
+        let table = try TableFiles(replica.path, fileSystem).adopt(copy, sums: sums, as: expected, forgetsSessions: true, medium)
         // The first start reports a link that can't be made.
         TableFiles(replica.path, fileSystem).link(to: table.generation) { _ in }
         // The ledger comes last: without one, the directory is not a replica.

@@ -7,11 +7,11 @@ enum Database {
     /// How long a read waits for a lock. No program holds what a reader needs for longer than a moment.
     static let busyReadingMilliseconds = 5000
     /// How long opening waits for a lock.
-    private static let busyOpeningMilliseconds = 10_000
+    static let busyOpeningMilliseconds = 10_000
 
     /// The connection waits long for locks. A caller that goes on to serve requests sets `busySliceMilliseconds`.
-    static func open(_ path: String, _ kind: DatabaseKind, vfs: String?) throws(StorageError) -> Connection {
-        let connection = try connect(path, .readWrite, busyTimeout: Int32(busyOpeningMilliseconds), vfs: vfs)
+    static func open(_ path: String, _ kind: DatabaseKind, vfs: String?, sums: PageSums? = nil) throws(StorageError) -> Connection {
+        let connection = try connect(path, .readWrite, busyTimeout: Int32(busyOpeningMilliseconds), vfs: vfs, sums: sums)
         try Schema.check(connection, kind)
         if try connection.integer("SELECT count(*) FROM sqlite_schema") == 0 { try connection.execute(kind.creationPragmas) }
         // From here on readers and the writer never wait for each other. The file keeps the mode.
@@ -25,10 +25,11 @@ enum Database {
     }
 
     /// Neither checks nor upgrades the file.
-    static func connect(_ path: String, _ access: Connection.Access, busyTimeout: Int32 = 0, vfs: String?) throws(StorageError)
+    static func connect(_ path: String, _ access: Connection.Access, busyTimeout: Int32 = 0, vfs: String?, sums: PageSums? = nil)
+        throws(StorageError)
         -> Connection
     {
-        try Connection(path: path, access: access, busyTimeout: busyTimeout, vfs: vfs)
+        try Connection(path: path, access: access, busyTimeout: busyTimeout, vfs: vfs, sums: sums)
     }
 
     /// Copies the whole write-ahead log into the file, and truncates it. False if another program or a full disk prevents that.

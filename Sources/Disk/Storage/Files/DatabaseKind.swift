@@ -1,3 +1,4 @@
+import DecreeHashing
 import DecreeMigrations
 
 /// The two kinds of database files, and their settings in SQLite. docs/internals/files.md gives the reasons.
@@ -21,7 +22,7 @@ enum DatabaseKind {
     /// shard's writes wait for its thread.
     var checkpointFrames: Int { self == .ledger ? 1000 : 4000 }
 
-    static let pageBytes = 4096
+    static let pageBytes = PageChecksum.pageBytes
 
     /// These work only before the file has its first page.
     var creationPragmas: String { "PRAGMA page_size = \(Self.pageBytes); PRAGMA auto_vacuum = INCREMENTAL;" }

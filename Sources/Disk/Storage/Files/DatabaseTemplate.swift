@@ -6,6 +6,7 @@ struct DatabaseTemplate: Sendable {
     private let bytes: [UInt8]
     /// Where `migrations.applied_at` stands in the bytes.
     private let timeOffsets: [Int]
+    private let definitions: [String: [UInt8]]
 
     /// It has the length of a time, and no schema contains it.
     private static let timePlaceholder: String = "@@@@-@@-@@ @@:@@:@@"
@@ -16,20 +17,22 @@ struct DatabaseTemplate: Sendable {
     private static let table: Result<DatabaseTemplate, StorageError> = Result { () throws(StorageError) in try DatabaseTemplate(.table) }
 
     /// Makes the file at `path` if there is none. A crash leaves the whole file or none. Its name is durable with its first commit, for which
-    /// SQLite syncs the directory.
-    static func copy(_ kind: DatabaseKind, to path: String, _ medium: StorageMedium) throws(StorageError) {
+    /// SQLite syncs the directory. Returns the bytes that it has written.
+    @discardableResult
+    static func copy(_ kind: DatabaseKind, to path: String, _ medium: StorageMedium) throws(StorageError) -> [UInt8] {
         let files: any StorageFileSystem = medium.fileSystem
-        guard try files.byteCount(of: path) == nil else { return }
+        guard try files.byteCount(of: path) == nil else { return [] }
         let part: String = path + ".part"
         try files.delete(part)
         // SQLite would apply the log of a lost file to the copy. Beside a file that it makes itself, it discards the log.
-        for log in ["-wal", "-journal"] where try files.byteCount(of: path + log) != nil { return }
+        for log in ["-wal", "-journal"] where try files.byteCount(of: path + log) != nil { return [] }
         var bytes: [UInt8] = try bytes(kind, vfs: medium.vfs)
         for offset in formatVersionOffsets { bytes[offset] = 2 }
         do throws(StorageError) {
             try files.write(bytes, to: part, at: 0)
             try files.sync(part)
             try files.rename(part, to: path)
+            return bytes
         } catch {
             try? files.delete(part)
             throw error
@@ -39,6 +42,13 @@ struct DatabaseTemplate: Sendable {
     /// A new file without a write-ahead log.
     static func bytes(_ kind: DatabaseKind, vfs: String?) throws(StorageError) -> [UInt8] {
         try template(kind).dated(vfs: vfs)
+    }
+
+    /// The SQL of each table, index and view of a new file, by its name.
+    static func definitions(_ kind: DatabaseKind) throws(StorageError) -> [String: [UInt8]] { try template(kind).definitions }
+
+    static func definitions(in connection: borrowing Connection) throws(StorageError) -> [String: [UInt8]] {
+        Dictionary(try connection.rows("SELECT name, sql FROM sqlite_schema") { ($0.text(0), $0.bytes(1)) }) { $1 }
     }
 
     private static func template(_ kind: DatabaseKind) throws(StorageError) -> DatabaseTemplate {
@@ -57,6 +67,7 @@ struct DatabaseTemplate: Sendable {
         let placeholder: [UInt8] = [UInt8](Self.timePlaceholder.utf8)
         timeOffsets = bytes.indices.filter { bytes[$0] == placeholder[0] && bytes[$0...].starts(with: placeholder) }
         self.bytes = bytes
+        definitions = try Self.definitions(in: connection)
     }
 
     /// The result of all migrations as one script. The migrations themselves would leave free pages, and the time of day in them.

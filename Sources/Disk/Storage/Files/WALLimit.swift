@@ -1,13 +1,22 @@
 import DecreeSQLite
 
-/// Limits how far a write-ahead log grows while a reader stays in a transaction. SQLite can't restart the log while a connection reads from it, and would
-/// append for ever. With too many frames in the log, nothing more is written until SQLite can restart it.
+/// Keeps a reader that stays in a transaction from filling the disk. SQLite can't restart a write-ahead log while a connection reads from
+/// it, and appends instead. Once the log is long and space is short, nothing more is written until SQLite can restart it.
 struct WALLimit {
-    let framesMax: Int
+    private let framesMax: Int
+    private let freeBytesMin: UInt64
+    private let fileSystem: any StorageFileSystem
 
-    /// Call it before a transaction. Returns false if the reader is still there. Each call waits for the reader for the connection's busy timeout.
+    init(framesMax: Int, _ medium: StorageMedium) {
+        self.framesMax = framesMax
+        freeBytesMin = medium.limits.readerFreeBytesMin ?? 2 * medium.limits.reserveBytes
+        fileSystem = medium.fileSystem
+    }
+
+    /// Whether a transaction may begin. Before it says no, it waits for the reader for the connection's busy timeout.
     func isOpen(_ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard connection.framesInLog >= framesMax else { return true }
+        if fileSystem.freeBytes(in: FileSystem.parent(of: connection.path)) ?? 0 >= freeBytesMin { return true }
         // Truncates the log, so that the next writer restarts it.
         return try connection.checkpoint(.truncate).isComplete
     }

@@ -1,3 +1,6 @@
+import DecreeHashing
+import DecreeSQLite
+
 /// Reads a write-ahead log frame by frame, as SQLite does, and continues where SQLite stops.
 ///
 /// SQLite treats the first bad frame as the end of the log, and does not report what comes after it. That is right for a tail that a loss of power
@@ -13,13 +16,16 @@ struct WriteAheadLog {
     /// There are frames of this log after the last commit that SQLite will accept. SQLite would write new frames among them.
     private(set) var hasTornTail = false
 
-    /// There is no file, or only the beginning of a header.
-    var isEmpty: Bool { links.isEmpty }
+    /// All frames of the file, whether SQLite accepts them or not.
+    private(set) var frames: [PageVersion] = []
+    private var committedCount = 0
+
+    /// The frames that SQLite will accept.
+    var committed: [PageVersion] { Array(frames.prefix(committedCount)) }
 
     private var buffer: [UInt8] = []
     private var salts: ArraySlice<UInt8>?
     private var isBigEndian = false
-    private var frameCount = 0
     /// The checksums that the next frame may continue from: the one that the last frame states, and the one computed over it.
     private var links: [FrameChecksum] = []
     private var previousIsCommit = true
@@ -59,7 +65,9 @@ struct WriteAheadLog {
     }
 
     private mutating func readFrame(_ frame: ArraySlice<UInt8>) {
-        frameCount += 1
+        let page = frame.number(at: 0)
+        let sum = frame.dropFirst(Self.frameHeaderBytes).withUnsafeBytes { PageChecksum.of($0, page: Int(page)) }
+        frames.append(PageVersion(page: page, sum: sum))
         let stored = FrameChecksum(stored: frame, at: 16)
         let found = frame.dropFirst(8).prefix(8)
         if salts == nil { salts = found }
@@ -71,10 +79,12 @@ struct WriteAheadLog {
             return checksum
         }
         let isLinked = isOfThisLog && computed.contains(stored)
-        if firstBad == nil, !isLinked { firstBad = frameCount }
+        if firstBad == nil, !isLinked { firstBad = frames.count }
         let isCommit = isOfThisLog && frame.number(at: 4) != 0
         if isOfThisLog { hasTornTail = firstBad != nil || !isCommit }
-        if firstBad != nil {
+        if firstBad == nil {
+            if isCommit { committedCount = frames.count }
+        } else {
             if isCommit { losesCommits = true }
             if isLinked, previousIsCommit { losesSyncedCommits = true }
         }

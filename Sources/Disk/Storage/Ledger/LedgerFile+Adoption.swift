@@ -55,23 +55,11 @@ extension LedgerFile {
     }
 }
 
-extension LedgerStore {
-    /// Call it when the table is not what was written. The ledger names a new generation, so that the next start makes another table. Then the
-    /// process ends.
-    func abandonTable(_ error: StorageError) {
-        perform(
-            { [path, fileSystem] (file) throws(StorageError) in
-                // If something prevents the write, the ledger still names the damaged table. The next process then finds the damage itself, or the
-                // scrub does.
-                //
-                // The new generation must not be that of an existing file: a snapshot that is about to be adopted may have the next name already.
-                let directory = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
-                let generation = try TableFiles(directory, fileSystem).nextGeneration(above: file.acceptor.tableGeneration)
-                _ = try file.attempt { (file) throws(StorageError) in try file.setTable(generation: generation) }
-            },
-            then: { [handlers] _ in
-                handlers.failed(
-                    StorageError(.inputOutput, "\(error.description); the next start makes the table again, from the log or from a peer"))
-            })
+extension LedgerFile {
+    /// Names a new generation, so that the next opening makes another table. If an obstacle prevents that, the damage is found again.
+    mutating func abandonTable(_ fileSystem: any StorageFileSystem) throws(StorageError) {
+        // A snapshot that is about to be adopted may have the next name already.
+        let generation = try TableFiles(FileSystem.parent(of: path), fileSystem).nextGeneration(above: acceptor.tableGeneration)
+        _ = try attempt { (file) throws(StorageError) in try file.setTable(generation: generation) }
     }
 }

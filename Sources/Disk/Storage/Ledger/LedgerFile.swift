@@ -70,7 +70,7 @@ struct LedgerFile: ~Copyable {
         self.compaction = compaction
         self.connection = connection
         checkpoints = CheckpointSchedule(every: medium.limits.ledgerCheckpointFrames)
-        gate = WALLimit(framesMax: medium.limits.ledgerFramesMax)
+        gate = WALLimit(framesMax: medium.limits.ledgerFramesMax, medium)
         self.path = path
         self.identity = identity.replica
         self.origin = identity.origin

@@ -229,6 +229,8 @@ package final class LedgerStore: LedgerPort, Sendable {
         }
         if let hasRoom { tell(hasRoom: hasRoom) }
         crowded?.makeDurable()
+        // An idle table's own timers may sleep for minutes.
+        if checksFiles { state.withLock { $0.table }?.damage.lookForMark() }
         let extraBytes: Int = state.withLock { $0.room.hasRoom ? min($0.wantedExtraBytes, Int(clamping: (free ?? 0) / 4)) : 0 }
         let hasMore = file.perform { (file) throws(StorageError) in
             file.compaction.extraBytes = extraBytes

@@ -1,11 +1,10 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// Reads a whole ledger and reports all damage, where opening it would stop at the first. It changes nothing. The replica's node must be stopped and
-/// unable to start meanwhile: the caller holds the node's `LOCK`.
+/// Reads a whole ledger and reports all damage, where opening it would stop at the first. It changes nothing.
 package enum LedgerVerification {
-    /// `directory` is the replica's (`DIR/shard`).
-    package static func findings(inReplica directory: String) -> [Finding] {
+    /// `directory` is the replica's (`DIR/shard`). Unless its node `isRunning`, the caller holds the node's `LOCK`.
+    package static func findings(inReplica directory: String, isRunning: Bool = false) -> [Finding] {
         let path = ReplicaDirectory.ledgerPath(directory)
         var findings: [Finding] = []
         func check(_ body: () throws(StorageError) -> [Finding]) {
@@ -16,10 +15,12 @@ package enum LedgerVerification {
                 if !findings.contains(finding) { findings.append(finding) }
             }
         }
-        check { () throws(StorageError) in try walFindings(path) }
+        // The files of a running node change between two reads. Its start has checked that they fit together.
+        if !isRunning { check { () throws(StorageError) in try walFindings(path) } }
         check { () throws(StorageError) in try pageFindings(path) }
         check { () throws(StorageError) in
-            try StoredReplica(directory: directory).checkIsNotOlder()
+            let replica = try StoredReplica(directory: directory)
+            if !isRunning { try replica.checkIsNotOlder() }
             return []
         }
         check { () throws(StorageError) in try rowFindings(path) }

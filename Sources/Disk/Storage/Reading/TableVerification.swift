@@ -1,9 +1,48 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// Reads a replica's whole table and reports everything that it finds. It changes nothing. The replica's node must be stopped and unable to start
-/// meanwhile: the caller holds the node's `LOCK`.
+/// Reads a replica's whole table and reports everything that it finds.
 package enum TableVerification {
+    /// A running node may replace its table during the check.
+    private static let attemptsMax = 3
+
+    /// Checks the table of a running node as of one moment. If it is damaged, the node gets a `SuspectMark`.
+    package static func findings(inRunningReplica directory: String) -> [Finding] {
+        for _ in 0..<attemptsMax {
+            guard let replica = try? StoredReplica(directory: directory) else { return [] }
+            let result = Result { () throws(StorageError) in try finding(ofRunning: replica) }
+            guard (try? StoredReplica(directory: directory))?.tablePath == replica.tablePath else { continue }
+            do throws(StorageError) { return [try result.get()] } catch { return [report(error, to: replica)] }
+        }
+        return [Finding(.unchecked, directory, "the node keeps replacing its table: see its log")]
+    }
+
+    private static func finding(ofRunning replica: StoredReplica) throws(StorageError) -> Finding {
+        let path = replica.tablePath
+        guard let table = try StoredTable.ifPresent(path) else {
+            return Finding(.unchecked, path, "is missing or empty: the node may be making it, so see its log, and run this again")
+        }
+        try table.checkRows()
+        guard table.appliedUpTo >= replica.compactedUpTo else { return Finding(.repairable, path, "waits for a peer's snapshot") }
+        return Finding(.sound, path, "sound: applied up to \(table.appliedUpTo)")
+    }
+
+    private static func report(_ error: StorageError, to replica: StoredReplica) -> Finding {
+        let path = replica.tablePath
+        guard error.kind == .damaged else { return Finding(.damaged, path, error.description, cause: error) }
+        guard FileLookup.mayExist(path + SumFile.suffix) else {
+            return Finding(.damaged, path, "\(error); a node before 0.6.0 can't be told: stop it, and run this again")
+        }
+        do throws(StorageError) { try SuspectMark(ofTable: path, FileSystem()).set("decree verify has found damage") } catch let failure {
+            return Finding(.damaged, path, "\(error); the node can't be told (\(failure)): run this as its user")
+        }
+        guard replica.isAlone, replica.compactedUpTo > .none else {
+            return Finding(.repairable, path, "\(error); the node has been told, and begins to make the table again within 5 s")
+        }
+        return Finding(.damaged, path, "\(error); the node has been told, and stops unless it has a snapshot: see its log")
+    }
+
+    /// Changes nothing. The replica's node must be stopped and unable to start meanwhile: the caller holds the node's `LOCK`.
     /// `directory` is the replica's (`DIR/shard`). Returns nothing if the ledger can't be read, since only the ledger names the replica's table.
     package static func findings(inReplica directory: String) -> [Finding] {
         guard let replica = try? StoredReplica(directory: directory) else { return [] }

@@ -9,7 +9,15 @@ package struct DamagedTable {
     let pages: RawPages
     /// The slot of the state row. Without a sound one, the last slot that has written a key.
     let slot: Slot
-    private let found: Found?
+    /// Nil if the row is lost, or does not match its checksum.
+    let state: TableState?
+    /// No checksum covers the owner.
+    package let owner: ReplicaOwner?
+    /// Even a damaged row vouches for keys that have this hash.
+    let rowsHash: UInt64?
+    /// Nil before release 0.6.0.
+    let machineHash: Int64?
+    let isOfWitness: Bool
 
     /// The columns of `state`, in the order in which migrations have added them. `machine_hash` follows.
     private static let stateColumns = [
@@ -38,20 +46,14 @@ package struct DamagedTable {
         }
         self.path = path
         self.pages = pages
-        self.found = found
+        state = found?.isSound == true ? found?.state : nil
+        owner = found?.state.owner
+        rowsHash = found?.state.rowsHash
+        machineHash = found?.machineHash
+        // The count guards against a bad bit in the incarnation.
+        isOfWitness = found.map { $0.state.incarnation.isWitness && $0.state.keyCount == 0 } ?? false
         slot = found.flatMap { $0.isSound ? $0.state.appliedUpTo : nil } ?? Slot(lastWrite)
     }
-
-    /// Nil if the row is lost, or does not match its checksum.
-    var state: TableState? { found?.isSound == true ? found?.state : nil }
-    /// No checksum covers the owner.
-    package var owner: ReplicaOwner? { found?.state.owner }
-    /// Even a damaged row vouches for keys that have this hash.
-    var rowsHash: UInt64? { found?.state.rowsHash }
-    /// Nil before release 0.6.0.
-    var machineHash: Int64? { found?.machineHash }
-    /// The count guards against a bad bit in the incarnation.
-    var isOfWitness: Bool { found.map { $0.state.incarnation.isWitness && $0.state.keyCount == 0 } ?? false }
 
     private static func state(in pages: RawPages) throws(StorageError) -> Found? {
         let page = try TreePage(RecordScan.stateRoot, of: pages)

@@ -128,8 +128,7 @@ package struct TableRepair: ~Copyable {
             if hasOlderKeys { damaged.insert(.library) }
             return
         }
-        let sums = MachineRow.allCases.map { "(SELECT ifnull(sum(checksum >> 24), 0) FROM \($0.rawValue))" }
-        if try connection.integer("SELECT " + sums.joined(separator: " + ")) == expected {
+        if try connection.integer("SELECT " + MachineTables.hash) == expected {
             damaged = []
         } else if damaged.isEmpty {
             damaged = Set(MachineRow.allCases)

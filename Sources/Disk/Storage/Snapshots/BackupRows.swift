@@ -31,7 +31,7 @@ package final class BackupRows {
         defer { if !isCurrent { try? fileSystem.delete(scratchPath) } }
         self.path = path
         machine = try TableFile.machine(Database.connect(current, .immutable, vfs: nil))
-        let stored = FileReader(path: current, vfs: nil)
+        let stored = FileReader(path: current, vfs: nil, sums: nil)
         rows = OverlaidRows(OverlaidRows.Memory(state, machine), over: stored, cachedBytesMax: 8 << 20)
         do {
             try stored.holdPresentState()

@@ -2,7 +2,7 @@ import DecreePaxos
 import DecreeSQLite
 import DecreeShardState
 
-/// The contents of a snapshot's file, which was read whole and found sound.
+/// The contents of a snapshot's file, which was found sound.
 struct SnapshotContents: Sendable {
     let state: TableState
     let group: GroupRecord
@@ -10,12 +10,15 @@ struct SnapshotContents: Sendable {
     let hash: UInt64
 
     /// Throws `damaged`, `foreign` or `newerVersion` if the file can't be used. No connection may have it open.
-    init(path: String, vfs: String?) throws(StorageError) {
-        let connection = try Database.connect(path, .immutable, vfs: vfs)
-        guard try Schema.check(connection, .table) > 0 else { throw StorageError(.damaged, "\(path) is empty") }
-        // The check looks up each row in the index of keys. Without a cache, each look-up would read pages again.
-        try connection.limitCache(byteCount: 32 << 20)
-        if let problem = try TableCheck.problems(of: connection).first { throw StorageError(.damaged, "\(path): \(problem)") }
+    ///
+    /// `hasMakersHash` says that the file has the hash that its node gave it. From 0.6.0 on, a node hashes only checked pages, so the rows
+    /// need not be read then.
+    init(path: String, vfs: String?, sums: PageSums? = nil, hasMakersHash: Bool = false) throws(StorageError) {
+        let connection = try Database.connect(path, .immutable, vfs: vfs, sums: sums)
+        let version = try Schema.check(connection, .table)
+        guard version > 0 else { throw StorageError(.damaged, "\(path) is empty") }
+        let hasCheckedPages = hasMakersHash && version >= Schema.pageSumsVersion
+        if !hasCheckedPages, let problem = try TableCheck.problems(of: connection).first { throw .damaged(path, problem) }
         guard let state = try TableState.read(connection) else { throw StorageError(.damaged, "\(path) has no state row") }
         guard !state.incarnation.isWitness else { throw StorageError(.foreign, "\(path) is the table of a witness, which has no keys") }
         self.state = state

@@ -6,8 +6,8 @@ import DecreeSQLite
 enum SnapshotFile {
     /// Makes a backup's copy a file of its own. It gets rid of the write-ahead log and of free pages, and adds what was chosen about the
     /// group up to the snapshot's slot.
-    static func finish(_ path: String, _ group: GroupRecord, vfs: String?) throws(StorageError) {
-        let mode = try changing(path, vfs) { (connection) throws(StorageError) in
+    static func finish(_ path: String, _ group: GroupRecord, vfs: String?, sums: PageSums? = nil) throws(StorageError) {
+        let mode = try changing(path, vfs, sums) { (connection) throws(StorageError) in
             let mode = try connection.text("PRAGMA journal_mode = DELETE")
             try connection.execute("PRAGMA synchronous = OFF")
             let transaction = try connection.begin()
@@ -47,15 +47,18 @@ enum SnapshotFile {
 
     /// Makes the file the table of this incarnation of the replica. The file keeps its name, and is durable on return.
     static func adopt(
-        _ path: String, as state: TableState, forgetsSessions: Bool = false, _ medium: StorageMedium
+        _ path: String, sums: PageSums, as state: TableState, forgetsSessions: Bool = false, _ medium: StorageMedium
     ) throws(StorageError) {
-        // The file of a backup or a peer may come from an older release.
-        try upgrade(path, medium.vfs)
-        try changing(path, medium.vfs) { (connection) throws(StorageError) in
+        try changing(path, medium.vfs, sums) { (connection) throws(StorageError) in
+            // The file of a backup or a peer may come from an older release.
+            try Schema.upgrade(connection, .table)
             try connection.execute("PRAGMA synchronous = FULL")
             let transaction = try connection.begin()
             try GroupRecord.clear(connection)
-            if forgetsSessions { try connection.execute("DELETE FROM sessions") }
+            if forgetsSessions {
+                try connection.execute("DELETE FROM sessions")
+                try MachineTables.writeHash(connection)
+            }
             try state.writeOwner(connection)
             try transaction.commit()
         }
@@ -67,9 +70,9 @@ enum SnapshotFile {
     }
 
     private static func changing<Result>(
-        _ path: String, _ vfs: String?, _ body: (borrowing Connection) throws(StorageError) -> Result
+        _ path: String, _ vfs: String?, _ sums: PageSums? = nil, _ body: (borrowing Connection) throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
-        let connection = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs)
+        let connection = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs, sums: sums)
         return try body(connection)
     }
 }

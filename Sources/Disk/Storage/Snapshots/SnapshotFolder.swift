@@ -157,8 +157,10 @@ struct SnapshotFolder: Sendable {
 
 /// The `Checksum` of a snapshot's whole file, read in pieces. Part of the disk and wire formats.
 enum SnapshotHash {
-    /// The result is of no use if `goesOn` has returned false.
-    static func of(_ path: String, byteCount: UInt64, _ fileSystem: any StorageFileSystem, while goesOn: () -> Bool = { true })
+    /// It also checks the pages against `sums`, or teaches them. The result is of no use if `goesOn` has returned false.
+    static func of(
+        _ path: String, byteCount: UInt64, _ fileSystem: any StorageFileSystem, sums: PageSums? = nil, while goesOn: () -> Bool = { true }
+    )
         throws(StorageError) -> UInt64
     {
         var hash = ChecksumStream()
@@ -167,6 +169,7 @@ enum SnapshotHash {
             let piece = try fileSystem.read(path, at: offset, count: SnapshotChunk.bytesMax)
             // The file is shorter than it was. Its hash is wrong, whatever the rest holds.
             guard !piece.isEmpty else { return ~hash.checksum }
+            guard sums?.check(piece, at: offset) != false else { throw .damaged(path, "it is not what was written") }
             hash.add(piece)
             offset += UInt64(piece.count)
         }

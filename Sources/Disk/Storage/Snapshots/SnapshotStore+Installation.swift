@@ -9,11 +9,11 @@ import DecreeSQLite
 extension SnapshotStore {
     package func install(slot: Slot, replayThrough: Slot) {
         executor.enqueue { [self] in
-            let received: Result<SnapshotContents, StorageError>? = desk.perform { (desk) throws(StorageError) in
+            let received: Result<Installation, StorageError>? = desk.perform { (desk) throws(StorageError) in
                 do throws(StorageError) {
-                    let contents = try verified(slot, &desk)
+                    let (contents, sums) = try verified(slot, &desk)
                     desk.isInstalling = true
-                    return .success(contents)
+                    return .success(Installation(slot: slot, replayThrough: replayThrough, contents: contents, sums: sums))
                 } catch {
                     guard error.kind != .inputOutput else { throw error }
                     return .failure(error)
@@ -22,7 +22,7 @@ extension SnapshotStore {
             switch received {
             case nil: return
             case .failure(let error): refuse(slot, error.description)
-            case .success(let contents): prepare(Installation(slot: slot, replayThrough: replayThrough, contents: contents))
+            case .success(let installation): prepare(installation)
             }
         }
     }
@@ -31,21 +31,28 @@ extension SnapshotStore {
         let slot: Slot
         let replayThrough: Slot
         let contents: SnapshotContents
+        /// The sums of the bytes that had the peer's hash.
+        let sums: PageSums
     }
 
     /// Moves the received file to where the next start would delete it, and checks that it is what the peer made.
-    private func verified(_ slot: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) -> SnapshotContents {
+    private func verified(_ slot: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) -> (SnapshotContents, PageSums) {
         let path = desk.folder.adoptingPath
         guard let incoming = desk.receiver.incoming, incoming.offer.slot == slot, incoming.isWhole else {
             throw StorageError(.other, "the snapshot at slot \(slot) is incomplete")
         }
-        guard
-            try SnapshotHash.of(desk.receiver.partPath(slot), byteCount: incoming.offer.byteCount, medium.fileSystem) == incoming.offer.hash
+        let offer = incoming.offer
+        var sums = PageSums(PageMap(unknownBytes: offer.byteCount), isVerified: true)
+        guard try SnapshotHash.of(desk.receiver.partPath(slot), byteCount: offer.byteCount, medium.fileSystem, sums: sums) == offer.hash
         else { throw StorageError(.damaged, "the snapshot at slot \(slot) is not what the peer sent: its hash is another") }
         try desk.receiver.hand(over: slot, to: path)
-        let contents =
-            expected.incarnation.isWitness
-            ? try SnapshotContents(replacingLogStartAt: path, of: expected, medium) : try SnapshotContents(path: path, vfs: medium.vfs)
+        let contents: SnapshotContents
+        if expected.incarnation.isWitness {
+            contents = try SnapshotContents(replacingLogStartAt: path, of: expected, medium)
+            sums = try TableSums(path: path, medium: medium).compute()
+        } else {
+            contents = try SnapshotContents(path: path, vfs: medium.vfs, sums: sums, hasMakersHash: true)
+        }
         let found = contents.state.owner
         let own = expected.owner
         guard found.cluster == own.cluster, found.shard == own.shard, found.shardName == own.shardName else {
@@ -54,7 +61,7 @@ extension SnapshotStore {
         guard contents.state.appliedUpTo == slot else {
             throw StorageError(.damaged, "the snapshot stands at slot \(contents.state.appliedUpTo), not at \(slot)")
         }
-        return contents
+        return (contents, sums)
     }
 
     private func refuse(_ slot: Slot, _ line: String) {
@@ -83,17 +90,27 @@ extension SnapshotStore {
     private func makeOwn(_ installation: Installation) {
         var copy = expected
         copy.isCopy = true
-        let state = desk.attempt { [copy] (desk) throws(StorageError) in
-            try TableFiles(directory, medium.fileSystem).adopt(desk.folder.adoptingPath, as: copy, medium)
+        let adopted = desk.attempt { [copy] (desk) throws(StorageError) -> (TableState, PageSums)? in
+            do throws(StorageError) {
+                let files = TableFiles(directory, medium.fileSystem)
+                let state = try files.adopt(desk.folder.adoptingPath, sums: installation.sums, as: copy, medium)
+                let path = ReplicaDirectory.tablePath(directory, generation: state.generation)
+                return (state, try TableSums(path: path, medium: medium).open(as: state, WriteAheadLog(), noticed: handlers.noticed))
+            } catch {
+                guard error.kind == .damaged else { throw error }
+                // The table is paused, and only an opening ends that.
+                table.damage.suspect("the snapshot that was to replace it is damaged: \(error)")
+                return nil
+            }
         }
-        switch state {
-        case nil: return
+        switch adopted {
+        case nil, .success(nil): return
         case .failure: executor.enqueue(after: Self.retryInterval) { [self] in makeOwn(installation) }
-        case .success(let state): changeOver(installation, to: state)
+        case .success(let (state, sums)?): changeOver(installation, to: state, sums)
         }
     }
 
-    private func changeOver(_ installation: Installation, to state: TableState) {
+    private func changeOver(_ installation: Installation, to state: TableState, _ sums: PageSums) {
         let contents = installation.contents
         let adoption = Adoption(
             slot: installation.slot, stamp: contents.state.stamp, group: contents.group, generation: state.generation,
@@ -103,12 +120,12 @@ extension SnapshotStore {
             then: { [self] obstacle in
                 if obstacle == nil {
                     let path = ReplicaDirectory.tablePath(directory, generation: state.generation)
-                    table.switchOver(to: path, state) { [self] in
+                    table.switchOver(to: path, sums: sums, state) { [self] in
                         executor.enqueue { [self] in deleteTables(before: state) }
                         replay(installation, from: installation.slot)
                     }
                 } else {
-                    executor.enqueue(after: Self.retryInterval) { [self] in changeOver(installation, to: state) }
+                    executor.enqueue(after: Self.retryInterval) { [self] in changeOver(installation, to: state, sums) }
                 }
             })
     }
@@ -117,7 +134,6 @@ extension SnapshotStore {
         _ = desk.perform { (desk) throws(StorageError) in
             TableFiles(directory, medium.fileSystem).link(to: state.generation, noticed: handlers.noticed)
             try TableFiles(directory, medium.fileSystem).delete { $0 < state.generation }
-            desk.tableHealth = .trusted
             desk.isInstalling = false
         }
         make()

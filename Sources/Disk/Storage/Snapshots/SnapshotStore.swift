@@ -36,6 +36,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         let hasFiles: Bool = desk.hasFiles
         desk.isReviewPlanned = hasFiles
         self.desk = GuardedFile(desk, failed: handlers.failed)
+        planFirstCheck(after: FirstCheck.delay)
         guard hasFiles else { return }
         review()
         watchTransfer()
@@ -75,6 +76,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
                 switch judgement {
                 case .isRight: try desk.folder.agree(on: slot)
                 case .isDisputed, .isWrong: try desk.folder.delete(slot)
+                case .isDoubted: try checkRows(at: slot, &desk)
                 }
             }
             if isOpen != nil, judgement == .isWrong {
@@ -108,15 +110,9 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         let slot: Slot = offer.slot
         let isOffered: Bool? = try use(offer, &desk) { (desk) throws(StorageError) in
             guard try desk.folder.isSound(offer) else { return nil }
-            // The last reader may have refused it. The hash does not show damage that was copied from the table.
-            if desk.folder[slot].stage == .sent, desk.folder[slot].isCovered, !desk.folder[slot].areRowsChecked {
-                guard try damage(in: desk.folder.filePath(slot)) == nil else {
-                    desk.tableHealth = .suspect
-                    try desk.folder.delete(slot)
-                    return nil
-                }
-                desk.folder[slot].areRowsChecked = true
-            }
+            // An older release may have copied damage from its table, which the hash does not show.
+            let isInherited = desk.folder[slot].stage == .unused && desk.folder[slot].isCovered
+            if isInherited, try damage(in: desk.folder.filePath(slot), hasMakersHash: true) != nil { return nil }
             desk.folder[slot].stage = .offered
             return true
         }
@@ -145,10 +141,20 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         return nil
     }
 
-    /// Reads all rows of a snapshot's file.
-    private func damage(in path: String) throws(StorageError) -> StorageError? {
+    /// Bad memory or a bug may have changed a page before it got its sum. A snapshot with its hash then has the table's own damage.
+    private func checkRows(at slot: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) {
+        guard let offer = desk.folder.offer(at: slot) else { return }
+        _ = try use(offer, &desk) { (desk) throws(StorageError) -> Bool? in
+            guard try desk.folder.isSound(offer) else { return nil }
+            guard let damage = try damage(in: desk.folder.filePath(slot)) else { return true }
+            table.damage.suspect("its copy is damaged: \(damage)")
+            return nil
+        }
+    }
+
+    private func damage(in path: String, hasMakersHash: Bool = false) throws(StorageError) -> StorageError? {
         do throws(StorageError) {
-            _ = try SnapshotContents(path: path, vfs: medium.vfs)
+            _ = try SnapshotContents(path: path, vfs: medium.vfs, hasMakersHash: hasMakersHash)
             return nil
         } catch {
             guard error.kind == .damaged else { throw error }
@@ -158,29 +164,47 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 
     // MARK: Making
 
+    private func planFirstCheck(after delay: TimeSpan) {
+        guard !table.damage.isVerified else { return }
+        executor.enqueue(after: delay) { [weak self] in
+            guard let self, !desk.isClosing, !table.damage.isVerified else { return }
+            guard let turn = FirstCheck(medium.snapshotRegistry) else { return planFirstCheck(after: FirstCheck.delay) }
+            _ = desk.perform { (desk) throws(StorageError) in desk.firstCheck = turn }
+            make()
+            planFirstCheck(after: FirstCheck.retryDelay)
+        }
+    }
+
     /// Call it on the executor. It makes one snapshot at a time, and requests that come meanwhile get the same one.
     func make() {
         let path: String?? = desk.perform { (desk) throws(StorageError) in
-            guard !desk.isMaking, !desk.waiting.isEmpty, !desk.isInstalling else { return nil }
+            guard !desk.isMaking, !desk.waiting.isEmpty || desk.firstCheck != nil, !desk.isInstalling else { return nil }
             desk.isMaking = true
             try desk.folder.clearMaking()
             return desk.folder.makingPath
         }
         guard let path, let path else { return }
-        guard desk.perform({ (desk) throws(StorageError) in desk.tableHealth }) != .damaged else { return answer(nil) }
         table.makeSnapshot(at: path) { [self] result in
             switch result {
             case .failure(let error): executor.enqueue { [self] in giveUp(error) }
-            case .success(let state):
+            case .success(let copy):
                 ledger.perform(
-                    { (file) throws(StorageError) in try file.group(upTo: state.appliedUpTo) },
-                    then: { [self] group in executor.enqueue { [self] in finish(state, group) } })
+                    { (file) throws(StorageError) in try file.group(upTo: copy.state.appliedUpTo) },
+                    then: { [self] group in executor.enqueue { [self] in finish(copy, group) } })
             }
         }
     }
 
-    private func finish(_ state: TableState, _ group: GroupRecord) {
-        let outcome = desk.attempt { (desk) throws(StorageError) in try keep(state, group, &desk) }
+    private func finish(_ copy: TableCopy, _ group: GroupRecord) {
+        let outcome = desk.attempt { (desk) throws(StorageError) -> Result<SnapshotOffer?, SnapshotFailure> in
+            do throws(StorageError) {
+                return try keep(copy, group, &desk)
+            } catch {
+                guard error.kind == .damaged else { throw error }
+                if copy.sums.mismatch == nil { table.damage.suspect("its copy is damaged: \(error)") }
+                return .failure(.other(error))
+            }
+        }
         switch outcome?.mapError(SnapshotFailure.other).flatMap({ $0 }) {
         case nil: return
         case .failure(let failure): giveUp(failure)
@@ -188,25 +212,33 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         }
     }
 
+    /// The offer is nil if the copy was made only for the table's first check.
     private func keep(
-        _ state: TableState, _ group: GroupRecord, _ desk: inout SnapshotStoreState
-    ) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> {
+        _ copy: TableCopy, _ group: GroupRecord, _ desk: inout SnapshotStoreState
+    ) throws(StorageError) -> Result<SnapshotOffer?, SnapshotFailure> {
+        let state = copy.state
+        let path: String = desk.folder.makingPath
+        // Receivers rely on the pages. Sums that were learned from an older release's table may cover its damage.
+        if !copy.source.isVerified {
+            _ = try SnapshotContents(path: path, vfs: medium.vfs, sums: copy.sums)
+            copy.source.markVerified()
+        }
+        guard !desk.waiting.isEmpty else {
+            try desk.folder.clearMaking()
+            return .success(nil)
+        }
         // The table is still the same. Keep the old file, since a transfer may be reading it.
         if let offer = desk.folder.offer(at: state.appliedUpTo), try offerAgain(offer, &desk) {
             try desk.folder.clearMaking()
             return .success(offer)
         }
-        let path: String = desk.folder.makingPath
-        try SnapshotFile.finish(path, group, vfs: medium.vfs)
-        if desk.tableHealth == .suspect, let damage = try damage(in: path) {
-            desk.tableHealth = .damaged
-            let advice: String = "the table has the same damage, and gives no more snapshots: stop the node, and run decree verify"
-            return .failure(.other(StorageError(.damaged, "\(damage); \(advice)")))
-        }
-        desk.tableHealth = .trusted
+        try SnapshotFile.finish(path, group, vfs: medium.vfs, sums: copy.sums)
         let size: UInt64 = try medium.fileSystem.byteCount(of: path) ?? 0
+        guard size == copy.sums.pageCount * DatabaseKind.pageBytes else {
+            return .failure(.other(.damaged(path, "it is not what was written")))
+        }
         var shortage: DiskShortage?
-        let hash: UInt64 = try SnapshotHash.of(path, byteCount: size, medium.fileSystem) {
+        let hash: UInt64 = try SnapshotHash.of(path, byteCount: size, medium.fileSystem, sums: copy.sums) {
             shortage = space.claim(path, byteCount: size, written: size)
             return shortage == nil
         }
@@ -233,6 +265,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         let waiting = desk.perform { (desk) throws(StorageError) in
             defer { desk.waiting = [] }
             desk.isMaking = false
+            desk.firstCheck = nil
             space.release(desk.folder.makingPath)
             return desk.waiting
         }
@@ -249,9 +282,6 @@ enum SnapshotFailure: Error {
 
 /// The state of a snapshot store.
 struct SnapshotStoreState: Sendable {
-    /// Whether the table's file passes damage on to its copies. The next copy of a suspect table is read whole before it is offered.
-    enum TableHealth { case trusted, suspect, damaged }
-
     var folder: SnapshotFolder
     var receiver: SnapshotReceiver
     /// Chunks that are not stored yet, in order. The sender limits how many there are.
@@ -260,7 +290,7 @@ struct SnapshotStoreState: Sendable {
     var isInstalling = false
     /// The lowest slot that each unanswered request for an offer accepts.
     var waiting: [Slot] = []
-    var tableHealth: TableHealth = .trusted
+    var firstCheck: FirstCheck?
     var isReviewPlanned: Bool = false
     var isWatchPlanned: Bool = false
     /// How often the incoming transfer was checked since its last piece was stored.

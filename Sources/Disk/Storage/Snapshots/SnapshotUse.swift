@@ -13,7 +13,6 @@ struct SnapshotUse: Sendable {
     var idleReviews: Int = 0
     /// The replica's table has reached the snapshot's slot. Otherwise the snapshot may be the only copy of its writes.
     var isCovered: Bool = false
-    var areRowsChecked: Bool = false
 
     var isInTransfer: Bool { stage == .beingRead && idleReviews < Self.transferReviewsMax }
     /// The reader may never come: some snapshots are made only to learn their size.

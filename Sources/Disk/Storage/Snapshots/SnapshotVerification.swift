@@ -8,7 +8,8 @@ package enum SnapshotVerification {
     package static func findings(inReplica directory: String) -> [Finding] {
         let folder = ReplicaDirectory.snapshotsPath(directory)
         do { _ = try FileLookup.names(in: folder) } catch { return [Finding(.unchecked, folder, error.description)] }
-        return StoredReplica.snapshots(in: directory).map { finding($0.slot, folder) }
+        // A running node may delete one meanwhile.
+        return StoredReplica.snapshots(in: directory).map { finding($0.slot, folder) }.filter { FileLookup.mayExist($0.path) }
     }
 
     /// Checks the file of a backup or a snapshot. The findings say why it can't be used.

@@ -5,13 +5,12 @@ import DecreeSQLite
 extension TableStore {
     /// Copies the table, with everything applied by now, to `path`, which is free. It copies in steps, with other work between them. A failure ends
     /// the copy and nothing else.
-    func makeSnapshot(at path: String, then: @escaping @Sendable (Result<TableState, SnapshotFailure>) -> Void) {
+    func makeSnapshot(at path: String, then: @escaping @Sendable (Result<TableCopy, SnapshotFailure>) -> Void) {
         writer.executor.enqueue { [self] in copy(.first, to: path, then) }
     }
 
     /// The file may be seconds behind the table, and the peers forget the hashes of such slots. So the copy ends with a batch of its own.
-    private func copy(_ step: TableBackup.Step, to path: String, _ then: @escaping @Sendable (Result<TableState, SnapshotFailure>) -> Void)
-    {
+    private func copy(_ step: TableBackup.Step, to path: String, _ then: @escaping @Sendable (Result<TableCopy, SnapshotFailure>) -> Void) {
         switch writer.copy(step, to: path) {
         case nil: return
         case .hasMore: writer.executor.enqueue { [self] in copy(.next, to: path, then) }
@@ -27,7 +26,7 @@ extension TableStore {
         }
     }
 
-    /// Abandons a table that differs from a quorum's. The next start rebuilds it.
+    /// Abandons a table that differs from a quorum's.
     func giveUp(_ reason: String) {
         executor.enqueue { [self] in
             _ = table.perform { (table) throws(StorageError) -> Void in throw StorageError(.damaged, "\(table.path) \(reason)") }
@@ -49,11 +48,12 @@ extension TableStore {
     ///
     /// The table is paused, so it makes no more batches. If the writer still has a batch that waits for a lock or for disk space, that batch goes with the
     /// old file.
-    func switchOver(to path: String, _ expected: TableState, then: @escaping @Sendable () -> Void) {
-        writer.switchOver(to: path, expected) { [self] state, machine in
+    func switchOver(to path: String, sums: PageSums, _ expected: TableState, then: @escaping @Sendable () -> Void) {
+        damage.watch(path, sums)
+        writer.switchOver(to: path, sums: sums, expected) { [self] state, machine in
             executor.enqueue { [self] in
                 let isOpen: Void? = table.perform { (table) throws(StorageError) in
-                    var next = AppliedTable(path: path, state, machine, medium: medium, hashEvery: table.hashEvery)
+                    var next = AppliedTable(path: path, sums: sums, state, machine, medium: medium, hashEvery: table.hashEvery)
                     next.take(over: &table)
                     table = next
                 }

@@ -14,6 +14,7 @@ package final class TableStore: TablePort, Sendable {
     let medium: StorageMedium
     let table: GuardedFile<AppliedTable>
     let writer: TableWriter
+    let damage: TableDamage
     private let viewReader: ViewReader
     private let reportsChanges = Atomic(false)
     private let appliedKeyCount: Atomic<UInt64> = Atomic(0)
@@ -31,7 +32,6 @@ package final class TableStore: TablePort, Sendable {
     /// How long an applied entry stays only in memory under light load. After a crash, the ledger replays the lost entries.
     private static let writeInterval = TimeSpan.milliseconds(100)
 
-    /// If the table turns out to be damaged, `ledger` abandons it before the process ends.
     init(
         _ table: consuming sending AppliedTable, file: consuming sending TableFile, ledger: LedgerStore, nodeDirectory: String,
         medium: StorageMedium, executor: any StorageExecutor, writerExecutor: any StorageExecutor, readerExecutor: any StorageExecutor,
@@ -41,10 +41,8 @@ package final class TableStore: TablePort, Sendable {
         self.handlers = handlers
         self.medium = medium
         viewReader = ViewReader(executor: readerExecutor, handlers: handlers)
-        let failed: @Sendable (StorageError) -> Void = { error in
-            guard error.kind == .damaged else { return handlers.failed(error) }
-            ledger.abandonTable(error)
-        }
+        damage = TableDamage(path: file.path, sums: file.sums, ledger: ledger, medium.fileSystem, handlers: handlers)
+        let failed: @Sendable (StorageError) -> Void = damage.report
         let guarded = GuardedFile(table, failed: failed)
         self.table = guarded
         writer = TableWriter(

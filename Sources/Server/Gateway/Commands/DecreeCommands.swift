@@ -95,15 +95,20 @@ enum DecreeCommands {
             "decree|resetclock", arity: 2, .administrative, .server, since: "7.2.0", complexity: "O(N)",
             "Sets the time of each shard back that is ahead of the nodes' clocks. Keys keep their remaining TTLs."
         ) { _, _, _ in .administration(.resetClocks) },
-        // `DECREE SNAPSHOT shard`, `DECREE SNAPSHOT READ shard slot offset`, or `DECREE SNAPSHOT SAVED milliseconds-ago`
+        // `DECREE SNAPSHOT shard`, `DECREE SNAPSHOT READ shard slot offset`, `DECREE SNAPSHOT CHECK shard slot`, or
+        // `DECREE SNAPSHOT SAVED milliseconds-ago`
         CommandSpecification(
             "decree|snapshot", arity: -3, .administrative, .server, since: "7.2.0", complexity: "O(N)",
-            "Makes a snapshot of this node's replica of a shard: slot, bytes, hash; READs a piece of one; or notes that a backup is SAVED."
+            "Makes a snapshot of a replica here: slot, bytes, hash; READs a piece of one; CHECKs one; or notes that a backup is SAVED."
         ) { arguments, _, _ in
             if arguments.count == 3 { return .administration(.makeSnapshot(shard: arguments.text(2))) }
             if arguments.isWord(2, "SAVED"), arguments.count == 4 {
                 guard let age = UInt32(exactly: try arguments.number(at: 3) as Int64) else { throw RequestError.notAnInteger }
                 return .administration(.node(.noteBackup(millisecondsAgo: age)))
+            }
+            if arguments.isWord(2, "CHECK"), arguments.count == 5 {
+                guard let slot = UInt64(exactly: try arguments.number(at: 4) as Int64) else { throw RequestError.notAnInteger }
+                return .administration(.checkSnapshot(shard: arguments.text(3), slot: slot))
             }
             guard arguments.isWord(2, "READ"), arguments.count == 6 else { throw RequestError.syntax }
             let slot = try arguments.number(at: 4)

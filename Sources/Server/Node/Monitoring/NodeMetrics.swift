@@ -42,6 +42,9 @@ struct NodeMetrics {
                     1, ("cluster", status.cluster), ("node", status.node), ("datacenter", PrintableText.line(status.datacenter)),
                     ("version", status.version))
             ])
+        metrics.counter(
+            "decree_table_failures_total", "Times that a replica was closed, to check its table or to make it again.",
+            Double(status.tableFailures ?? 0))
         if let age = status.backupAgeSeconds {
             metrics.gauge(
                 "decree_backup_age_seconds", "How old the writes may be that the newest backup lacks; missing before the first one.",

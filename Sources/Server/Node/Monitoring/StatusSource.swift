@@ -20,6 +20,7 @@ final class StatusSource: NodeDescriber {
         let report: ShardReport?
         let remoteLeader: NodeID?
         let load: ShardLoad
+        let isReopening: Bool
     }
 
     private struct LoopState {
@@ -30,7 +31,8 @@ final class StatusSource: NodeDescriber {
         init(_ own: NodeShards) {
             shards = own.owners.indices.filter(own.owns).map {
                 ShardState(
-                    id: own.groups.all[$0].id, report: own.server($0)?.report, remoteLeader: own.remote($0)?.leader, load: own.load($0))
+                    id: own.groups.all[$0].id, report: own.server($0)?.report, remoteLeader: own.access($0)?.leader, load: own.load($0),
+                    isReopening: own.table.reopening.contains($0))
             }
             peers = own.transport?.status() ?? []
             transport = own.transport?.counters
@@ -127,6 +129,10 @@ final class StatusSource: NodeDescriber {
             document.shards[index].keyCount = files.table.keyCount
             document.shards[index].tableBytes = sizes[shard.name].map { $0.table + $0.tableLog }
         }
+        for (index, shard) in cluster.shards.enumerated() where states[shard.id]?.isReopening == true {
+            document.shards[index].isCheckingTable = true
+        }
+        document.tableFailures = parts.storage.tableFailureCount
         document.backupAgeSeconds = parts.facts.backupTime.map {
             max(0, Int64(WallClock.microseconds() / 1000) - Int64(clamping: $0)) / 1000
         }

@@ -4,15 +4,17 @@ import DecreeReplica
 import DecreeRouting
 package import DecreeShardState
 
-/// The executor, server and remote shard of each group on one event loop, by the ordinals of `NodeGroups`. `ShardHost` changes the table.
+/// The executor and the server of each group on one event loop, by the ordinals of `NodeGroups`. `ShardHost` changes the table.
 /// Confined to that loop.
 package final class GroupTable {
     package private(set) var groups: NodeGroups
     private let loopIndex: Int
     var executors: [any CommandExecutor] = []
     private(set) var servers: [ShardServer?] = []
-    /// A remote shard stays after a replica has come, since it may still wait for answers.
-    var remotes: [RemoteShard?] = []
+    /// Nil for the groups of other loops.
+    var accesses: [ShardAccess?] = []
+    /// The groups whose replicas are closed for a moment, to check or rebuild a table.
+    var reopening: Set<Int> = []
     /// The transport reports only changes, and a replica may be added later.
     package var nodesWithStreams: [NodeID]?
     package weak var gateway: Gateway?
@@ -27,7 +29,7 @@ package final class GroupTable {
     func use(_ next: NodeGroups) {
         groups = next
         servers += repeatElement(nil, count: next.all.count - servers.count)
-        remotes += repeatElement(nil, count: next.all.count - remotes.count)
+        accesses += repeatElement(nil, count: next.all.count - accesses.count)
     }
 
     func owns(_ ordinal: Int) -> Bool { groups.owners[ordinal] == loopIndex }
@@ -42,16 +44,11 @@ package final class GroupTable {
     package func dispatch(_ envelope: Envelope, _ ordinal: Int, toServer: () -> Void) {
         guard servers[ordinal] == nil else { return toServer() }
         // A new group begins once all other nodes say that they have no replica. A removed one must not begin again.
-        if !groups.isRemoved(ordinal) { remotes[ordinal]?.received(envelope) }
+        if !groups.isRemoved(ordinal), !reopening.contains(ordinal) { accesses[ordinal]?.received(envelope) }
     }
 
     /// Calls `toServer` if the group's replica has to get the message.
     package func dispatch(_ message: ServiceMessage, from node: NodeID, _ ordinal: Int, toServer: () -> Void) {
-        if servers[ordinal] == nil {
-            remotes[ordinal]?.received(message, from: node)
-        } else {
-            remotes[ordinal]?.takeAnswer(message, from: node)
-            toServer()
-        }
+        if servers[ordinal] == nil { accesses[ordinal]?.received(message, from: node) } else { toServer() }
     }
 }

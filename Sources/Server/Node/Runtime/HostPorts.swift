@@ -13,15 +13,19 @@ package protocol HostPort: AnyObject {
     func after(_ span: TimeSpan, _ body: @escaping () -> Void)
 
     /// Nil unless the replica's files are open.
-    func makeServer(_ ordinal: Int, settings: ShardServer.Settings) -> ShardServer?
-    func makeRemote(settings: ShardServer.Settings) -> RemoteShard
+    func makeServer(_ ordinal: Int, settings: ShardServer.Settings, client: ClientPort.Factory) -> ShardServer?
+    func makeAccess(settings: ShardServer.Settings) -> ShardAccess
     /// What the router gets for an executor of this loop. The simulator wraps it, so that it ends with its process.
-    func executor(for shard: any CommandExecutor) -> any CommandExecutor
+    func executor(for shard: ShardAccess) -> any CommandExecutor
     /// Runs `work` on the group's server, if there is one, after its pending storage completions.
     func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void)
 
     /// Opens the files of an empty replica.
     func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
+    /// Stops the timers of a closed server, and closes its files.
+    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because reason: String, completion: @escaping () -> Void)
+    /// Opens them again. A lock or a full disk may prevent that for now. Any other failure ends the process, as it would end a start.
+    func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (_ isOpen: Bool) -> Void)
     func canSetAside(_ shard: ShardDescription) -> Bool
     /// Stops the timers of a closed server, and deletes its files or sets them aside.
     func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)

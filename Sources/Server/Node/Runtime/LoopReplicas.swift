@@ -24,7 +24,9 @@ final class LoopReplicas {
     private let identifyingShard: ShardID?
     /// The timings of the shards that have a replica here.
     private var timings: [Int: LoopTiming] = [:]
-    private var remoteTimings: [LoopTiming] = []
+    /// When each shard's former server has ended. A lease that it has granted may outlast it.
+    private var closedAt: [Int: Instant] = [:]
+    private var accessTimings: [LoopTiming] = []
 
     /// The limit for the whole node. Each loop gets a share, but at least a few: one group without a quorum must not block all others.
     private static let candidatesMax: Int = 32
@@ -58,7 +60,7 @@ final class LoopReplicas {
 
     func stop() {
         alarm.stop()
-        for timing in Array(timings.values) + remoteTimings { timing.stop() }
+        for timing in Array(timings.values) + accessTimings { timing.stop() }
     }
 
     private func makeHeartbeats(_ transport: PeerTransport) -> NodeHeartbeats {
@@ -84,15 +86,16 @@ extension LoopReplicas: HostPort {
         eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(span.nanoseconds), body)
     }
 
-    func makeServer(_ ordinal: Int, settings: ShardServer.Settings) -> ShardServer? {
+    func makeServer(_ ordinal: Int, settings: ShardServer.Settings, client: ClientPort.Factory) -> ShardServer? {
         guard let replica = parts.storage.replica(ofShard: ordinal) else { return nil }
         let timing: LoopTiming = LoopTiming(round: round, alarm: alarm)
         timings[ordinal] = timing
         let server: ShardServer = ShardServer(
             settings: settings, recovered: replica.state, appliedUpTo: replica.appliedUpTo, rolledUpTo: replica.rolledUpTo,
-            aloneSince: parts.storage.lockedAt, ledger: replica.ledger, table: replica.table, snapshots: replica.snapshots,
+            aloneSince: closedAt[ordinal] ?? parts.storage.lockedAt, ledger: replica.ledger, table: replica.table,
+            snapshots: replica.snapshots,
             procedures: parts.scripts.port(for: settings.possibleKeys, on: eventLoop), network: network, timing: timing,
-            client: ShardClients.init, elections: elections, leases: parts.leases, ordinal: ordinal)
+            client: client, elections: elections, leases: parts.leases, ordinal: ordinal)
         shards.sharedReads[ordinal] = SharedReads(lease: server.readLease, table: replica.table)
         let log: Logger = NodeLog.of(settings.shard.name, parts.log)
         let isIdentifying: Bool = settings.shard.id == identifyingShard
@@ -111,16 +114,16 @@ extension LoopReplicas: HostPort {
         return server
     }
 
-    func makeRemote(settings: ShardServer.Settings) -> RemoteShard {
+    func makeAccess(settings: ShardServer.Settings) -> ShardAccess {
         let timing: LoopTiming = LoopTiming(round: round, alarm: alarm)
-        remoteTimings.append(timing)
-        let shard: RemoteShard = RemoteShard(settings: settings, network: network, timing: timing)
+        accessTimings.append(timing)
+        let shard: ShardAccess = ShardAccess(settings: settings, network: network, timing: timing)
         timing.endIteration = { [unowned shard] in shard.endIteration() }
         timing.woke = { [unowned shard] in shard.woke() }
         return shard
     }
 
-    func executor(for shard: any CommandExecutor) -> any CommandExecutor { shard }
+    func executor(for shard: ShardAccess) -> any CommandExecutor { shard }
 
     func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void) { shards.perform(ordinal, work) }
 
@@ -132,14 +135,29 @@ extension LoopReplicas: HostPort {
 
     func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
     {
+        parts.storage.removeReplica(ofShard: ordinal, keepsFiles: keepsFiles, completion: endServer(ordinal, completion))
+    }
+
+    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because reason: String, completion: @escaping () -> Void) {
+        NodeLog.of(groups.all[ordinal].name, parts.log).error("\(reason); the replica stops, to check its table or to make it again")
+        let closed = endServer(ordinal) { (_: Void) in completion() }
+        parts.storage.closeReplica(ofShard: ordinal) { closed(()) }
+    }
+
+    func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (Bool) -> Void) {
+        parts.storage.reopenReplica(ofShard: ordinal, of: groups, completion: onLoop(completion))
+    }
+
+    /// Returns the function that storage calls once the server's files are closed.
+    private func endServer<Value: Sendable>(_ ordinal: Int, _ completion: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
         timings.removeValue(forKey: ordinal)?.stop()
+        closedAt[ordinal] = BootClock.now
         shards.sharedReads[ordinal] = nil
         shards.rolesChanged()
-        let closed: @Sendable (Result<Void, StorageError>) -> Void = onLoop { [shards] result in
+        return onLoop { [shards] result in
             shards.isClosed(ordinal)
             completion(result)
         }
-        parts.storage.removeReplica(ofShard: ordinal, keepsFiles: keepsFiles, completion: closed)
     }
 
     func removeFolder(of shard: ShardDescription, completion: @escaping (Result<Void, StorageError>) -> Void) {

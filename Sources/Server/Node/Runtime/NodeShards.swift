@@ -40,10 +40,10 @@ final class NodeShards: LoopMember {
     /// Those with a replica here.
     var servers: [ShardServer] { table.servers.compactMap(\.self) }
 
-    func load(_ ordinal: Int) -> ShardLoad { table.servers[ordinal]?.load ?? table.remotes[ordinal]?.load ?? .none }
+    func load(_ ordinal: Int) -> ShardLoad { table.accesses[ordinal]?.load ?? .none }
 
     func server(_ ordinal: Int) -> ShardServer? { table.servers[ordinal] }
-    func remote(_ ordinal: Int) -> RemoteShard? { table.remotes[ordinal] }
+    func access(_ ordinal: Int) -> ShardAccess? { table.accesses[ordinal] }
 
     /// The storage of a removed replica is closed.
     func isClosed(_ ordinal: Int) { mailbox.discard(ordinal) }

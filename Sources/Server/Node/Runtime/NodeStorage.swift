@@ -104,15 +104,17 @@ final class NodeStorage: Sendable {
             let shardLog = NodeLog.of(shard.name, log)
             return StorageHandlers(
                 completed: { mailbox.post($0, from: ordinal) },
-                failed: { [log, folders] error in
-                    if error.kind == .damaged { folders.markDamaged(shard) }
-                    // The process exits without a retry, a reply or cleanup. The next start recovers from the files.
-                    log.critical("\(error)")
-                    LineOutput.standardError.flush()
-                    _exit(ExitFailure(error).code)
-                },
+                failed: { exit(after: $0, of: shard) },
                 stalled: { shardLog.warning("\($0)") },
                 noticed: { shardLog.warning("\($0)") })
+        }
+
+        /// The process exits without a retry, a reply or cleanup. The next start recovers from the files.
+        func exit(after error: StorageError, of shard: ShardDescription) -> Never {
+            if error.kind == .damaged { folders.markDamaged(shard) }
+            log.critical("\(error)")
+            LineOutput.standardError.flush()
+            _exit(ExitFailure(error).code)
         }
     }
 
@@ -123,6 +125,7 @@ final class NodeStorage: Sendable {
     let lockedAt: Instant
     private let threads: StorageThreads
     private let replicas: Mutex<[Int: Replica]>
+    private let tableFailures = Atomic(0)
     /// Replicas are added and removed one after the other.
     private let changes = DispatchQueue(label: "decree.replicas")
 
@@ -256,6 +259,34 @@ final class NodeStorage: Sendable {
                 queues.stop()
                 completion(.failure(error))
             }
+        }
+    }
+
+    /// How often a table has failed since the process began.
+    var tableFailureCount: Int { tableFailures.load(ordering: .relaxed) }
+
+    /// Closes a replica whose table has failed. Calls `completion` on another thread.
+    func closeReplica(ofShard ordinal: Int, completion: @escaping @Sendable () -> Void) {
+        tableFailures.add(1, ordering: .relaxed)
+        changes.async { [self] in
+            replicas.withLock { $0.removeValue(forKey: ordinal) }?.close()
+            completion()
+        }
+    }
+
+    /// `HostPort.reopenReplica`. Calls `completion` on another thread.
+    func reopenReplica(ofShard ordinal: Int, of groups: NodeGroups, completion: @escaping @Sendable (Bool) -> Void) {
+        let shard = groups.all[ordinal]
+        // An empty replica would take the place of one whose directory has gone.
+        let ledgerPath = opener.folders.path(of: shard) + "/ledger.sqlite"
+        if access(ledgerPath, F_OK) != 0 {
+            opener.exit(after: StorageError(.inputOutput, "\(ledgerPath) has gone while in use: put it back, and start again"), of: shard)
+        }
+        addReplica(ofShard: ordinal, of: groups, isWitness: false) { [opener] result in
+            guard case .failure(let error) = result else { return completion(true) }
+            guard error.kind == .busy || error.kind == .full else { opener.exit(after: error, of: shard) }
+            NodeLog.of(shard.name, opener.log).warning("\(error.cause); the replica tries again")
+            completion(false)
         }
     }
 

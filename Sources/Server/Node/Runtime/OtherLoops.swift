@@ -40,7 +40,6 @@ final class ShardOnOtherLoop: CommandExecutor, MachineClocks {
 
     // The loop that owns the shard reports these.
     var waits: [Wait] { [] }
-    var connections: [ConnectionID] { [] }
 
     init(_ ordinal: Int, from shards: NodeShards) {
         self.ordinal = ordinal

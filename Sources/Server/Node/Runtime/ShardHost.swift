@@ -6,7 +6,7 @@ import DecreeSQLite
 package import DecreeSharding
 import DecreeStorage
 
-/// Decides which executor serves each group on one event loop, and adds and removes replicas while the node runs. It does no I/O, so the
+/// Makes the executor of each group on one event loop, and adds, reopens and removes replicas while the node runs. It does no I/O, so the
 /// simulator runs it too. Confined to that loop.
 package final class ShardHost {
     private let node: NodeID
@@ -20,11 +20,9 @@ package final class ShardHost {
     private var changes: [Int: (AdministrationReply) -> Void] = [:]
     /// The replicas that could not be set aside. Each further introduction would close and open them again.
     private var unmovable: Set<Int> = []
-    /// By ordinal. Each stays in front of its executor until the next change.
-    private var executorChanges: [Int: ExecutorChange] = [:]
+    private var reopenings: [Int: ReopeningPace] = [:]
 
-    private static let changingStep: TimeSpan = .milliseconds(10)
-    private static let retiringStep: TimeSpan = .milliseconds(100)
+    private static let busy = AdministrationReply.refused("BUSY a replica of this shard is being added or removed; try again")
 
     /// The caller has opened the files of the replicas that `opensAtStart` names.
     package init(
@@ -67,7 +65,7 @@ package final class ShardHost {
         table.use(next)
         for ordinal in table.executors.indices where table.owns(ordinal) {
             let settings: ShardServer.Settings = settings(ordinal)
-            table.remotes[ordinal]?.settings = settings
+            table.accesses[ordinal]?.settings = settings
             port.withServer(ordinal) { $0.use(settings) }
         }
         makeNewGroups()
@@ -89,24 +87,11 @@ package final class ShardHost {
 
     private func makeGroup(_ ordinal: Int) -> any CommandExecutor {
         if let otherLoops, !table.owns(ordinal) { return otherLoops.makeProxy(ordinal) }
-        return makeExecutor(ordinal)
-    }
-
-    private func makeExecutor(_ ordinal: Int) -> any CommandExecutor {
-        if let server = makeServer(ordinal) { port.executor(for: server) } else { port.executor(for: remote(ordinal)) }
-    }
-
-    private func route(_ ordinal: Int, to next: any CommandExecutor) {
-        let change = ExecutorChange(from: executorChanges[ordinal] ?? table.executors[ordinal], to: next)
-        let executor: any CommandExecutor = change.map(port.executor) ?? next
-        table.executors[ordinal] = executor
-        table.router?.use(executor, forGroup: groups.all[ordinal].id)
-        executorChanges[ordinal] = change
-        advance(change)
-    }
-
-    private func advance(_ change: ExecutorChange?) {
-        if change?.advance() == true { port.after(Self.changingStep) { [weak self, weak change] in self?.advance(change) } }
+        let access: ShardAccess = port.makeAccess(settings: settings(ordinal))
+        if !groups.all[ordinal].isMap { access.onChanges = { [weak table] in table?.gateway?.changed($0) } }
+        table.accesses[ordinal] = access
+        startServer(ordinal)
+        return port.executor(for: access)
     }
 
     private func settings(_ ordinal: Int) -> ShardServer.Settings {
@@ -121,9 +106,10 @@ package final class ShardHost {
             firstRange: shard.isMap ? nil : cluster.history.firstRange(of: shard))
     }
 
-    private func makeServer(_ ordinal: Int) -> ShardServer? {
-        guard let server = port.makeServer(ordinal, settings: settings(ordinal)) else { return nil }
-        if !groups.all[ordinal].isMap { server.onChanges = { [weak table] in table?.gateway?.changed($0) } }
+    /// Does nothing unless the replica's files are open.
+    private func startServer(_ ordinal: Int) {
+        table.accesses[ordinal]?.attach { port.makeServer(ordinal, settings: settings(ordinal), client: $0) }
+        guard let server = table.accesses[ordinal]?.server else { return }
         server.shard = { [weak table] in table?.router?.plainShard($0) }
         server.onWrongRole = { [weak self] isWitness in
             // The server is still handling a message.
@@ -136,8 +122,38 @@ package final class ShardHost {
                 if let server, self?.table.servers[ordinal] === server { self?.setAside(ordinal) }
             }
         }
+        server.onTableDamaged = { [weak self, weak server] reason in
+            self?.port.after(.zero) { [weak self, weak server] in
+                if let server, self?.table.servers[ordinal] === server { self?.reopen(ordinal, because: reason) }
+            }
+        }
         table.set(server, at: ordinal)
-        return server
+    }
+
+    private func stopServer(_ ordinal: Int) {
+        table.accesses[ordinal]?.detach()
+        table.set(nil, at: ordinal)
+    }
+
+    /// To its group this is a crash and a start of one replica. The opening checks or rebuilds the table.
+    private func reopen(_ ordinal: Int, because reason: String) {
+        guard begin(ordinal, { _ in }) else { return }
+        table.reopening.insert(ordinal)
+        stopServer(ordinal)
+        port.closeReplica(ordinal, of: groups, because: reason) { [weak self] in self?.openAgain(ordinal) }
+    }
+
+    private func openAgain(_ ordinal: Int) {
+        port.after(reopenings[ordinal, default: ReopeningPace()].nextDelay(at: port.now)) { [weak self] in
+            guard let self else { return }
+            port.reopenReplica(ordinal, of: groups) { [weak self] isOpen in
+                guard let self else { return }
+                guard isOpen else { return openAgain(ordinal) }
+                table.reopening.remove(ordinal)
+                startServer(ordinal)
+                end(ordinal, .done)
+            }
+        }
     }
 
     /// Puts an empty replica in the place of a former member's. If the files can't be moved, they are opened again.
@@ -150,15 +166,6 @@ package final class ShardHost {
             }
             addReplica(ordinal) { _ in }
         }
-    }
-
-    /// Makes the group's remote shard at its first use.
-    private func remote(_ ordinal: Int) -> RemoteShard {
-        if let shard = table.remotes[ordinal] { return shard }
-        let shard: RemoteShard = port.makeRemote(settings: settings(ordinal))
-        shard.onChanges = { [weak table] in table?.gateway?.changed($0) }
-        table.remotes[ordinal] = shard
-        return shard
     }
 }
 
@@ -205,7 +212,7 @@ extension ShardHost: NodeHost {
     private func added(_ ordinal: Int, _ result: Result<Void, StorageError>) {
         switch result {
         case .success:
-            route(ordinal, to: makeExecutor(ordinal))
+            startServer(ordinal)
             port.log("a new replica waits for its place in the group", about: groups.all[ordinal])
             end(ordinal, .done)
         case .failure(let error): end(ordinal, .refused("ERR \(error)"))
@@ -216,7 +223,7 @@ extension ShardHost: NodeHost {
         if let otherLoops, !table.owns(ordinal) {
             return otherLoops.askOwner(of: ordinal, { $0.removeReplica(ordinal, completion: $1) }, completion: completion)
         }
-        guard let server = table.servers[ordinal] else { return completion(.done) }
+        guard let server = table.servers[ordinal] else { return completion(table.reopening.contains(ordinal) ? Self.busy : .done) }
         guard server.report.isDispensable || groups.isRemoved(ordinal) else {
             return completion(.refused("ERR the group needs this replica, or has not said yet that it does not: see decree apply"))
         }
@@ -225,16 +232,7 @@ extension ShardHost: NodeHost {
 
     private func remove(_ ordinal: Int, keepsFiles: Bool = false, completion: @escaping (AdministrationReply) -> Void) {
         guard begin(ordinal, completion) else { return }
-        route(ordinal, to: port.executor(for: remote(ordinal)))
-        retire(ordinal, keepsFiles: keepsFiles, until: port.now + cluster.settings.requestTimeout)
-    }
-
-    /// Commands that came before still get their answers through the replica's own clients.
-    private func retire(_ ordinal: Int, keepsFiles: Bool, until deadline: Instant) {
-        if table.servers[ordinal]?.close(isOverdue: port.now >= deadline) == false {
-            return port.after(Self.retiringStep) { [weak self] in self?.retire(ordinal, keepsFiles: keepsFiles, until: deadline) }
-        }
-        table.set(nil, at: ordinal)
+        stopServer(ordinal)
         port.removeReplica(ordinal, of: groups, keepsFiles: keepsFiles) { [weak self] in self?.removed(ordinal, keptFiles: keepsFiles, $0) }
     }
 
@@ -250,7 +248,7 @@ extension ShardHost: NodeHost {
 
     private func begin(_ ordinal: Int, _ completion: @escaping (AdministrationReply) -> Void) -> Bool {
         guard changes[ordinal] == nil else {
-            completion(.refused("BUSY a replica of this shard is being added or removed; try again"))
+            completion(Self.busy)
             return false
         }
         changes[ordinal] = completion

@@ -14,6 +14,8 @@ package protocol BackupSource {
     func status() throws -> ClusterStatus
     /// Sends `DECREE` with `words`. While the answer takes long, it calls `meanwhile` about once a second, which may ask too.
     func ask(_ node: String, _ words: [String], seconds: Int, meanwhile: () throws -> Void) throws -> Result<Reply, QueryError>
+    /// Runs long work of the backup itself, and calls `meanwhile` likewise.
+    func run(_ work: @escaping @Sendable () throws -> Void, meanwhile: () throws -> Void) throws
     /// Waits a moment before another attempt.
     func pause() throws
     /// A line for the operator.

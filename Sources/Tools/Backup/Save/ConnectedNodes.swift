@@ -5,6 +5,7 @@ import DecreeRESP
 import DecreeSharding
 import DecreeStatus
 import Foundation
+import Synchronization
 
 /// A running cluster as the source of a backup. It keeps its connections open.
 final class ConnectedNodes: BackupSource {
@@ -53,6 +54,20 @@ final class ConnectedNodes: BackupSource {
             $0 - min(max($0, asked), now)
         }
         clockOffset = (offsets + (offsets.count.isMultiple(of: 2) ? [0] : [])).sorted()[offsets.count / 2]
+    }
+
+    func run(_ work: @escaping @Sendable () throws -> Void, meanwhile: () throws -> Void) throws {
+        let (done, result) = (DispatchSemaphore(value: 0), WorkResult())
+        Thread.detachNewThread {
+            result.value.withLock { $0 = Result(catching: work) }
+            done.signal()
+        }
+        while done.wait(timeout: .now() + .milliseconds(250)) == .timedOut { try meanwhile() }
+        try result.value.withLock { $0 }.get()
+    }
+
+    private final class WorkResult: Sendable {
+        let value = Mutex<Result<Void, any Error>>(.success(()))
     }
 
     func status() throws -> ClusterStatus {

@@ -77,7 +77,7 @@ package final class LogFollower {
             var shard: FollowManifest.Shard = FollowManifest.Shard(name: name, genesis: status.geneses(of: name).first)
             let path: String = FollowManifest.tablePath(of: name, in: directory)
             let snapshot: SnapshotDownload = try SnapshotDownload.copy(
-                name, of: status, askingFirst: endpoint, to: path + ".part", source, medium.fileSystem,
+                name, of: status, askingFirst: endpoint, to: path + ".part", source, medium,
                 began: {
                     shard.slot = $0.slot.rawValue
                     shard.end = $0.slot.rawValue

@@ -76,7 +76,7 @@ package final class ShardCopies {
 
     private func copySnapshot(of shard: StatusDocument.Shard) throws -> Copy {
         let snapshot: SnapshotDownload = try SnapshotDownload.copy(
-            shard.name, of: status, askingFirst: endpoint, to: path(shard.name), source, medium.fileSystem,
+            shard.name, of: status, askingFirst: endpoint, to: path(shard.name), source, medium,
             began: { if status.backupNeedsLog(of: shard.name) { follow(shard.name, after: $0.slot, at: $0.node) } }, meanwhile: keepUp)
         return Copy(shard: shard, cut: snapshot.slot)
     }

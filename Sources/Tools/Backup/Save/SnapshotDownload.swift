@@ -2,10 +2,11 @@ import DecreeClient
 import DecreeClusterFile
 import DecreePaxos
 import DecreeRESP
+import DecreeSQLite
 import DecreeStatus
 import DecreeStorage
 
-/// Has one node make a snapshot of a shard, and copies that into a file. Only one piece is in memory at a time.
+/// Has one node make a snapshot of a shard, copies that into a file, and checks it as a restore would. Only one piece is in memory at a time.
 ///
 /// If the node fails, the error is `unavailable`, and another node may do.
 struct SnapshotDownload {
@@ -43,7 +44,7 @@ struct SnapshotDownload {
     /// Copies a snapshot from the first node that gives one, beginning with `endpoint`. It calls `began` before each copy.
     static func copy(
         _ shard: String, of status: ClusterStatus, askingFirst endpoint: String, to path: String, _ source: any BackupSource,
-        _ fileSystem: any StorageFileSystem, began: (SnapshotDownload) -> Void, meanwhile: () throws -> Void
+        _ medium: StorageMedium, began: (SnapshotDownload) -> Void, meanwhile: () throws -> Void
     ) throws -> SnapshotDownload {
         let hosts: [String] = status.replicas(of: shard).filter(\.replica.hasKeys).map(\.node.client)
         var reasons: [String] = hosts.isEmpty ? ["none of those that answer has its table"] : []
@@ -57,7 +58,8 @@ struct SnapshotDownload {
                 began(snapshot)
                 // The snapshot may be damaged, or give way to clients' writes. Then the node makes another, or says how much room it needs.
                 if retried.insert(node).inserted { pending.append(node) }
-                try snapshot.copy(to: path, fileSystem, meanwhile: meanwhile)
+                try snapshot.copy(to: path, medium.fileSystem, meanwhile: meanwhile)
+                try snapshot.check(BackupTable(path: path, medium: medium), meanwhile: meanwhile)
                 return snapshot
             } catch let error as ExitFailure where error.isUnavailable {
                 reasons.append("\(node): \(error)")
@@ -84,6 +86,19 @@ struct SnapshotDownload {
         }
         guard offset == byteCount, checksum.checksum == hash else {
             throw ExitFailure.unavailable("\(path): the download is damaged: its hash differs")
+        }
+    }
+
+    /// The hash shows only that the file is the node's. If the rows are damaged, the node has to learn of it.
+    private func check(_ table: BackupTable, meanwhile: () throws -> Void) throws {
+        do {
+            try source.run({ try table.check() }, meanwhile: meanwhile)
+        } catch let error as StorageError where error.kind == .damaged {
+            source.report("\(shard): the snapshot from \(node) is damaged, so that node should be checked with decree verify: \(error)")
+            // A node of an older release refuses this.
+            _ = try source.ask(
+                node, ["SNAPSHOT", "CHECK", shard, String(slot.rawValue)], seconds: Self.readingSeconds, meanwhile: meanwhile)
+            throw ExitFailure.unavailable("its snapshot is damaged: \(error)")
         }
     }
 

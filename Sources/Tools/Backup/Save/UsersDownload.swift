@@ -54,14 +54,13 @@ struct UsersDownload {
     }
 
     private mutating func readSnapshot(_ status: ClusterStatus) throws {
-        let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
         // The snapshot has the hashes of passwords.
         try? FileManager.default.removeItem(atPath: scratchPath)
         guard mkdir(scratchPath, 0o700) == 0 else { throw OutputFile.failure("make", scratchPath) }
         defer { try? FileManager.default.removeItem(atPath: scratchPath) }
         let path: String = scratchPath + "/table.part"
         let snapshot: SnapshotDownload = try SnapshotDownload.copy(
-            Self.map, of: status, askingFirst: "", to: path, source, fileSystem, began: { _ in }, meanwhile: {})
+            Self.map, of: status, askingFirst: "", to: path, source, .operatingSystem(), began: { _ in }, meanwhile: {})
         var found: SavedUsers = users ?? SavedUsers()
         try found.take(table: path)
         users = found

@@ -29,7 +29,8 @@ extension Simulation {
             let lost = life.node.acceptors[ordinal].recovered(
                 state, appliedUpTo: appliedUpTo, ledger, isDamaged: isDamaged, life: life.number, &votes[ordinal])
             if let lost { return [lost] }
-            return try ledger.problems(&chosen[ordinal], of: life.node.id, mayHaveGaps: isDamaged) + fileProblems(of: shard)
+            let problems = ledger.problems(&chosen[ordinal], of: life.node.id, mayHaveGaps: isDamaged)
+            return try problems + (shard.node.damage?.hasBadPages == true ? [] : fileProblems(of: shard))
         } catch  where life.node.damage != nil {
             return []
         } catch {
@@ -40,7 +41,10 @@ extension Simulation {
     /// Checks every table at intervals, as of its last commit.
     func watchTables() {
         after(Self.tableCheckInterval) { [unowned self] in
-            for life in nodes.compactMap(\.life) where !life.node.disk.isHalted { life.replicas.forEach(checkFiles) }
+            // This check reads without sums. A table with bad pages has to be right again at the end.
+            for life in nodes.compactMap(\.life) where !life.node.disk.isHalted && life.node.damage?.hasBadPages != true {
+                life.replicas.forEach(checkFiles)
+            }
             watchTables()
         }
     }
@@ -97,7 +101,8 @@ extension Simulation {
 
     func areTablesWritten(ofShard ordinal: Int) -> Bool {
         nodes.filter { !$0.isOut && isMember($0, shard: ordinal) }.compactMap { $0.life?.shards[ordinal] }.allSatisfy { shard in
-            peek(at: shard.node) { try? TableContents(path: shard.tablePath, vfs: shard.life.vfs.name) }?.appliedUpTo
+            if shard.node.damage?.hasBadPages == true, peek(at: shard.node, { try? fileProblems(of: shard) }) != [] { return false }
+            return peek(at: shard.node) { try? TableContents(path: shard.tablePath, vfs: shard.life.vfs.name) }?.appliedUpTo
                 == chosen[ordinal].lastSlot
         }
     }

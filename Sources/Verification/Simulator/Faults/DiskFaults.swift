@@ -10,6 +10,8 @@ final class DiskFaults: Sendable {
         var armed: (countdown: Int, fault: Fault)?
         /// The fault strikes at the call with this number, whatever the call does.
         var planned: (call: Int, fault: Fault)?
+        /// The fault strikes, without an error, after this many more writes to a table, its sums or a snapshot.
+        var silent: (countdown: Int, fault: Fault)?
         /// The number of calls by the production code since the disk was made.
         var calls = 0
         /// Whether calls are recorded.
@@ -31,6 +33,10 @@ final class DiskFaults: Sendable {
         state.withLock { $0.armed = (Int($0.random.next() % UInt64(operations)) + 1, fault) }
     }
 
+    func spoilTableWrite(_ fault: Fault, within writes: Int) {
+        state.withLock { $0.silent = (Int($0.random.next() % UInt64(writes)) + 1, fault) }
+    }
+
     func plan(_ fault: Fault, atCall call: Int) { state.withLock { $0.planned = (call, fault) } }
 
     /// Stops all planned faults, and the recording of calls.
@@ -38,6 +44,7 @@ final class DiskFaults: Sendable {
         state.withLock {
             $0.armed = nil
             $0.planned = nil
+            $0.silent = nil
             $0.isRecording = false
         }
     }
@@ -71,8 +78,15 @@ final class DiskFaults: Sendable {
                 state.hasStruck = true
                 return fault
             }
-            return Self.armedFault(for: operation, &state)
+            return Self.armedFault(for: operation, &state) ?? Self.silentFault(for: operation, &state)
         }
+    }
+
+    private static func silentFault(for operation: Operation, _ state: inout State) -> Fault? {
+        guard let (countdown, fault) = state.silent, operation.action == .write else { return nil }
+        guard operation.path.contains("/table-") || operation.path.contains("/snapshots/") else { return nil }
+        state.silent = countdown > 1 ? (countdown - 1, fault) : nil
+        return countdown > 1 ? nil : fault
     }
 
     private static func armedFault(for operation: Operation, _ state: inout State) -> Fault? {

@@ -21,10 +21,12 @@ struct Damage {
     var repairedAt: [Int: Slot] = [:]
     /// The ledger is damaged, so rows of its log may be missing. A damaged table alone can be rebuilt.
     var isOfLedger = false
+    /// The files of a table or a snapshot may have pages that are not as written.
+    var hasBadPages = false
 }
 
 extension FaultSchedule {
-    /// Damages files of a node while it is down. In one run, this concerns a minority of the nodes at most.
+    /// Damages files of a node, mostly while it is down. In one run, this concerns a minority of the nodes at most.
     func strikeAtRest(_ kind: FaultKind, _ node: SimulatedNode, shard ordinal: Int) {
         // A shard whose members change may not afford to lose one.
         guard mayBeStruck(node), isBootstrapped(ordinal), !simulation.options.changesMembers else { return }
@@ -33,6 +35,10 @@ extension FaultSchedule {
         if kind == .rolledBack { return takeCopy(of: node, shard: ordinal) }
         simulation.count(kind.rawValue)
         node.damage = node.damage ?? Damage()
+        if FaultKind.ofPages.contains(kind) { node.damage?.hasBadPages = true }
+        if kind == .lostWrite || kind == .misdirectedWrite {
+            return node.diskFaults.spoilTableWrite(kind == .lostWrite ? .lostWrite : .misdirectedWrite, within: 12)
+        }
         let directory = simulation.directory(ofShard: ordinal)
         stop(node, for: 1...1_500) {
             switch kind {

@@ -40,6 +40,9 @@ final class FaultSchedule: FaultSource {
             simulation.clocksKeptBoundSince = .zero
         }
         if simulation.options.hasReadLeases, !kinds.isEmpty { kinds = Self.addingHolderFaults(to: kinds, seed: simulation.options.seed) }
+        if simulation.options.hasBadPages, !kinds.isEmpty {
+            kinds += repeatElement(FaultKind.ofPages, count: 1 + kinds.count / 12).joined()
+        }
         self.kinds = kinds
         schedule = simulation.faultRandom
         simulation.areElectionsCrowded = simulation.faultRandom.isTrue(perMille: 300)
@@ -151,7 +154,7 @@ final class FaultSchedule: FaultSource {
         case .network where kind == .lostReplies: loseReplies(of: node)
         case .network: strikeNetwork(kind, node.id, other.id)
         case .disk: strikeDisk(kind, node)
-        case .rest: strikeAtRest(kind, any, shard: shard)
+        case .rest: strikeAtRest(kind, FaultKind.ofPages.contains(kind) ? node : any, shard: shard)
         case .clock: strikeClock(kind, any)
         case .holder: strikeHolder(kind, shard: shard)
         case .leadership where kind == .contestedLease:

@@ -94,6 +94,8 @@ struct SimulatedBackup: BackupSource {
         return reply.errorText.map { .failure(QueryError(reply: $0)) } ?? .success(reply)
     }
 
+    func run(_ work: @escaping @Sendable () throws -> Void, meanwhile: () throws -> Void) throws { try work() }
+
     func pause() throws { try program.sleep(.milliseconds(100)) }
 
     func report(_ line: String) { simulation.note("decree backup says: \(line)") }

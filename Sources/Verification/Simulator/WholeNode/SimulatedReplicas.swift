@@ -16,7 +16,7 @@ final class SimulatedReplicas {
     private unowned let simulation: Simulation
     private let table: GroupTable
     private let front: SimulatedGateway
-    private var remotes: [RemoteLife] = []
+    private var accesses: [AccessLife] = []
 
     init(_ life: NodeLife, table: GroupTable, front: SimulatedGateway) {
         self.life = life
@@ -26,7 +26,7 @@ final class SimulatedReplicas {
     }
 
     /// The process has ended.
-    func release() { for remote in remotes { remote.shard = nil } }
+    func release() { for access in accesses { access.shard = nil } }
 
     private var node: SimulatedNode { life.node }
 
@@ -42,21 +42,21 @@ extension SimulatedReplicas: HostPort {
 
     func after(_ span: TimeSpan, _ body: @escaping () -> Void) { simulation.after(span) { [weak life] in life?.perform(body) } }
 
-    func makeServer(_ ordinal: Int, settings: ShardServer.Settings) -> ShardServer? {
-        shardLife(of: settings.shard).startServer(settings, procedures: front.engine.port(for: settings.possibleKeys, on: front.loop))
+    func makeServer(_ ordinal: Int, settings: ShardServer.Settings, client: ClientPort.Factory) -> ShardServer? {
+        shardLife(of: settings.shard).startServer(
+            settings, procedures: front.engine.port(for: settings.possibleKeys, on: front.loop), client: client)
     }
 
-    func makeRemote(settings: ShardServer.Settings) -> RemoteShard {
-        let remote: RemoteLife = RemoteLife(life)
-        let shard: RemoteShard = RemoteShard(settings: settings, network: remote, timing: remote)
-        remote.shard = shard
-        remotes.append(remote)
+    func makeAccess(settings: ShardServer.Settings) -> ShardAccess {
+        let access: AccessLife = AccessLife(life)
+        let shard: ShardAccess = ShardAccess(settings: settings, network: access, timing: access)
+        access.shard = shard
+        accesses.append(access)
         return shard
     }
 
-    func executor(for shard: any CommandExecutor) -> any CommandExecutor {
-        guard let server = shard as? ShardServer else { return WeakExecutor(shard) }
-        return WeakExecutor(server) { [weak shard = shardLife(of: server.settings.shard)] in shard?.tookCommand() }
+    func executor(for shard: ShardAccess) -> any CommandExecutor {
+        WeakExecutor(shard) { [weak self, group = shard.settings.shard] in self?.shardLife(of: group).tookCommand() }
     }
 
     func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void) {
@@ -71,6 +71,18 @@ extension SimulatedReplicas: HostPort {
             if isWitness != shard.isWitness { shard.check("witnesses: a new replica gets the wrong role") }
             if node.createReplica({ () throws(StorageError) in try life.open(shard.ordinal) }) { completion(.success(())) }
         }
+    }
+
+    func closeReplica(_ ordinal: Int, of groups: NodeGroups, because reason: String, completion: @escaping () -> Void) {
+        node.tableFailed(reason)
+        life.close(simulation.ordinal(of: groups.all[ordinal].id))
+        afterDiskDelay(completion)
+    }
+
+    func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (Bool) -> Void) {
+        let shard: ShardLife = shardLife(of: groups.all[ordinal])
+        simulation.count("replica reopened")
+        if node.createReplica({ () throws(StorageError) in try life.open(shard.ordinal) }) { completion(true) }
     }
 
     func canSetAside(_ shard: ShardDescription) -> Bool { true }
@@ -100,14 +112,13 @@ private final class WeakExecutor: CommandExecutor {
     private weak var target: (any CommandExecutor)?
     private let onCommand: () -> Void
 
-    init(_ target: (any CommandExecutor)?, onCommand: @escaping () -> Void = {}) {
+    init(_ target: (any CommandExecutor)?, onCommand: @escaping () -> Void) {
         self.target = target
         self.onCommand = onCommand
     }
 
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         onCommand()
-        // In a real process the caller keeps a closed server alive, and gets this answer from it.
         guard let target else { return completion(.failed(.replicaRemoved)) }
         target.execute(command, isLocal: isLocal, connection: connection, completion: completion)
     }
@@ -122,7 +133,6 @@ private final class WeakExecutor: CommandExecutor {
     var featureLevel: UInt16 { target?.featureLevel ?? 0 }
     var hasTable: Bool { target?.hasTable ?? false }
     var waits: [Wait] { target?.waits ?? [] }
-    var connections: [ConnectionID] { target?.connections ?? [] }
 
     func reportChanges(_ isWanted: Bool) { target?.reportChanges(isWanted) }
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {

@@ -110,6 +110,11 @@ final class NodeLife {
 
     /// Closes a replica, and deletes its files.
     func remove(_ ordinal: Int) {
+        close(ordinal)
+        node.removeReplica(ordinal)
+    }
+
+    func close(_ ordinal: Int) {
         let shard = shards[ordinal]
         shard.end()
         simulation.peek(at: node) {
@@ -117,8 +122,8 @@ final class NodeLife {
             shard.release()
         }
         shards[ordinal] = ShardLife(life: self, ordinal: ordinal)
+        shards[ordinal].aloneSince = shard.now
         reports.mailbox.discard(ordinal)
-        node.removeReplica(ordinal)
     }
 
     /// The cluster's identity, as the node's transport gets it.

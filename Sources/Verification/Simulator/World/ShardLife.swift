@@ -44,11 +44,14 @@ final class ShardLife {
     private(set) var recovered = ""
     /// Set at the end of the process. `life` may be gone from then on.
     var isOver = false
+    /// When the replica's former server has ended, in this process or the one before.
+    var aloneSince: Instant?
 
     init(life: NodeLife, ordinal: Int) {
         self.life = life
         self.ordinal = ordinal
         simulation = life.simulation
+        aloneSince = life.node.lastLifeEndedAt
     }
 
     var description: ShardDescription { simulation.cluster.shards[ordinal] }
@@ -115,16 +118,24 @@ final class ShardLife {
             group: life.groupSettings,
             limits: simulation.limits.shard, receivers: history.receivers(of: description), target: history.target(of: description),
             firstRange: simulation.options.movesKeys ? cluster.history.firstRange(of: description) : nil)
-        startServer(settings, procedures: self)?.shard = { [weak life] in life?.anyRouter?.plainShard($0) }
+        let server = startServer(settings, procedures: self, client: ShardClients.init)
+        server?.shard = { [weak life] in life?.anyRouter?.plainShard($0) }
+        // Only a host opens a replica again, so the process starts again instead.
+        server?.onTableDamaged = { [unowned self] reason in
+            node.tableFailed(reason)
+            simulation.after(.zero) { [weak life] in if let life, !life.isOver { life.node.restart() } }
+        }
     }
 
     /// Nil unless the files are open.
-    func startServer(_ settings: ShardServer.Settings, procedures: @autoclosure () -> any ProcedurePort) -> ShardServer? {
+    func startServer(_ settings: ShardServer.Settings, procedures: @autoclosure () -> any ProcedurePort, client: ClientPort.Factory)
+        -> ShardServer?
+    {
         guard let stores else { return nil }
         let server = ShardServer(
             settings: settings, recovered: stores.state, appliedUpTo: stores.appliedUpTo, rolledUpTo: stores.rolledUpTo,
-            aloneSince: node.lastLifeEndedAt, ledger: self, table: self, snapshots: self,
-            procedures: procedures(), network: self, timing: self, client: ShardClients.init,
+            aloneSince: aloneSince, ledger: self, table: self, snapshots: self,
+            procedures: procedures(), network: self, timing: self, client: client,
             elections: life.elections, leases: node.supportedLevel > .v1 ? life.leases : nil, ordinal: ordinal)
         server.onNotice = { [unowned self] notice in
             if case .leads(let ballot) = notice {
@@ -176,6 +187,7 @@ final class ShardLife {
 
     private func inspectLedger() {
         if isLogSynced { syncedCommitCount = stores?.ledger.commitCount }
+        guard node.damage?.hasBadPages != true else { return }
         guard isInstalling || compactionAllowed > powerLossCheck.points.compactedUpTo else { return }
         do {
             let problem = try simulation.peek(at: node) {

@@ -194,19 +194,30 @@ final class SimulatedNode {
         simulation.note("\(id) ends: \(error)")
         simulation.mix(error.description)
         simulation.endings.append(error.description)
-        if error.description.contains("differs from what a quorum has") { simulation.repairEndsAt = simulation.now + .milliseconds(3_000) }
         if damage != nil, error.kind == .damaged || error.kind == .foreign {
             damage?.isKnown = true
             simulation.count("damage found")
             return stop(power: disk.isHalted)
         }
-        if damage != nil, error.description.contains("the next start makes the table again") {
-            simulation.count("table given up")
-        } else if !diskFaults.hasStruck {
+        if !diskFaults.hasStruck {
             simulation.fail("storage: \(id) fails though its disk does not: \(error)")
         } else if error.kind == .damaged || error.kind == .foreign {
             simulation.fail("storage: \(id) is taken for damaged by a fault that damages nothing: \(error)")
         }
+        restart()
+    }
+
+    /// A running replica has found that its table is not as written.
+    func tableFailed(_ reason: String) {
+        simulation.note("\(id) closes a replica: \(reason)")
+        simulation.mix(reason)
+        simulation.endings.append(reason)
+        simulation.count("table given up")
+        simulation.repairEndsAt = simulation.now + .milliseconds(3_000)
+        if damage == nil { simulation.fail("storage: \(id) finds damage where there is none: \(reason)") }
+    }
+
+    func restart() {
         stop(power: disk.isHalted)
         simulation.after(random.milliseconds(50...1_000)) { [weak self] in self?.start() }
     }
@@ -215,7 +226,7 @@ final class SimulatedNode {
     /// yet.
     func notices(_ text: String) {
         simulation.note("\(id) says: \(text)")
-        let repairs = ["made again", "is needed", "is not what was written"]
+        let repairs = ["made again", "is needed", "is not what was written", "gets new sums"]
         guard repairs.contains(where: { text.contains($0) }) else { return }
         simulation.count("storage repairs itself")
         let isNew = !hasAllFiles && text.contains("is missing; it is made again, from the log")

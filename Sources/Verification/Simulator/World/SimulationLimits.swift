@@ -102,6 +102,8 @@ struct SimulationLimits {
         storage.logBytesMax = random.pick([256 << 20, 256 << 20, 400_000, 120_000])
         storage.snapshotsMax = random.pick([2, 1, 3])
         storage.ledgerFramesMax = random.pick([16_384, checkpointFrames * 2])
+        // These limits hold however much space is free, so that readers often stop writes.
+        storage.readerFreeBytesMin = .max
         storage.tableFramesMax = random.pick([65_536, checkpointFrames * 2])
         storage.reserveBytes = random.pick([100_000, 30_000, 400_000])
         storage.unwrittenEntriesMax = random.pick([65_536, 1, 8, 100])

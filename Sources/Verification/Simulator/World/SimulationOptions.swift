@@ -55,6 +55,9 @@ package struct SimulationOptions: Hashable, Sendable {
     /// Whether one node is away while another one loses its directory and is replaced. This happens in some runs of five nodes.
     var hasAbsence: Bool { !isWholeNode && scenario == nil && planned == nil && nodeCount ?? 5 == 5 && draws(.absence, perMille: 40) }
 
+    /// Whether a disk loses, misdirects and changes what tables write. This happens in some runs.
+    var hasBadPages: Bool { scenario == nil && planned == nil && !hasAbsence && draws(.badPages, perMille: 250) }
+
     /// Whether shards have replicas on some nodes only, and get other members under load. This happens in some runs of five nodes.
     var changesMembers: Bool { isPlain && nodeCount ?? 5 == 5 && !hasAbsence && draws(.members, perMille: nodeCount == nil ? 80 : 400) }
 

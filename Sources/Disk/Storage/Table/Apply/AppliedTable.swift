@@ -60,7 +60,8 @@ struct AppliedTable: ~Copyable {
 
     /// `state` is that of the file at `path`, which is open and stays so. With `isRollingForward`, a start has the table to itself and replays the log.
     init(
-        path: String, _ state: TableState, _ machine: StateMachine, isRollingForward: Bool = false, medium: StorageMedium, hashEvery: UInt64
+        path: String, sums: PageSums, _ state: TableState, _ machine: StateMachine, isRollingForward: Bool = false, medium: StorageMedium,
+        hashEvery: UInt64
     ) {
         let memory = Memory(
             state: state, machine: machine, written: MachineTables(machine),
@@ -68,18 +69,21 @@ struct AppliedTable: ~Copyable {
                 state.rowsHash, at: state.appliedUpTo, stringBytesMax: 2 * min(medium.limits.unwrittenBytesMax, medium.writeBudget.share)),
             schedule: BatchSchedule(node: state.owner.node, medium.limits, medium.writeBudget))
         let replayed = Replayed(memory: memory, rows: OverlaidRows.Memory(state, machine))
-        self.init(path: path, replayed, rest: [], isRollingForward: isRollingForward, medium: medium, hashEvery: hashEvery)
+        self.init(path: path, sums: sums, replayed, rest: [], isRollingForward: isRollingForward, medium: medium, hashEvery: hashEvery)
     }
 
     /// Continues from what a start has applied over the same file. `rest` holds the remaining entries, which are applied first.
-    init(path: String, _ replayed: Replayed, rest: [SlottedEntry], isRollingForward: Bool = false, medium: StorageMedium, hashEvery: UInt64)
-    {
+    init(
+        path: String, sums: PageSums, _ replayed: Replayed, rest: [SlottedEntry], isRollingForward: Bool = false, medium: StorageMedium,
+        hashEvery: UInt64
+    ) {
         let isReplaying: Bool = isRollingForward || !rest.isEmpty
         self.path = path
         self.hashEvery = hashEvery
         readWorkMax = medium.limits.readWorkMax
         memory = replayed.memory
-        rows = OverlaidRows(replayed.rows, over: FileReader(path: path, vfs: medium.vfs), cachedBytesMax: medium.limits.cachedBytesMax)
+        let stored = FileReader(path: path, vfs: medium.vfs, sums: sums)
+        rows = OverlaidRows(replayed.rows, over: stored, cachedBytesMax: medium.limits.cachedBytesMax)
         rows.inlinePagesMax = medium.limits.inlinePagesMax
         recorder = ApplyRecorder(node: replayed.memory.state.owner.node)
         recorder.refusals = replayed.refusals
@@ -115,7 +119,7 @@ struct AppliedTable: ~Copyable {
     /// Whether memory is full until the next batch is taken.
     var isFull: Bool {
         memory.schedule.isFull(
-            keyCount: rows.count, valueBytes: rows.memory.changes.valueBytes, longestPagedBytes: rows.memory.changes.longestPagedBytes)
+            keyCount: rows.count, valueBytes: rows.memory.changes.valueBytes, pagedBytes: rows.memory.changes.pagedBytes)
     }
 
     /// Whether entries and queries have to wait in the backlog.

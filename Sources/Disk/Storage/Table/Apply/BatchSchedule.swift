@@ -61,9 +61,9 @@ struct BatchSchedule {
     }
 
     /// Whether memory is full until the next batch is taken.
-    func isFull(keyCount: UInt64, valueBytes: Int, longestPagedBytes: Int) -> Bool {
-        // One long string may exceed the budget, or each change of it would fill a batch.
-        if max(byteCount, valueBytes - longestPagedBytes) >= budgetBytes { return true }
+    func isFull(keyCount: UInt64, valueBytes: Int, pagedBytes: Int) -> Bool {
+        // Paged strings may exceed the budget, or each small change of one would fill a batch.
+        if max(byteCount, valueBytes - pagedBytes) >= budgetBytes { return true }
         return entryCount >= shared(entriesMax(keyCount: keyCount)) || max(byteCount, valueBytes) >= shared(limits.unwrittenBytesMax)
     }
 

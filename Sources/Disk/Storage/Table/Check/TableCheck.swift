@@ -4,10 +4,15 @@ import DecreeShardState
 
 /// Checks a table by reading all of it.
 enum TableCheck {
+    private static let writeVersionOffset = 18
+
     /// One line for each problem; empty if the table is sound.
     static func problems(of connection: borrowing Connection) throws(StorageError) -> [String] {
+        // The check looks up each row in the index of keys. Without a cache, each look-up would read pages again.
+        try connection.limitCache(byteCount: 32 << 20)
         let verdict = try connection.text("PRAGMA integrity_check(3)") ?? ""
         if verdict != "ok" { return [verdict.split(separator: "\n").joined(separator: "; ")] }
+        if try connection.readFile(at: writeVersionOffset, count: 1)[0] > 2 { return ["its header forbids SQLite to write it"] }
         guard let state = try TableState.read(connection) else { return ["there is no state row"] }
         let (found, damagedIDs) = try count(connection, state)
         let collections = try damagedCollections(connection)
@@ -26,7 +31,15 @@ enum TableCheck {
         for (record, checksum) in try SessionTable.rows(connection) where RowChecksum.of(record) != checksum {
             problems.append("the row of session \(record.id) does not match its checksum")
         }
-        return problems + (try MachineTables.problems(in: connection))
+        return problems + (try MachineTables.problems(in: connection)) + (try changedDefinitions(connection))
+    }
+
+    /// Damage keeps the length of a text. A view that a person has replaced hardly does, and is no damage.
+    private static func changedDefinitions(_ connection: borrowing Connection) throws(StorageError) -> [String] {
+        guard try connection.integer("PRAGMA user_version") == Int64(DatabaseKind.table.migrations.count) else { return [] }
+        let own = try DatabaseTemplate.definitions(.table)
+        return try DatabaseTemplate.definitions(in: connection).filter { own[$0]?.count == $1.count && own[$0] != $1 }
+            .map { "the definition of \($0.key) has changed" }.sorted()
     }
 
     /// Returns `stated` with the counts and the hash that the keys' rows give, and the rows that do not match their checksums.
@@ -37,14 +50,20 @@ enum TableCheck {
             owner: stated.owner, incarnation: stated.incarnation, generation: stated.generation, appliedUpTo: stated.appliedUpTo,
             largestID: stated.largestID, stamp: stated.stamp, time: stated.time)
         var damagedIDs: [UInt64] = []
-        let rows = try connection.prepare("SELECT \(ReadStatements.checkedColumns) FROM key_values")
+        let rows = try connection.prepare(
+            "SELECT \(ReadStatements.checkedColumns), typeof(key) || typeof(value) = 'blobblob' FROM key_values")
         while try rows.step() {
             let key: Key = rows.bytes(1)
             state.keyCount += 1
             state.largestID = max(state.largestID, rows.unsigned(0))
             state.others.add(1, of: key)
             state.ttlCounts?.replace(nil, with: RowTTL(rows.optional(7), Collection.Kind(column: rows.integer(2)), rows.bytes(6)), of: key)
-            if let row = try? ReadStatements.check(rows) { state.rowsHash &+= row.checksum } else { damagedIDs.append(rows.unsigned(0)) }
+            // One bit turns a blob into a text with the same bytes, which has another order and another length.
+            if rows.integer(8) == 1, let row = try? ReadStatements.check(rows) {
+                state.rowsHash &+= row.checksum
+            } else {
+                damagedIDs.append(rows.unsigned(0))
+            }
         }
         return (state, damagedIDs)
     }
@@ -61,11 +80,21 @@ enum TableCheck {
         for draft in try DeferredTable.rows(connection)?.drafts ?? [] { missing[draft.id] = draft.hash }
         let isRemoved = Set(try connection.rows("SELECT collection FROM removed_collections") { $0.unsigned(0) })
         var problems: [UInt64: String] = [:]
-        let elements = try connection.prepare("SELECT collection, place, value, checksum FROM elements")
+        let elements = try connection.prepare(
+            "SELECT collection, place, value, checksum, typeof(place) = 'blob' FROM elements ORDER BY collection, place")
+        var previous: (collection: Int64, place: [UInt8])?
         while try elements.step() {
             let collection = elements.unsigned(0)
-            let checksum = Element.checksum(elements.bytes(1), elements.bytes(2))
-            if checksum != elements.unsigned(3) {
+            let next = (collection: elements.integer(0), place: elements.bytes(1))
+            // A search misses the elements of swapped pages. Older versions of SQLite do not check their order.
+            if let last = exchange(&previous, with: next) {
+                let isInOrder =
+                    last.collection == next.collection
+                    ? last.place.lexicographicallyPrecedes(next.place) : last.collection < next.collection
+                if !isInOrder { problems[collection] = "the elements of collection \(collection) are out of order" }
+            }
+            let checksum = Element.checksum(next.place, elements.bytes(2))
+            if checksum != elements.unsigned(3) || elements.integer(4) != 1 {
                 problems[collection] = "an element of collection \(collection) does not match its checksum"
             }
             guard !isRemoved.contains(collection), problems[collection] == nil else { continue }

@@ -7,11 +7,12 @@ struct OpenTable: ~Copyable {
     var file: TableFile
     var applied: AppliedTable
 
-    init(path: String, medium: StorageMedium, expected: TableState, hashEvery: UInt64) throws(StorageError) {
-        var file = try TableFile(path: path, medium: medium, expected: expected)
+    init(path: String, sums: PageSums, medium: StorageMedium, expected: TableState, hashEvery: UInt64) throws(StorageError) {
+        var file = try TableFile(path: path, sums: sums, medium: medium, expected: expected)
         // A start writes batches before the table has its share of the caches.
         try file.fitCache(byteCount: medium.batchPageBytes)
-        applied = AppliedTable(path: path, file.state, try file.machine(), isRollingForward: true, medium: medium, hashEvery: hashEvery)
+        applied = AppliedTable(
+            path: path, sums: sums, file.state, try file.machine(), isRollingForward: true, medium: medium, hashEvery: hashEvery)
         self.file = file
     }
 

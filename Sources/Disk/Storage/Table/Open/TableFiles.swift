@@ -1,6 +1,6 @@
 import DecreeSQLite
 
-/// The files of a replica's tables in its directory, by their names. Each generation has one file, with SQLite's companion files next to it.
+/// The files of a replica's tables in its directory, by their names. Each generation has one file, with its companion files next to it.
 struct TableFiles: Sendable {
     private let directory: String
     private let fileSystem: any StorageFileSystem
@@ -10,7 +10,7 @@ struct TableFiles: Sendable {
         self.fileSystem = fileSystem
     }
 
-    private static let companions = ["-wal", "-shm", "-journal"]
+    private static let companions = ["-wal", "-shm", "-journal", SumFile.suffix, SumFile.partSuffix, SuspectMark.suffix]
 
     /// The generations of the tables, in no order. An empty file is no table: the `sqlite3` shell makes one of any name that it is given.
     func generations() throws(StorageError) -> [UInt64] {
@@ -50,14 +50,16 @@ struct TableFiles: Sendable {
     }
 
     /// Makes the file at `path`, which no connection has open, the next generation's table. On return it is durable under its name. The ledger does
-    /// not name it yet.
+    /// not name it yet. `sums` are those of the file as it was checked.
     func adopt(
-        _ path: String, as expected: TableState, forgetsSessions: Bool = false, _ medium: StorageMedium
+        _ path: String, sums: PageSums, as expected: TableState, forgetsSessions: Bool = false, _ medium: StorageMedium
     ) throws(StorageError) -> TableState {
         let generation = try nextGeneration(above: expected.generation)
         let state = TableState(owner: expected.owner, incarnation: expected.incarnation, generation: generation, isCopy: expected.isCopy)
-        try SnapshotFile.adopt(path, as: state, forgetsSessions: forgetsSessions, medium)
-        try fileSystem.rename(path, to: ReplicaDirectory.tablePath(directory, generation: generation))
+        try SnapshotFile.adopt(path, sums: sums, as: state, forgetsSessions: forgetsSessions, medium)
+        try fileSystem.sync(SumFile(ofTable: path, sums.stored, isVerified: true, fileSystem).path)
+        let tablePath = ReplicaDirectory.tablePath(directory, generation: generation)
+        for suffix in ["", SumFile.suffix] { try fileSystem.rename(path + suffix, to: tablePath + suffix) }
         try fileSystem.syncDirectory(directory)
         return state
     }

@@ -12,6 +12,8 @@ struct TableRecovery: Sendable {
     var folder: SnapshotFolder
     let writerExecutor: any StorageExecutor
     let handlers: StorageHandlers
+    /// The table that was opened last.
+    var current: (path: String, sums: PageSums)?
 
     private var files: TableFiles { TableFiles(directory, medium.fileSystem) }
 
@@ -30,6 +32,19 @@ struct TableRecovery: Sendable {
     /// Opens the table that the ledger names, and rolls it forward: it applies the log's rows up to what is known to be chosen, except for the last
     /// ones.
     mutating func recover(_ ledger: inout LedgerFile) throws(StorageError) -> sending Recovered {
+        do throws(StorageError) {
+            return try rollForward(&ledger)
+        } catch {
+            guard let (path, sums) = current.take(), let mismatch = sums.mismatch else { throw error }
+            try SuspectMark(ofTable: path, medium.fileSystem).set(mismatch)
+        }
+        return try rollForward(&ledger)
+    }
+
+    /// Whether the error shows that the table is damaged. After a mismatch its sums may be wrong instead.
+    private func isDamage(_ error: StorageError) -> Bool { error.kind == .damaged && current?.sums.mismatch == nil }
+
+    private mutating func rollForward(_ ledger: inout LedgerFile) throws(StorageError) -> sending Recovered {
         var table = try table(&ledger)
         var leastSlot: Slot?
         var isMadeAgain = false
@@ -54,7 +69,7 @@ struct TableRecovery: Sendable {
             do throws(StorageError) {
                 try table.replay(entries)
             } catch {
-                guard error.kind == .damaged, !isMadeAgain else { throw error }
+                guard isDamage(error), !isMadeAgain else { throw error }
                 isMadeAgain = true
                 table = try rebuild(&ledger, instead: error.description)
             }
@@ -67,7 +82,8 @@ struct TableRecovery: Sendable {
         if try isAlone(ledger) { throw .onlyCopy("\(ledger.path) has no sound row at slot \(slot.next)", inReplica: directory) }
         let damage = try ledger.newestChosenDamage(above: slot)
         let least = max(damage ?? .none, ledger.acceptor.compactedUpTo)
-        handlers.noticed("\(ledger.path) has no sound row at slot \(slot.next): a peer's snapshot, at slot \(least) or above, is needed")
+        let gap = slot < ledger.acceptor.compactedUpTo ? "has compacted slot" : "has no sound row at slot"
+        handlers.noticed("\(ledger.path) \(gap) \(slot.next): a peer's snapshot, at slot \(least) or above, is needed")
         return least
     }
 
@@ -78,7 +94,7 @@ struct TableRecovery: Sendable {
         let exists = try files.generations().contains(generation)
         // The replica is new, or has come no further than that: an earlier start may have ended before it made the file.
         if !exists, ledger.acceptor.chosenUpTo == .none, try files.nextGeneration(above: 0) <= generation {
-            return try open(expected(generation, ledger))
+            return try create(expected(generation, ledger))
         }
         guard exists else {
             try refuseNewerTable(ledger)
@@ -89,22 +105,12 @@ struct TableRecovery: Sendable {
             ofTable: path, medium.fileSystem, executor: writerExecutor, failed: handlers.failed)
         var table: OpenTable
         do throws(StorageError) {
-            table = try open(expected(generation, ledger))
+            table = try open(expected(generation, ledger), log)
         } catch {
-            guard error.kind == .damaged else { throw error }
+            guard isDamage(error) else { throw error }
             return try rebuild(&ledger, instead: error.description)
         }
         try refuseOlderLedger(ledger, appliedUpTo: table.applied.appliedUpTo, of: path)
-        // Without a log, the file is all that there is.
-        if !log.isEmpty,
-            let problem = try inconsistency(in: table.file, isCut: log.losesCommits, compactedUpTo: ledger.acceptor.compactedUpTo)
-        {
-            do { return try rebuild(&ledger, instead: problem) } catch {
-                // A checkpoint would hide the problem from the next start.
-                try? table.file.connection.skipCheckpointAtClosing()
-                throw error
-            }
-        }
         if table.applied.appliedUpTo < ledger.acceptor.compactedUpTo, try !awaitsPeer(table.applied.appliedUpTo, ledger) {
             let place = "it stands at slot \(table.applied.appliedUpTo), and the log begins behind slot \(ledger.acceptor.compactedUpTo)"
             return try rebuild(&ledger, instead: "\(path) is too old: \(place)")
@@ -115,49 +121,19 @@ struct TableRecovery: Sendable {
         return table
     }
 
-    /// Returns the reason not to use the table. Nil if all of its pages belong to one state.
-    ///
-    /// A loss of power may take any part of a write-ahead log since its last sync. SQLite then cuts the log at the first missing frame. What remains
-    /// is an older state. It is consistent, since nothing unsynced was copied into the file. Damage to what was synced looks the same, but may leave pages
-    /// of two states.
-    private func inconsistency(in table: borrowing TableFile, isCut: Bool, compactedUpTo: Slot) throws(StorageError) -> String? {
-        let copied = try copiedUpTo(table.path)
-        if let copied, copied > table.committedUpTo {
-            return "\(table.path)-wal is damaged: it stands at slot \(table.committedUpTo), and the file beneath it at slot \(copied)"
-        }
-        // The ledger compacts only what a checkpoint has copied into the file.
-        if let copied, copied < compactedUpTo, let problem = try problem(in: table) {
-            return "\(table.path) is an older copy beneath a newer -wal: \(problem)"
-        }
-        guard isCut, let problem = try problem(in: table) else { return nil }
-        return "\(table.path)-wal is damaged, and SQLite has dropped commits: \(problem)"
+    private mutating func open(_ expected: TableState, _ log: WriteAheadLog) throws(StorageError) -> sending OpenTable {
+        let path = ReplicaDirectory.tablePath(directory, generation: expected.generation)
+        return try open(path, expected, TableSums(path: path, medium: medium).open(as: expected, log, noticed: handlers.noticed))
     }
 
-    /// The first problem of the table. If the check itself can't read the file any further, that is a problem too: the next start would end there.
-    private func problem(in table: borrowing TableFile) throws(StorageError) -> String? {
-        do throws(StorageError) {
-            return try TableCheck.problems(of: table.connection).first
-        } catch {
-            guard error.kind == .damaged else { throw error }
-            return error.description
-        }
+    private mutating func create(_ expected: TableState) throws(StorageError) -> sending OpenTable {
+        let path = ReplicaDirectory.tablePath(directory, generation: expected.generation)
+        return try open(path, expected, TableSums(path: path, medium: medium).create())
     }
 
-    /// The slot that the table has reached without its write-ahead log. Nil if that can't be read, as in the middle of a checkpoint.
-    private func copiedUpTo(_ path: String) throws(StorageError) -> Slot? {
-        do throws(StorageError) {
-            let connection = try Connection(path: path, access: .immutable, busyTimeout: 0, vfs: medium.vfs)
-            return Slot(UInt64(bitPattern: try connection.integer("SELECT applied_up_to FROM state") ?? 0))
-        } catch {
-            guard error.kind == .inputOutput else { return nil }
-            throw error
-        }
-    }
-
-    private func open(_ expected: TableState) throws(StorageError) -> sending OpenTable {
-        try OpenTable(
-            path: ReplicaDirectory.tablePath(directory, generation: expected.generation), medium: medium, expected: expected,
-            hashEvery: hashEvery)
+    private mutating func open(_ path: String, _ expected: TableState, _ sums: PageSums) throws(StorageError) -> sending OpenTable {
+        current = (path, sums)
+        return try OpenTable(path: path, sums: sums, medium: medium, expected: expected, hashEvery: hashEvery)
     }
 
     private func expected(_ generation: UInt64, _ ledger: borrowing LedgerFile) -> TableState {
@@ -168,7 +144,7 @@ struct TableRecovery: Sendable {
     private mutating func rebuild(_ ledger: inout LedgerFile, instead reason: String) throws(StorageError) -> sending OpenTable {
         if let slot = try adoptOwnSnapshot(&ledger) {
             handlers.noticed("\(reason); it is made again from this replica's own snapshot at slot \(slot)")
-            return try open(expected(ledger.acceptor.tableGeneration, ledger))
+            return try open(expected(ledger.acceptor.tableGeneration, ledger), WriteAheadLog())
         }
         let isWhole = ledger.acceptor.compactedUpTo == .none
         // The ledger keeps the table's name, so that an operator can put a missing file back.
@@ -176,7 +152,7 @@ struct TableRecovery: Sendable {
         let generation = try files.nextGeneration(above: ledger.acceptor.tableGeneration)
         try ledger.setTable(generation: generation)
         handlers.noticed("\(reason); it is made again, \(isWhole ? "from the log" : "from a peer's snapshot")")
-        return try open(expected(generation, ledger))
+        return try create(expected(generation, ledger))
     }
 
     /// Adopts the newest snapshot that a quorum has agreed on and that the log continues. Other snapshots may have the same fault as the table.
@@ -190,7 +166,8 @@ struct TableRecovery: Sendable {
             }
             var own = expected(ledger.acceptor.tableGeneration, ledger)
             own.isCopy = contents.state.isCopy
-            let state = try files.adopt(folder.adoptingPath, as: own, medium)
+            let sums = try TableSums(path: folder.adoptingPath, medium: medium).compute()
+            let state = try files.adopt(folder.adoptingPath, sums: sums, as: own, medium)
             let adoption = Adoption(
                 slot: offer.slot, stamp: contents.state.stamp, group: contents.group, generation: state.generation,
                 isOfPeer: false)
@@ -228,15 +205,13 @@ struct TableRecovery: Sendable {
     private func refuseNewerTable(_ ledger: borrowing LedgerFile) throws(StorageError) {
         guard let newest = try files.generations().max(), newest > ledger.acceptor.tableGeneration, try isAlone(ledger) else { return }
         let path = ReplicaDirectory.tablePath(directory, generation: newest)
-        let slot: Slot
-        do throws(StorageError) {
-            let table = try open(expected(newest, ledger))
-            slot = table.applied.appliedUpTo
-        } catch {
+        var state: TableState?
+        // A damaged table says nothing of the ledger.
+        do { state = try TableState.read(Database.connect(path, .readOnly, vfs: medium.vfs)) } catch {
             guard error.isOfContents else { throw error }
-            return
         }
-        try refuseOlderLedger(ledger, appliedUpTo: slot, of: path)
+        guard let state, state.incarnation == ledger.identity.incarnation else { return }
+        try refuseOlderLedger(ledger, appliedUpTo: state.appliedUpTo, of: path)
     }
 
     private func refuseOlderLedger(_ ledger: borrowing LedgerFile, appliedUpTo: Slot, of path: String) throws(StorageError) {

@@ -21,8 +21,6 @@ struct RowChanges: Sendable {
     private var rowBytes = 0
     /// The part of `valueBytes` that is in paged strings.
     private(set) var pagedBytes: Int = 0
-    /// The length of the longest paged string that has changed.
-    private(set) var longestPagedBytes = 0
     private var elementBytes = 0
     /// By collection.
     private(set) var elements: [UInt64: SortedMap] = [:]
@@ -50,7 +48,6 @@ struct RowChanges: Sendable {
         let earlier = byKey.update(key) { RowChange(row: row, writtenID: $0.map(\.writtenID) ?? (isNew ? nil : row.id)) }
         rowBytes += row.value.count - (earlier?.row?.value.count ?? 0) + (earlier == nil ? Self.entryBytes : 0)
         pagedBytes += row.pagedBytes - (earlier?.row?.pagedBytes ?? 0)
-        longestPagedBytes = max(longestPagedBytes, row.pagedBytes)
         if row.expiresAt != nil { hasExpiring = true }
         if isNew { made.append((row.id, key.bytes)) }
     }

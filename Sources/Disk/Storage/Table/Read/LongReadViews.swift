@@ -14,8 +14,8 @@ final class TableView: Sendable {
     private static let pageCacheBytes: Int = 4 << 20
 
     /// Call it on the table's thread. `memory` covers whatever the file lacks at that moment.
-    init(_ memory: OverlaidRows.Memory, path: String, vfs: String?) throws {
-        let stored = FileReader(path: path, vfs: vfs)
+    init(_ memory: OverlaidRows.Memory, path: String, vfs: String?, sums: PageSums?) throws {
+        let stored = FileReader(path: path, vfs: vfs, sums: sums)
         try stored.fitCache(byteCount: Self.pageCacheBytes)
         try stored.holdPresentState()
         rows = Mutex(OverlaidRows(memory, over: stored, cachedBytesMax: 0))
@@ -45,7 +45,7 @@ final class LongReadViews {
     func add(_ read: (_ number: UInt64) -> Read, over rows: borrowing OverlaidRows, at slot: Slot?) throws -> Bool {
         if slot == nil || views.last?.slot != slot {
             guard views.count < Self.viewsMax else { return false }
-            views.append((try TableView(rows.memory, path: rows.stored.path, vfs: rows.stored.vfs), slot, 0))
+            views.append((try TableView(rows.memory, path: rows.stored.path, vfs: rows.stored.vfs, sums: rows.stored.sums), slot, 0))
         }
         if slot != nil { lastNumber += 1 }
         views[views.count - 1].count += 1

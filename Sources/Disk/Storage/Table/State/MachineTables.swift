@@ -66,10 +66,28 @@ struct MachineTables: Sendable {
             transfers: exchange(&transfers, with: machine.transfers) == machine.transfers ? nil : machine.transfers.all)
     }
 
+    /// The SQL for `state.machine_hash`. It adds 40 bits of each checksum, since SQLite refuses a sum that overflows. This is part of
+    /// the disk format.
+    static let hash: String = [
+        "sessions", "absent_keys", "deferred", "transaction_parts", "transaction_floor", "function_libraries", "key_transfers",
+    ].map { "(SELECT ifnull(sum(checksum >> 24), 0) FROM \($0))" }.joined(separator: " + ")
+
+    /// Each change of these tables outside of a batch ends with this.
+    static func writeHash(_ connection: borrowing Connection) throws(StorageError) {
+        if try hasHash(connection) { try connection.execute("UPDATE state SET machine_hash = \(hash)") }
+    }
+
+    private static func hasHash(_ connection: borrowing Connection) throws(StorageError) -> Bool {
+        try connection.integer("SELECT count(*) FROM pragma_table_info('state') WHERE name = 'machine_hash'") == 1
+    }
+
     static func problems(in connection: borrowing Connection) throws(StorageError) -> [String] {
-        try [
+        let problems = try [
             AbsentKeyTable.problem(in: connection), DeferredTable.problem(in: connection), PartTable.problem(in: connection),
             LibraryTable.problem(in: connection), TransferTable.problem(in: connection),
         ].compactMap(\.self)
+        guard problems.isEmpty, try hasHash(connection) else { return problems }
+        let isCurrent = try connection.integer("SELECT machine_hash = \(hash) FROM state") == 1
+        return isCurrent ? [] : ["its sessions, libraries or open commands are not those that its state sums up"]
     }
 }

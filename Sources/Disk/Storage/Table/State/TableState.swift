@@ -120,7 +120,7 @@ struct TableState: Hashable {
 
     static let update = """
         UPDATE state SET applied_up_to = ?1, key_count = ?2, largest_id = ?3, rows_hash = ?4, stamp = ?5, is_copy = ?6, time = ?7,
-            other_databases = ?8, ttl_counts = ?9, state_checksum = ?10
+            other_databases = ?8, ttl_counts = ?9, state_checksum = ?10, machine_hash = \(MachineTables.hash)
         """
 
     func update(with statement: borrowing Statement) throws(StorageError) {

@@ -1,6 +1,14 @@
 import DecreePaxos
 import DecreeSQLite
 
+/// The file of a snapshot, right after its last page was copied.
+struct TableCopy: Sendable {
+    let state: TableState
+    let sums: PageSums
+    /// The sums of the table, through which the pages were read.
+    let source: PageSums
+}
+
 /// A snapshot that is being copied. The source is the table's own connection, so that commits can happen between two steps.
 struct TableBackup: ~Copyable {
     enum Step: Sendable {
@@ -13,10 +21,12 @@ struct TableBackup: ~Copyable {
         case hasMore, needsLastBatch
         /// An obstacle holds up the last batch.
         case awaitsBatch
-        case ended(Result<TableState, SnapshotFailure>)
+        case ended(Result<TableCopy, SnapshotFailure>)
     }
 
     let path: String
+    /// The sums of the copy. They guard it until it has its hash.
+    let sums: PageSums
     private let backup: Backup
     private let destination: Connection
 
@@ -25,12 +35,14 @@ struct TableBackup: ~Copyable {
 
     /// `path` is free. The file there becomes a database only when the copy is complete.
     init(of table: borrowing Connection, to path: String, vfs: String?) throws(StorageError) {
-        let destination = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs)
+        let sums = PageSums(PageMap(sums: []), isVerified: false)
+        let destination = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs, sums: sums)
         // No other connection sees the file before it is complete and synced.
         try destination.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -4096")
         backup = try Backup(from: table, to: destination)
         self.destination = destination
         self.path = path
+        self.sums = sums
     }
 
     var copiedPages: Int { backup.copiedPages }
@@ -64,8 +76,8 @@ extension TableFile {
             return .needsLastBatch
         }
         let isDone: Bool? = try backup?.step(pages: pages)
-        guard isDone == true else { return .hasMore }
+        guard isDone == true, let copySums = backup?.sums else { return .hasMore }
         backup = nil
-        return .ended(.success(state))
+        return .ended(.success(TableCopy(state: state, sums: copySums, source: sums)))
     }
 }

@@ -8,6 +8,7 @@ import DecreeShardState
 struct TableFile: ~Copyable {
     let path: String
     let connection: Connection
+    let sums: PageSums
     /// The table's state, as of the last commit.
     private(set) var state: TableState
     let rows: RowWriter
@@ -24,7 +25,7 @@ struct TableFile: ~Copyable {
     let freePagesKept: Int
     /// The snapshot that is being made.
     var backup: TableBackup?
-    private var scrub: TableScrub
+    private var scrub = TableScrub()
     /// How many passes of the scrub in a row have found the table unchanged.
     private var idlePasses = 0
     private var scrubbedUpTo = Slot.none
@@ -36,51 +37,51 @@ struct TableFile: ~Copyable {
     private var watch: FileWatch
     private var cacheBytes = DatabaseKind.table.cacheBytes
 
-    /// Opens the table, and creates it if there is none. Throws `foreign` if it belongs to another replica. Throws `damaged` if it is not what the
+    /// Opens the table. Throws `foreign` if it belongs to another replica. Throws `damaged` if it is not what the
     /// ledger's own table has to be; it can be made again then.
-    init(path: String, medium: StorageMedium, expected: TableState) throws(StorageError) {
-        try DatabaseTemplate.copy(.table, to: path, medium)
-        let connection = try Database.open(path, .table, vfs: medium.pacedVFS)
+    init(path: String, sums: PageSums, medium: StorageMedium, expected: TableState) throws(StorageError) {
+        let connection = try Database.open(path, .table, vfs: medium.pacedVFS, sums: sums)
         let state = try Self.state(connection, expected)
-        try self.init(connection, state, path: path, medium: medium)
+        try self.init(connection, state, sums, medium: medium)
     }
 
     /// What is kept of a table whose file is closed until its next use.
     struct Closed: Sendable {
         let path: String
         let state: TableState
+        let sums: PageSums
     }
 
     /// Throws `damaged` unless the file is as it was left.
     init(_ closed: Closed, medium: StorageMedium) throws(StorageError) {
         let changed = StorageError(.damaged, "\(closed.path) was deleted or replaced while its replica was idle")
         guard medium.fileSystem.fileNumber(of: closed.path) != nil else { throw changed }
-        let connection = try Database.open(closed.path, .table, vfs: medium.pacedVFS)
+        let connection = try Database.open(closed.path, .table, vfs: medium.pacedVFS, sums: closed.sums)
         guard try TableState.read(connection) == closed.state else { throw changed }
         connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
-        try self.init(connection, closed.state, path: closed.path, medium: medium)
+        try self.init(connection, closed.state, closed.sums, medium: medium)
         durableUpTo = closed.state.appliedUpTo
         scrubbedUpTo = closed.state.appliedUpTo
         idlePasses = medium.limits.idlePassesMax ?? 0
     }
 
-    private init(_ connection: consuming Connection, _ state: TableState, path: String, medium: StorageMedium) throws(StorageError) {
+    private init(_ connection: consuming Connection, _ state: TableState, _ sums: PageSums, medium: StorageMedium) throws(StorageError) {
         let connection = consume connection
         let rows = try RowWriter(connection)
         let sessions = try SessionTable(connection)
         let updateState = try connection.prepare(TableState.update)
-        let scrub = try TableScrub(connection)
+        let path = connection.path
         self.path = path
         self.connection = connection
         self.state = state
         self.rows = rows
         self.sessions = sessions
         self.updateState = updateState
-        self.scrub = scrub
+        self.sums = sums
         checkpoints = CheckpointSchedule(every: medium.limits.tableCheckpointFrames)
         framesKept = medium.limits.tableCheckpointFrames
         freePagesKept = medium.limits.tableFreePagesKept
-        gate = WALLimit(framesMax: medium.limits.tableFramesMax)
+        gate = WALLimit(framesMax: medium.limits.tableFramesMax, medium)
         watch = FileWatch(path: path, medium.fileSystem)
     }
 
@@ -136,12 +137,8 @@ struct TableFile: ~Copyable {
 
     /// Returns the delay of the next step, in multiples of the usual interval. While the table does not change, each pass comes later than the one
     /// before.
-    mutating func scrubSomeRows(tableBytes: Int) throws(StorageError) -> Int64 {
-        var isThrough = false
-        for _ in 0..<TableScrub.stepsAtOnce(tableBytes: tableBytes) where !isThrough {
-            isThrough = try scrub.step()
-        }
-        guard isThrough else { return 1 }
+    mutating func scrubSomePages() throws(StorageError) -> Int64 {
+        guard try scrub.step(connection, sums) else { return 1 }
         idlePasses = scrubbedUpTo == committedUpTo ? idlePasses + 1 : 0
         if idlePasses > 0 { connection.releaseCache() }
         scrubbedUpTo = committedUpTo
@@ -153,7 +150,7 @@ struct TableFile: ~Copyable {
         guard idlePasses >= passes, waiting.isEmpty, backup == nil else { return nil }
         try checkNames()
         guard try Database.truncateWAL(connection) else { return nil }
-        return Closed(path: path, state: state)
+        return Closed(path: path, state: state, sums: sums)
     }
 
     /// Writes the whole batch in one transaction. If something prevents that, returns the obstacle; nothing was written then.
@@ -192,6 +189,8 @@ struct TableFile: ~Copyable {
             throw error
         }
         guard let checkpoint, checkpoint.isComplete else { return nil }
+        // Another program may have copied the frames.
+        try sums.settle()
         // The next open reads the whole log, so empty it. If a reader prevents that, a later checkpoint does it.
         if checkpoint.frames >= framesKept {
             do throws(StorageError) {

@@ -13,8 +13,9 @@ extension TableWriter {
                 if let shortage = try claimSpace(forCopyAt: path, &file) { return .ended(.failure(.lacksRoom(shortage))) }
                 return try file.stepBackup(step, to: path, medium)
             } catch {
+                let isCopyDamaged = file.backup?.sums.mismatch != nil
                 file.backup = nil
-                guard error.kind == .full || error.kind == .busy else { throw error }
+                guard error.kind == .full || error.kind == .busy || isCopyDamaged else { throw error }
                 return .ended(.failure(.other(error)))
             }
         }
@@ -38,10 +39,10 @@ extension TableWriter {
     }
 
     /// Replaces the open file, and its state, with the file at `path`. It retries while a lock or a full disk blocks it.
-    func switchOver(to path: String, _ expected: TableState, then: @escaping @Sendable (TableState, StateMachine) -> Void) {
+    func switchOver(to path: String, sums: PageSums, _ expected: TableState, then: @escaping @Sendable (TableState, StateMachine) -> Void) {
         executor.enqueue { [self] in
             let found: Result<(TableState, StateMachine), StorageError>? = file.attempt { (file) throws(StorageError) in
-                let next = try TableFile(path: path, medium: medium, expected: expected)
+                let next = try TableFile(path: path, sums: sums, medium: medium, expected: expected)
                 next.connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
                 let machine = try next.machine()
                 file = next
@@ -50,7 +51,7 @@ extension TableWriter {
             switch found {
             case nil: return
             case .success(let (state, machine)): then(state, machine)
-            case .failure: executor.enqueue(after: Self.retryInterval) { [self] in switchOver(to: path, expected, then: then) }
+            case .failure: executor.enqueue(after: Self.retryInterval) { [self] in switchOver(to: path, sums: sums, expected, then: then) }
             }
         }
     }

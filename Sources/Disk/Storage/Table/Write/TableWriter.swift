@@ -210,7 +210,7 @@ final class TableWriter: Sendable {
             guard let self, !file.isClosing else { return }
             let pause = file.perform { (file) throws(StorageError) in
                 try fitCache(of: &file)
-                return try file.scrubSomeRows(tableBytes: usedBytes.load(ordering: .relaxed))
+                return try file.scrubSomePages()
             }
             guard let pause else { return }
             // The next pass has to open the file again, so it comes later still.

@@ -4,17 +4,17 @@ import DecreeRouting
 import DecreeShardState
 import DecreeVirtualWorld
 
-/// A shard of which one process has no replica, with its timers and its way to the network.
-final class RemoteLife {
+/// One process's `ShardAccess`, with its timers and its path to the network.
+final class AccessLife {
     private unowned let life: NodeLife
     /// Nil once the process has ended.
-    var shard: RemoteShard?
+    var shard: ShardAccess?
     private var isIterationRequested = false
     private var wakeNumber = 0
 
     init(_ life: NodeLife) { self.life = life }
 
-    private func perform(at instant: Instant, _ body: @escaping (RemoteLife) -> Void) {
+    private func perform(at instant: Instant, _ body: @escaping (AccessLife) -> Void) {
         life.simulation.agenda.add(at: instant) { [weak self] in
             guard let self, shard != nil else { return }
             life.perform { body(self) }
@@ -22,7 +22,7 @@ final class RemoteLife {
     }
 }
 
-extension RemoteLife: NetworkPort {
+extension AccessLife: NetworkPort {
     func flush() {}
     func send(_ envelope: Envelope, shard: ShardID) { life.simulation.fail("votes: \(life.node.id) has no replica, and sends \(envelope)") }
 
@@ -31,7 +31,7 @@ extension RemoteLife: NetworkPort {
     }
 }
 
-extension RemoteLife: TimingPort {
+extension AccessLife: TimingPort {
     var now: Instant { life.node.clock.local(life.simulation.now) }
     var stamp: Stamp { Stamp(rawValue: life.node.wallClockMicroseconds / 1000) }
     func random() -> UInt64 { life.node.random.next() }
@@ -39,17 +39,17 @@ extension RemoteLife: TimingPort {
     func requestIteration() {
         guard !isIterationRequested else { return }
         isIterationRequested = true
-        perform(at: life.simulation.now + life.node.random.span(1...30)) { remote in
-            remote.isIterationRequested = false
-            remote.shard?.endIteration()
+        perform(at: life.simulation.now + life.node.random.span(1...30)) { access in
+            access.isIterationRequested = false
+            access.shard?.endIteration()
         }
     }
 
     func wake(at instant: Instant) {
         wakeNumber += 1
         guard instant != .distantFuture else { return }
-        perform(at: life.node.wakeTime(for: instant)) { [number = wakeNumber] remote in
-            if remote.wakeNumber == number { remote.shard?.woke() }
+        perform(at: life.node.wakeTime(for: instant)) { [number = wakeNumber] access in
+            if access.wakeNumber == number { access.shard?.woke() }
         }
     }
 }

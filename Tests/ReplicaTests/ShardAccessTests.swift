@@ -13,7 +13,7 @@ private let n3 = NodeID(rawValue: 3)
 
 /// A node without a replica of the shard. The test plays the other nodes.
 private final class RemoteNode: NetworkPort, TimingPort {
-    private(set) var shard: RemoteShard!
+    private(set) var shard: ShardAccess!
     private(set) var sent: [(message: ServiceMessage, to: NodeID)] = []
     private(set) var changes: [KeyChanges?] = []
     private(set) var now = Instant(nanoseconds: 1_000_000_000)
@@ -25,7 +25,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
         let description = ShardDescription(
             id: ShardID(name: "s"), name: "s", keys: try KeyRange(text: "*"), preferredLeader: nil, nodes: [n2, n3])
         let nodes = (1...4).map { NodeID(rawValue: $0) }
-        shard = RemoteShard(
+        shard = ShardAccess(
             settings: ShardServer.Settings(shard: description, node: nodes[0], nodes: nodes, cluster: ClusterSettings()), network: self,
             timing: self)
         shard.onChanges = { [unowned self] in changes.append($0) }
@@ -85,7 +85,7 @@ private final class RemoteNode: NetworkPort, TimingPort {
     }
 }
 
-@Suite struct RemoteShardTests {
+@Suite struct ShardAccessTests {
     @Test(arguments: [false, true]) func onlyALeaderOfThisReleaseIsAskedForTTLCounts(isNew: Bool) throws {
         let node = try RemoteNode()
         var replies: [ServiceReply] = []

@@ -1,0 +1,176 @@
+import DecreeCSQLite
+import DecreeHashing
+import Synchronization
+
+/// Follows one connection's calls on a database and its write-ahead log. It compares what is read with the sums, and records what is
+/// written. Results are SQLite's codes. Format: <https://www.sqlite.org/fileformat2.html#the_write_ahead_log>.
+final class PageChecker {
+    typealias Read = (UnsafeMutableRawBufferPointer, _ offset: Int) -> Int32
+
+    private static let pageBytes = PageChecksum.pageBytes
+    private static let logHeaderBytes = 32
+    private static let frameHeaderBytes = 24
+    private static let frameBytes = frameHeaderBytes + pageBytes
+
+    private static let framesAtOnce = 16
+
+    private let sums: PageSums
+    /// Set from the beginning of a checkpoint until its first read.
+    var isCheckpointBeginning = false
+    var isLogOpen = false
+    /// The frame whose header was written last. `pageCount` is 0 unless it commits.
+    private var header: (index: Int, page: UInt32, pageCount: Int)?
+    /// The commit that is on its way into the write-ahead log.
+    private var prepared: (index: Int, pageCount: Int)?
+    /// A checkpoint writes each page right after it has read its frame.
+    private var lastReadFrame: Int?
+    /// A checkpoint cuts the file to its size only if it has copied all frames. The sync comes next.
+    private var isCheckpointComplete = false
+
+    init(_ sums: PageSums) { self.sums = sums }
+
+    // MARK: The file
+
+    func readFile(into bytes: UnsafeMutableRawBufferPointer, at offset: Int, _ read: Read) -> Int32 {
+        let (index, start) = offset.quotientAndRemainder(dividingBy: Self.pageBytes)
+        if start == 0, bytes.count == Self.pageBytes { return readPage(index + 1, into: bytes, read) }
+        // SQLite reads the header's counter by itself, which decides only whether it keeps its cache.
+        if index == 0, start > 0 { return read(bytes, offset) }
+        guard start + bytes.count <= Self.pageBytes else { return refuse("its header names another page size") }
+        // Newer libraries read parts of overflow pages.
+        return withUnsafeTemporaryAllocation(byteCount: Self.pageBytes, alignment: 8) { whole in
+            let code = readPage(index + 1, into: whole, read)
+            bytes.copyMemory(from: UnsafeRawBufferPointer(rebasing: whole[start..<start + bytes.count]))
+            return code
+        }
+    }
+
+    private func readPage(_ page: Int, into bytes: UnsafeMutableRawBufferPointer, _ read: Read) -> Int32 {
+        let code = read(bytes, (page - 1) * Self.pageBytes)
+        guard code == SQLITE_OK || code == SQLiteError.shortRead && page <= sums.pageCount else { return code }
+        // This read has no lock against checkpoints. It tells SQLite to open the write-ahead log, and to read the page again.
+        if page == 1, !isLogOpen, bytes[19] == 2 { return code }
+        let sum = PageChecksum.of(UnsafeRawBufferPointer(bytes), page: page)
+        if sums.map.withLock({ $0.recordRead(of: page, sum: sum) }) { return code }
+        sums.recordMismatch(ofPage: page)
+        return SQLiteError.pageMismatch
+    }
+
+    func writeFile(_ bytes: UnsafeRawBufferPointer, at offset: Int, _ write: () -> Int32) -> Int32 {
+        guard bytes.count == Self.pageBytes else { return refuse("its header names another page size") }
+        let page = offset / Self.pageBytes + 1
+        guard isLogOpen else {
+            let (code, sum) = (write(), PageChecksum.of(bytes, page: page))
+            if code == SQLITE_OK { sums.map.withLock { $0.recordWrite(of: page, sum: sum) } }
+            return code
+        }
+        guard let index = lastReadFrame.take(), sums.map.withLock({ $0.frame(index)?.page }) == UInt32(page) else {
+            return refuse("its -shm names the wrong frame for page \(page)")
+        }
+        let code = write()
+        if code == SQLITE_OK { sums.map.withLock { $0.recordCopy(ofFrame: index) } }
+        return code
+    }
+
+    func recordTruncation(to byteCount: Int) {
+        isCheckpointComplete = isLogOpen
+        if !isLogOpen { sums.map.withLock { $0.recordTruncation(toPages: byteCount / Self.pageBytes) } }
+    }
+
+    func syncFile(_ sync: () -> Int32) -> Int32 {
+        let code = sync()
+        guard exchange(&isCheckpointComplete, with: false), code == SQLITE_OK else { return code }
+        return Self.code { () throws(StorageError) in try sums.settle() }
+    }
+
+    // MARK: The write-ahead log
+
+    func readLog(into bytes: UnsafeMutableRawBufferPointer, at offset: Int, _ read: Read) -> Int32 {
+        if exchange(&isCheckpointBeginning, with: false), case let code = checkUncopiedFrames(read), code != SQLITE_OK { return code }
+        let code = read(bytes, offset)
+        let (index, start) = (offset - Self.logHeaderBytes).quotientAndRemainder(dividingBy: Self.frameBytes)
+        // SQLite reads a frame with its header only for its own checksum.
+        guard start == Self.frameHeaderBytes, code == SQLITE_OK || code == SQLiteError.shortRead else { return code }
+        guard bytes.count == Self.pageBytes, let version = sums.map.withLock({ $0.frame(index) }),
+            version.sum == PageChecksum.of(UnsafeRawBufferPointer(bytes), page: Int(version.page))
+        else { return refuse(frame: index) }
+        lastReadFrame = index
+        return code
+    }
+
+    /// A checkpoint that stopped at a bad frame would leave the file with half a commit. One that does not begin leaves an older state,
+    /// which the ledger continues.
+    private func checkUncopiedFrames(_ read: Read) -> Int32 {
+        let (start, versions) = sums.map.withLock { $0.uncopied }
+        return withUnsafeTemporaryAllocation(byteCount: Self.framesAtOnce * Self.frameBytes, alignment: 8) { piece in
+            for (number, version) in versions.enumerated() {
+                let offset = number % Self.framesAtOnce * Self.frameBytes
+                if offset == 0 {
+                    let code = read(piece, Self.logHeaderBytes + (start + number) * Self.frameBytes)
+                    guard code == SQLITE_OK || code == SQLiteError.shortRead else { return code }
+                }
+                let page = UnsafeRawBufferPointer(rebasing: piece[offset + Self.frameHeaderBytes..<offset + Self.frameBytes])
+                guard version.sum == PageChecksum.of(page, page: Int(version.page)) else { return refuse(frame: start + number) }
+            }
+            return SQLITE_OK
+        }
+    }
+
+    /// The sums of a commit are durable before its last frame is written. So any program may checkpoint it, also after a crash.
+    func willWriteLog(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int32 {
+        guard offset > 0 else { return restartLog() }
+        let (index, start) = (offset - Self.logHeaderBytes).quotientAndRemainder(dividingBy: Self.frameBytes)
+        if start == 0, bytes.count == Self.frameHeaderBytes {
+            func number(at offset: Int) -> UInt32 { bytes.loadUnaligned(fromByteOffset: offset, as: UInt32.self).bigEndian }
+            header = (index, number(at: 0), Int(number(at: 4)))
+            return SQLITE_OK
+        }
+        // A transaction that writes a page again overwrites its frame, without the header.
+        let own = header.take().flatMap { $0.index == index ? $0 : nil }
+        guard bytes.count == Self.pageBytes, let page = own?.page ?? sums.map.withLock({ $0.frame(index)?.page }) else {
+            return refuse("its -wal has frames of another size")
+        }
+        let version = PageVersion(page: page, sum: PageChecksum.of(bytes, page: Int(page)))
+        guard sums.map.withLock({ $0.recordFrame(index, version) }) else { return refuse("another program has changed its -wal") }
+        guard let pageCount = own?.pageCount, pageCount > 0 else { return SQLITE_OK }
+        prepared = (index, pageCount)
+        let versions = sums.map.withLock { $0.uncommitted(through: index) }
+        return Self.code { () throws(StorageError) in
+            try sums.store.withLock { (store) throws(StorageError) in try store?.prepare(versions, pageCount: pageCount) }
+        }
+    }
+
+    /// A transaction that has failed may have left frames.
+    func beginTransaction() {
+        isCheckpointBeginning = false
+        header = nil
+        prepared = nil
+        sums.map.withLock { $0.dropUncommitted() }
+    }
+
+    func recordCommit() {
+        guard let (index, pageCount) = prepared.take() else { return }
+        sums.map.withLock { $0.commit(through: index, pageCount: pageCount) }
+        sums.store.withLock { $0?.commit() }
+    }
+
+    /// SQLite starts the log over only after a complete checkpoint, which may have been another program's.
+    private func restartLog() -> Int32 {
+        Self.code { () throws(StorageError) in
+            try sums.settle()
+            sums.map.withLock { $0.restartLog() }
+        }
+    }
+
+    private func refuse(frame index: Int) -> Int32 { refuse("frame \(index + 1) of its -wal does not match its sum") }
+
+    private func refuse(_ problem: String) -> Int32 {
+        sums.recordMismatch(problem)
+        return SQLiteError.pageMismatch
+    }
+
+    private static func code(of body: () throws(StorageError) -> Void) -> Int32 {
+        do { try body() } catch { return error.kind == .full ? SQLITE_FULL : SQLITE_IOERR }
+        return SQLITE_OK
+    }
+}

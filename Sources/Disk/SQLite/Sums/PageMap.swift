@@ -1,0 +1,150 @@
+import DecreeHashing
+
+/// One version of a page.
+package struct PageVersion: Hashable, Sendable {
+    /// From 1.
+    package let page: UInt32
+    package let sum: UInt32
+
+    package init(page: UInt32, sum: UInt32) {
+        self.page = page
+        self.sum = sum
+    }
+}
+
+/// What each page of a database's file, and each frame of its write-ahead log, has to hold (docs/internals/page-sums.md).
+package struct PageMap: Sendable {
+    private struct Frame {
+        let version: PageVersion
+        /// A checkpoint of this process has written it into the file.
+        var isCopied = false
+    }
+
+    /// The sums of the file's pages, from page 1 on.
+    package private(set) var stored: [UInt32]
+    /// The size of the database as of its last commit.
+    package private(set) var pageCount: Int
+    /// How many sums were unknown, and have been taken from the pages as they were read.
+    package private(set) var learnedCount = 0
+    private var frames: [Frame]
+    private(set) var committedCount: Int
+    /// The file is known to have so many of the frames.
+    private var settledCount = 0
+
+    /// `sums` are as of the last commit, and `frames` are the committed ones.
+    package init(sums: [UInt32], frames: [PageVersion] = []) {
+        stored = sums
+        pageCount = sums.count
+        self.frames = frames.map { Frame(version: $0) }
+        committedCount = frames.count
+    }
+
+    /// A map that learns each sum from the first read of its page.
+    package init(unknownBytes byteCount: UInt64) {
+        self.init(sums: Array(repeating: PageChecksum.unknown, count: Int(byteCount) / PageChecksum.pageBytes))
+    }
+
+    /// It searches from the end, since a pass learns from the beginning.
+    package var knowsAllSums: Bool { !stored.reversed().contains(PageChecksum.unknown) }
+
+    /// Whether the file has all commits.
+    var isSettled: Bool { settledCount == committedCount }
+
+    // MARK: The file
+
+    /// Returns false if the file must not hold this.
+    mutating func recordRead(of page: Int, sum: UInt32) -> Bool {
+        if page <= stored.count {
+            if stored[page - 1] == PageChecksum.unknown {
+                stored[page - 1] = sum
+                learnedCount += 1
+            }
+            if stored[page - 1] == sum { return true }
+        }
+        // Another program's checkpoint may have copied a frame.
+        for frame in frames[settledCount...].reversed() where frame.version.page == page {
+            if frame.version.sum == sum { return true }
+            if frame.isCopied { break }
+        }
+        return false
+    }
+
+    /// Whether no checkpoint, of this process or another, can be changing the page.
+    func isAtRest(_ page: Int) -> Bool {
+        page <= min(pageCount, stored.count) && !frames[settledCount...].contains { $0.version.page == page }
+    }
+
+    /// Records a write of a database that has no write-ahead log.
+    mutating func recordWrite(of page: Int, sum: UInt32) {
+        store(sum, of: page)
+        pageCount = stored.count
+    }
+
+    mutating func recordTruncation(toPages count: Int) {
+        stored.resize(toPages: count)
+        pageCount = count
+    }
+
+    // MARK: The write-ahead log
+
+    /// Nil if this process knows of no such frame.
+    func frame(_ index: Int) -> PageVersion? { index < frames.count ? frames[index].version : nil }
+
+    /// Returns false if another program has changed the write-ahead log.
+    mutating func recordFrame(_ index: Int, _ version: PageVersion) -> Bool {
+        guard (committedCount...frames.count).contains(index) else { return false }
+        if index == frames.count { frames.append(Frame(version: version)) } else { frames[index] = Frame(version: version) }
+        return true
+    }
+
+    /// The frames that the next checkpoint may copy, and the index of the first.
+    var uncopied: (start: Int, versions: [PageVersion]) {
+        let start = frames[settledCount..<committedCount].lastIndex(where: \.isCopied).map { $0 + 1 } ?? settledCount
+        return (start, frames[start..<committedCount].map(\.version))
+    }
+
+    func uncommitted(through index: Int) -> [PageVersion] { frames[committedCount...index].map(\.version) }
+
+    mutating func dropUncommitted() { frames.removeLast(frames.count - committedCount) }
+
+    mutating func commit(through index: Int, pageCount: Int) {
+        committedCount = index + 1
+        self.pageCount = pageCount
+    }
+
+    mutating func recordCopy(ofFrame index: Int) {
+        frames[index].isCopied = true
+        store(frames[index].version.sum, of: Int(frames[index].version.page))
+    }
+
+    /// Records a checkpoint that has copied all frames.
+    mutating func settle() {
+        stored.apply(frames[settledCount..<committedCount].lazy.map(\.version), pageCount: pageCount)
+        settledCount = committedCount
+    }
+
+    mutating func restartLog() {
+        frames = []
+        committedCount = 0
+        settledCount = 0
+    }
+
+    private mutating func store(_ sum: UInt32, of page: Int) {
+        if page > stored.count { stored.resize(toPages: page) }
+        stored[page - 1] = sum
+    }
+}
+
+extension [UInt32] {
+    /// Changes the sums of a database as one or several commits do.
+    package mutating func apply(_ versions: some Sequence<PageVersion>, pageCount: Int) {
+        resize(toPages: pageCount)
+        for version in versions where indices.contains(Int(version.page) - 1) { self[Int(version.page) - 1] = version.sum }
+    }
+
+    /// SQLite never writes the page that has its locks, so that one stays unknown.
+    fileprivate mutating func resize(toPages pageCount: Int) {
+        if pageCount < count { removeLast(count - pageCount) }
+        append(contentsOf: repeatElement(PageChecksum.unknown, count: pageCount - count))
+    }
+}

@@ -1,0 +1,89 @@
+import DecreeSQLite
+
+/// Writes a table's `-sums`: the sums of all pages at one checkpoint, and a record for each commit and checkpoint since. Appending costs
+/// a batch 8 bytes for each page, however large the table is.
+struct SumFile: PageSumStore {
+    static let suffix = "-sums"
+    static let partSuffix = "-sums.part"
+
+    /// The file is written anew once its records take as much as its base, and this much more.
+    private static let slackBytes = 64 << 10
+    /// If a crash loses a checkpoint's record, the next start reads that checkpoint's pages. Few of them are not worth a sync.
+    private static let unsyncedPagesMax = 256
+
+    private let tablePath: String
+    private let fileSystem: any StorageFileSystem
+    private var end: SumRecord.Position
+    private var prepared: (end: SumRecord.Position, frameCount: Int)?
+    /// The frames of the commits since the last checkpoint's record.
+    private var openFrameCount: Int
+    private var base: (isVerified: Bool, learnedCount: Int)
+
+    /// Continues a file at `end`. What stands behind that is overwritten.
+    init(ofTable path: String, end: SumRecord.Position, openFrameCount: Int, isVerified: Bool, _ fileSystem: any StorageFileSystem) {
+        tablePath = path
+        self.fileSystem = fileSystem
+        self.end = end
+        self.openFrameCount = openFrameCount
+        base = (isVerified, 0)
+    }
+
+    /// Makes the file in place of any former one. It is durable with the table's next commit. Losing it costs only a check of the table.
+    init(ofTable path: String, _ sums: [UInt32], isVerified: Bool, _ fileSystem: any StorageFileSystem) throws(StorageError) {
+        self.init(ofTable: path, end: SumRecord.Position(), openFrameCount: 0, isVerified: isVerified, fileSystem)
+        if try fileSystem.byteCount(of: self.path) != nil { try fileSystem.delete(self.path) }
+        end = try append(.base(sums, isVerified: isVerified))
+    }
+
+    var path: String { tablePath + Self.suffix }
+
+    mutating func prepare(_ versions: [PageVersion], pageCount: Int) throws(StorageError) {
+        prepared = (try append(.commit(versions, pageCount: pageCount)), versions.count)
+        try fileSystem.sync(path)
+    }
+
+    mutating func commit() {
+        guard let commit = prepared.take() else { return }
+        end = commit.end
+        openFrameCount += commit.frameCount
+    }
+
+    mutating func settle(_ map: PageMap, isVerified: Bool) throws(StorageError) {
+        do throws(StorageError) {
+            if openFrameCount > 0 {
+                end = try append(.checkpoint)
+                if exchange(&openFrameCount, with: 0) > Self.unsyncedPagesMax { try fileSystem.sync(path) }
+            }
+            if needsNewBase(map, isVerified: isVerified) { try writeBase(map, isVerified: isVerified) }
+        } catch {
+            // The file is right as it is, and a checkpoint must not fail for its sake.
+            guard error.kind == .full else { throw error }
+            try fileSystem.delete(tablePath + Self.partSuffix)
+        }
+    }
+
+    /// Only a base holds learned sums. A pass that learns them writes at most seventeen.
+    private func needsNewBase(_ map: PageMap, isVerified: Bool) -> Bool {
+        if end.offset > 8 * map.pageCount + Self.slackBytes || isVerified != base.isVerified { return true }
+        let learnedCount = map.learnedCount - base.learnedCount
+        return learnedCount > map.pageCount / 16 || learnedCount > 0 && map.knowsAllSums
+    }
+
+    private mutating func writeBase(_ map: PageMap, isVerified: Bool) throws(StorageError) {
+        let part = tablePath + Self.partSuffix
+        var next = SumRecord.Position()
+        try fileSystem.delete(part)
+        try fileSystem.write(SumRecord.base(map.stored, isVerified: isVerified).encode(at: &next), to: part, at: 0)
+        try fileSystem.sync(part)
+        try fileSystem.rename(part, to: path)
+        end = next
+        base = (isVerified, map.learnedCount)
+        try fileSystem.syncDirectory(FileSystem.parent(of: path))
+    }
+
+    private func append(_ record: SumRecord) throws(StorageError) -> SumRecord.Position {
+        var next = end
+        try fileSystem.write(record.encode(at: &next), to: path, at: UInt64(end.offset))
+        return next
+    }
+}

@@ -1,0 +1,65 @@
+import DecreeHashing
+import DecreeSQLite
+
+/// One record of a table's `-sums`. All numbers are little-endian:
+///
+///     kind u32, page count u32, word count u32, words u32…, checksum u64
+///
+/// Each checksum has the one before it as its seed, so a record counts only at its place.
+enum SumRecord {
+    /// The first record: the sum of each page. Kind 1, or 2 if the sums are not verified.
+    case base([UInt32], isVerified: Bool)
+    /// Kind 3: page and sum of each frame of a transaction, which may have been committed.
+    case commit([PageVersion], pageCount: Int)
+    /// Kind 4: the table's file durably has all commits before it.
+    case checkpoint
+
+    /// The end of a record.
+    struct Position: Sendable {
+        var offset = 0
+        var checksum: UInt64 = 0
+    }
+
+    private static let headerWords = 3
+
+    /// Returns the bytes that belong at `position`, and moves it behind them.
+    func encode(at position: inout Position) -> [UInt8] {
+        let (kind, pageCount, body): (UInt32, Int, [UInt32]) =
+            switch self {
+            case .base(let sums, let isVerified): (isVerified ? 1 : 2, sums.count, sums)
+            case .commit(let versions, let pageCount): (3, pageCount, Self.words(of: versions))
+            case .checkpoint: (4, 0, [])
+            }
+        let words = [kind, UInt32(pageCount), UInt32(body.count)] + body
+        var bytes = words.map(\.littleEndian).withUnsafeBytes(Array.init)
+        position.checksum = Checksum.of(bytes, seed: position.checksum)
+        withUnsafeBytes(of: position.checksum.littleEndian) { bytes += $0 }
+        position.offset += bytes.count
+        return bytes
+    }
+
+    /// Returns the record at `position`, and moves that behind it. Nil if there is no sound one.
+    static func decode(_ file: UnsafeRawBufferPointer, at position: inout Position) -> SumRecord? {
+        let start = position.offset
+        func word(_ index: Int) -> UInt32 { file.loadUnaligned(fromByteOffset: start + 4 * index, as: UInt32.self).littleEndian }
+        guard start + 4 * headerWords <= file.count else { return nil }
+        let body = headerWords..<headerWords + Int(word(2))
+        let end = start + 4 * body.upperBound
+        guard end + 8 <= file.count else { return nil }
+        let checksum = Checksum.of(UnsafeRawBufferPointer(rebasing: file[start..<end]), seed: position.checksum)
+        guard checksum == file.loadUnaligned(fromByteOffset: end, as: UInt64.self).littleEndian else { return nil }
+        position = Position(offset: end + 8, checksum: checksum)
+        switch word(0) {
+        case 1, 2: return .base(body.map(word), isVerified: word(0) == 1)
+        case 3:
+            let starts = stride(from: body.lowerBound, to: body.upperBound - 1, by: 2)
+            return .commit(starts.map { PageVersion(page: word($0), sum: word($0 + 1)) }, pageCount: Int(word(1)))
+        case 4: return .checkpoint
+        default: return nil
+        }
+    }
+
+    private static func words(of versions: [PageVersion]) -> [UInt32] {
+        (0..<2 * versions.count).map { $0.isMultiple(of: 2) ? versions[$0 / 2].page : versions[$0 / 2].sum }
+    }
+}

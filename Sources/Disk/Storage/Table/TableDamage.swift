@@ -1,0 +1,52 @@
+import DecreeReplica
+import DecreeSQLite
+import Synchronization
+
+/// The one path of all damage to an open table, whichever thread finds it. It records on the disk what the next opening has to do, and
+/// then asks for that opening.
+final class TableDamage: Sendable {
+    private let ledger: LedgerStore
+    private let fileSystem: any StorageFileSystem
+    private let handlers: StorageHandlers
+    private let table: Mutex<(path: String, sums: PageSums)>
+    private let isReported = Atomic(false)
+
+    init(path: String, sums: PageSums, ledger: LedgerStore, _ fileSystem: any StorageFileSystem, handlers: StorageHandlers) {
+        self.ledger = ledger
+        self.fileSystem = fileSystem
+        self.handlers = handlers
+        table = Mutex((path, sums))
+    }
+
+    /// A snapshot replaces the table.
+    func watch(_ path: String, _ sums: PageSums) { table.withLock { $0 = (path, sums) } }
+
+    /// Whether the table's sums are known to cover no damage.
+    var isVerified: Bool { table.withLock { $0.sums.isVerified } }
+
+    /// `decree verify` leaves a mark. If it can't be read now, the next call tries again.
+    func lookForMark() {
+        if let reason = try? SuspectMark(ofTable: table.withLock { $0.path }, fileSystem).reason() { suspect(reason) }
+    }
+
+    /// Has all rows checked. Only the result decides whether the table is kept.
+    func suspect(_ reason: String) {
+        let (path, sums) = table.withLock { $0 }
+        sums.recordMismatch(reason)
+        report(.damaged(path, reason))
+    }
+
+    /// Takes any error that has ended the use of the table.
+    func report(_ error: StorageError) {
+        let (path, mismatch) = table.withLock { ($0.path, $0.sums.mismatch) }
+        guard error.kind == .damaged else { return handlers.failed(error) }
+        guard !isReported.exchange(true, ordering: .relaxed) else { return }
+        ledger.perform(
+            { [fileSystem] (file) throws(StorageError) in
+                try SuspectMark(ofTable: path, fileSystem).set(mismatch ?? "a read has failed")
+                // The only copy is never given up unchecked.
+                if mismatch == nil, try !GroupRecord.read(file.connection).isAlone { try file.abandonTable(fileSystem) }
+            },
+            then: { [handlers] _ in handlers.completed(.tableDamaged(mismatch.map { "\(path): \($0)" } ?? error.description)) })
+    }
+}

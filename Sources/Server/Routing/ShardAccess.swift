@@ -1,0 +1,161 @@
+package import DecreeCommands
+import DecreeInvariants
+package import DecreePaxos
+package import DecreeReplica
+package import DecreeRows
+package import DecreeShardState
+import DecreeSharding
+
+/// One shard, as this node's clients reach it. Its sessions last as long as the process, so commands keep their order and get their answers
+/// while a replica comes and goes. Without a replica it asks the peers for the leader. Confined to one thread, like a `ShardServer`.
+package final class ShardAccess {
+    package var settings: ShardServer.Settings { didSet { clients.peers = settings.peers } }
+    private let network: any NetworkPort
+    private let timing: any TimingPort
+    /// Nil without a replica.
+    package private(set) var server: ShardServer?
+    private let path: MessagePath
+    private var reportsChanges = false
+    /// From the end of a replica until the next one has caught up, the leader answers local reads.
+    private var forwardsLocalReads = false
+    private let clients: ShardClients
+    private let gate: RemoteLevelGate
+    private var timer: WakeTimer = WakeTimer()
+    /// The node that was last known to lead. Nil until this node learns of a leader.
+    package private(set) var leader: NodeID?
+    /// Called for changed keys, if `reportChanges` has asked for it. Nil if any key may have changed.
+    package var onChanges: (KeyChanges?) -> Void = { _ in }
+
+    package init(settings: ShardServer.Settings, network: any NetworkPort, timing: any TimingPort) {
+        self.settings = settings
+        self.network = network
+        self.timing = timing
+        let (shard, node, path) = (settings.shard.id, settings.node, MessagePath())
+        self.path = path
+        clients = ShardClients(settings, timing) { message, receiver in
+            if let send = path.throughServer { return send(message, receiver) }
+            if receiver != node { network.send(message, to: receiver, shard: shard) }
+        }
+        gate = RemoteLevelGate(clients, waitingMax: settings.limits.writesMax, shardName: settings.shard.name)
+        clients.leaderIs(nil, isNotMember: true)
+        clients.onChanges = { [unowned self] in onChanges($0) }
+    }
+
+    // MARK: The replica
+
+    /// `make` returns nil unless the node has a replica. Its server drives the clients from here on.
+    package func attach(_ make: (ClientPort.Factory) -> ShardServer?) {
+        invariant(server == nil, "a node has one replica of a shard")
+        server = make { _, _, send in
+            path.throughServer = send
+            return clients
+        }
+        guard let server else { return }
+        leader = nil
+        clients.leaderIs(nil, isNotMember: false)
+        server.onChanges = { [unowned self] in onChanges($0) }
+        restartChangeReports()
+    }
+
+    /// Ends the replica at once. The commands that have no answer yet go on to the leader.
+    package func detach() {
+        guard let server else { return }
+        path.throughServer = nil
+        clients.hasReadLease = false
+        clients.leaderIs(nil, isNotMember: true)
+        clients.onChanges = { [unowned self] in onChanges($0) }
+        server.close { gate.execute($0, of: $1, completion: $2) }
+        self.server = nil
+        forwardsLocalReads = true
+        restartChangeReports()
+        timing.requestIteration()
+    }
+
+    /// Changes are lost between one source and the next.
+    private func restartChangeReports() {
+        guard reportsChanges else { return }
+        reportChanges(true)
+        onChanges(nil)
+    }
+
+    // MARK: Input without a replica
+
+    package func received(_ envelope: Envelope) {
+        guard case .introduction(let message) = envelope.message, message.wantsAnswer else { return }
+        network.send(.noReplica, to: envelope.from.node, shard: settings.shard.id)
+    }
+
+    package func received(_ message: ServiceMessage, from node: NodeID) {
+        let shard = settings.shard.id
+        // It names no leader: two nodes without a replica could redirect a client in a loop.
+        let refusal = Refusal.notLeader(nil)
+        switch message {
+        case .propose(let session, let sequence, _, _):
+            network.send(.refused(session: session, sequence: sequence, refusal), to: node, shard: shard)
+        case .query(let token, _, _): network.send(.queryRefused(token: token, refusal), to: node, shard: shard)
+        case .snapshotWanted: network.send(.snapshotUnavailable, to: node, shard: shard)
+        case .leads:
+            leader = node
+            clients.leaderIs(node, isNotMember: true)
+        case .outcome, .answer, .answerTooLarge:
+            leader = node
+            clients.received(message, from: node)
+        case .refused, .waiting, .level, .queryRefused, .changes: clients.received(message, from: node)
+        case .snapshotChunk, .snapshotUnavailable, .tableHash, .rowsHashWanted, .rowsHash, .noReplica, .changesWanted: break
+        }
+        timing.requestIteration()
+    }
+
+    package func woke() {
+        timer.fired()
+        if server == nil { clients.tick() }
+        endIteration()
+    }
+
+    package func endIteration() { if server == nil { timer.arm(at: clients.deadline, timing) } }
+
+    package var load: ShardLoad { server?.load ?? ShardLoad(of: clients) }
+}
+
+/// A replica's server takes the messages of its node's clients, since it may be their receiver.
+private final class MessagePath {
+    var throughServer: ((ServiceMessage, NodeID) -> Void)?
+}
+
+extension ShardAccess: CommandExecutor {
+    /// Without a replica, only a leader of feature level 4 or later keeps this node informed.
+    package var featureLevel: UInt16 { server?.featureLevel ?? (clients.featureLevel >= .v4 ? clients.featureLevel.rawValue : 0) }
+    package var hasTable: Bool { server?.hasTable ?? false }
+    package var waits: [Wait] { server?.waits ?? clients.waits }
+
+    /// Without a replica the leader answers local reads too. Its answer is never older than one from a table here would be.
+    package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+        if let server, !gate.holds(connection) {
+            if isLocal, forwardsLocalReads, server.checkFreshness() { forwardsLocalReads = false }
+            guard isLocal, !forwardsLocalReads else {
+                return server.execute(command, isLocal: false, connection: connection, completion: completion)
+            }
+            return server.execute(command, isLocal: true, connection: connection) { [weak self] reply in
+                guard case .failed(.replicaRemoved) = reply, let self else { return completion(reply) }
+                execute(command, isLocal: false, connection: connection, completion: completion)
+            }
+        }
+        gate.execute(command, of: connection, completion: completion)
+        timing.requestIteration()
+    }
+
+    package func leasedTable() -> LeasedTable? { server?.leasedTable() }
+    package func answerInline(_ procedure: Procedure) -> Outcome? { server?.answerInline(procedure) }
+
+    package func reportChanges(_ isWanted: Bool) {
+        reportsChanges = isWanted
+        if let server { return server.reportChanges(isWanted) }
+        clients.watchChanges(isWanted)
+        timing.requestIteration()
+    }
+
+    package func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void) {
+        if let server { return server.administer(task, completion: completion) }
+        completion(.unavailable("this node has no replica of \(settings.shard.name): see decree status for those that have"))
+    }
+}

@@ -1,0 +1,322 @@
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreeHashing
+import DecreePaxos
+import DecreeReplica
+import DecreeSQLite
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
+import Foundation
+import Testing
+
+/// No page of a table is used unchecked, and nothing but damage counts as damage.
+@Suite struct PageSumTests {
+    let replicas: Replicas
+    let recorder = Recorder()
+    private static let keys = (100..<400).map { "key\($0)" }
+
+    init() {
+        var limits = StorageLimits()
+        limits.upgradeCheckBytesMax = 0
+        limits.cachedBytesMax = 0
+        replicas = Replicas(limits: limits)
+    }
+
+    private var table: String { replicas.tablePath() }
+
+    private func apply(_ mutations: [Mutation], to replica: OpenReplica) {
+        let last = max(replica.appliedUpTo, recorder.seen.appliedUpTo.last ?? .none).rawValue
+        let entries = (last == 0 ? [opening] : []) + zip((max(last, 1) + 1)..., mutations).map { entry($0, $1, answeredBelow: $0) }
+        replica.ledger.commit(LedgerWrite(number: last + 1, entries: entries, chosenUpTo: entries[entries.count - 1].slot))
+        replica.table.apply(entries)
+    }
+
+    private func sets(_ value: String) -> [Mutation] { Self.keys.map { .write(SetString(key: bytes($0), value: bytes(value))) } }
+
+    private func write(_ mutations: [Mutation]) throws {
+        let replica = try replicas.open(recorder)
+        apply(mutations, to: replica)
+        replica.close()
+    }
+
+    /// Leaves the batch in the `-wal`, and in no cache.
+    private func crashAfter(_ mutations: [Mutation]) throws -> Replicas {
+        let replica = try replicas.open(recorder)
+        defer { replica.close() }
+        let reader = try Connection(path: table, access: .readOnly, busyTimeout: 0)
+        try reader.execute("BEGIN; SELECT 1 FROM state")
+        apply(mutations, to: replica)
+        for _ in 0..<4 { replicas.executor.runDelayed() }
+        let crashed = try replicas.crashed()
+        try reader.execute("COMMIT")
+        #expect(try fileContents(crashed.tablePath() + "-wal").count > 4096)
+        return crashed
+    }
+
+    /// Reads all keys, and opens the replica again whenever it asks for that, as a node does. Returns what it has reported.
+    @discardableResult
+    private func expectAll(_ value: String, in replicas: Replicas, _ location: SourceLocation = #_sourceLocation) throws -> [String] {
+        var lines: [String] = []
+        for _ in 0..<2 {
+            let own = Recorder()
+            let replica = try replicas.open(own)
+            for key in Self.keys { replica.table.read([.get(key: bytes(key))]) }
+            for _ in 0..<12 { replicas.executor.runDelayed() }
+            replica.close()
+            #expect(Set(own.seen.answers).isSubset(of: [.value(bytes(value))]), sourceLocation: location)
+            #expect(own.seen.failures.count == own.seen.damages.count, sourceLocation: location)
+            lines += own.seen.notices + own.seen.damages
+            if own.seen.damages.isEmpty, own.seen.answers.count == Self.keys.count { return lines }
+        }
+        Issue.record("it does not heal: \(lines)", sourceLocation: location)
+        return lines
+    }
+
+    private func isMadeAgain(_ lines: [String]) -> Bool { lines.last?.contains("it is made again") == true }
+    private func isKept(_ lines: [String]) -> Bool { lines.last?.contains("the table is sound") == true }
+
+    private func pages(of name: String) throws -> [Range<Int>] {
+        let numbers = try shell(table, "SELECT pageno FROM dbstat WHERE name = '\(name)' AND pagetype = 'leaf'").split(separator: "\n")
+        return numbers.compactMap { Int($0) }.map { ($0 - 1) * 4096..<$0 * 4096 }
+    }
+
+    @Test func theSumOfAPageNeverChanges() {
+        let page = (0..<4096).map { UInt8(truncatingIfNeeded: $0 * 7) }
+        #expect([1, 2].map { number in page.withUnsafeBytes { PageChecksum.of($0, page: number) } } == [4_024_749_619, 914_607_970])
+    }
+
+    // MARK: Damage
+
+    @Test func aBitInTheIndexHidesNoKey() throws {
+        try write(sets("new"))
+        try flipInIndex("key250", of: table)
+        #expect(isMadeAgain(try expectAll("new", in: replicas)))
+    }
+
+    @Test(arguments: ["key_values", "sessions", "state"]) func aLostWriteIsFound(name: String) throws {
+        try write(sets("old"))
+        let old = try fileContents(table)
+        try write(sets("new"))
+        let page = try #require(try pages(of: name).first)
+        try editFile(table) { $0[page] = old[page] }
+        #expect(isMadeAgain(try expectAll("new", in: replicas)))
+    }
+
+    @Test func swappedPagesOfElementsAreFoundWithoutARead() throws {
+        try write(sets("new") + (0..<600).map { .request("HSET hash field\($0) value") })
+        let leaves = try pages(of: "element_rows")
+        try editFile(table) { ($0[leaves[1]], $0[leaves[2]]) = ($0[leaves[2]], $0[leaves[1]]) }
+        #expect(isMadeAgain(try expectAll("new", in: replicas)))
+    }
+
+    @Test(arguments: ["element_rows SET place = CAST(place AS TEXT)", "key_values SET value = CAST(value AS TEXT)"])
+    func aBlobThatHasBecomeTextIsDamage(change: String) throws {
+        try write(sets("new") + [.request("HSET hash field value")])
+        _ = try shell(table, "UPDATE \(change)")
+        #expect(isMadeAgain(try expectAll("new", in: replicas)))
+    }
+
+    /// These are the versions of the format and of the schema, and the application's number.
+    @Test(arguments: [18, 19, 62, 63, 70]) func aBitInTheHeaderIsDamage(offset: Int) throws {
+        try write(sets("new"))
+        try editFile(table) { $0[offset] ^= 8 }
+        #expect(isMadeAgain(try expectAll("new", in: replicas)))
+    }
+
+    @Test func aBitInAViewIsDamage() throws {
+        try write(sets("new"))
+        try editFile(table) { bytes in for range in bytes.ranges(of: Data("kind = 0".utf8)) { bytes[range.upperBound - 1] ^= 1 } }
+        #expect(isMadeAgain(try expectAll("new", in: replicas)))
+    }
+
+    @Test(arguments: [[""], ["", "-sums"]]) func olderFilesUnderANewerLogAreFound(suffixes: [String]) throws {
+        try write(sets("old"))
+        let old = try suffixes.map { try fileContents(table + $0) }
+        try write(sets("new"))
+        let crashed = try crashAfter([.request("SET other 1")])
+        for (suffix, bytes) in zip(suffixes, old) { try editFile(crashed.tablePath() + suffix) { $0 = bytes } }
+        #expect(isMadeAgain(try expectAll("new", in: crashed)))
+    }
+
+    @Test func aFrameThatChangesWhileTheReplicaRunsIsNoAnswer() throws {
+        let crashed = try crashAfter(sets("new"))
+        let own = Recorder()
+        let replica = try crashed.open(own)
+        try editFile(crashed.tablePath() + "-wal") { bytes in
+            for range in bytes.ranges(of: Data("key250".utf8)) { bytes[range.upperBound - 1] ^= 1 }
+        }
+        replica.table.read([.get(key: bytes("key250"))])
+        #expect(own.seen.answers.isEmpty)
+        #expect(own.seen.damages.count { $0.contains("of its -wal does not match its sum") } == 1)
+        replica.close()
+        try expectAll("new", in: crashed)
+    }
+
+    @Test func aBadFrameEndsACheckpointBeforeItsFirstWrite() throws {
+        try write(sets("old"))
+        let crashed = try crashAfter(sets("new"))
+        let file = try fileContents(crashed.tablePath())
+        let own = Recorder()
+        let replica = try crashed.open(own)
+        try editFile(crashed.tablePath() + "-wal") { $0[try #require($0.range(of: Data("key350new".utf8))).lowerBound] ^= 1 }
+        crashed.executor.runDelayed()
+        replica.close()
+        #expect(own.seen.damages.count == 1)
+        #expect(try fileContents(crashed.tablePath()) == file)
+        #expect(isKept(try expectAll("new", in: crashed)))
+    }
+
+    @Test func pagesThatAShellHasCheckpointedAreStillChecked() throws {
+        let crashed = try crashAfter(sets("new"))
+        _ = try shell(crashed.tablePath(), "PRAGMA wal_checkpoint(TRUNCATE)")
+        try flipInIndex("key250", of: crashed.tablePath())
+        #expect(isMadeAgain(try expectAll("new", in: crashed)))
+    }
+
+    @Test func aDamagedPageEntersNoSnapshot() throws {
+        try write(sets("new"))
+        try flipInIndex("key250", of: table)
+        let replica = try replicas.open(recorder)
+        defer { replica.close() }
+        replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
+        #expect(recorder.seen.offers.isEmpty)
+        #expect(recorder.seen.damages.count == 1)
+    }
+
+    @Test(arguments: [false, true]) func aDoubtedSnapshotIsCheckedByItsReplica(isDamaged: Bool) throws {
+        try write(sets("new"))
+        if isDamaged { try flipInIndex("key250", of: table) }
+        try blessPages(of: table)
+        let replica = try replicas.open(recorder)
+        replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
+        replica.snapshots.judge(try #require(recorder.seen.offers.last??.slot), .isDoubted)
+        replica.close()
+        #expect(recorder.seen.damages.count == (isDamaged ? 1 : 0))
+        #expect(isMadeAgain(try expectAll("new", in: replicas)) == isDamaged)
+    }
+
+    @Test func verifyTellsARunningReplica() throws {
+        try write(sets("new"))
+        try flipInIndex("key250", of: table)
+        try blessPages(of: table)
+        let replica = try replicas.open(recorder)
+        #expect(TableVerification.findings(inRunningReplica: replicas.path).map(\.severity) == [.repairable])
+        for _ in 0..<2 { replicas.executor.runDelayed() }
+        #expect(recorder.seen.damages.count == 1)
+        replica.close()
+        #expect(isMadeAgain(try expectAll("new", in: replicas)))
+    }
+
+    // MARK: No damage
+
+    @Test(arguments: ["SELECT count(*) FROM keys", "PRAGMA wal_checkpoint(TRUNCATE)", "PRAGMA journal_mode = DELETE"])
+    func aShellMayCheckpointAfterACrash(sql: String) throws {
+        try write(sets("old"))
+        let crashed = try crashAfter(sets("new"))
+        _ = try shell(crashed.tablePath(), sql)
+        #expect(try expectAll("new", in: crashed) == [])
+    }
+
+    @Test(arguments: ["PASSIVE", "TRUNCATE"]) func aShellMayCheckpointARunningReplica(mode: String) throws {
+        try write(sets("old"))
+        let replica = try replicas.open(recorder)
+        // This reader keeps the replica's own checkpoints from copying the batch.
+        let reader = try Connection(path: table, access: .readOnly, busyTimeout: 0)
+        try reader.execute("BEGIN; SELECT 1 FROM state")
+        for mutations in [sets("next"), [.request("SET a 1")], [.request("SET b 1")]] {
+            apply(mutations, to: replica)
+            for _ in 0..<4 { replicas.executor.runDelayed() }
+        }
+        try reader.execute("COMMIT")
+        #expect(try shell(table, "PRAGMA wal_checkpoint(\(mode))").hasPrefix("0|"))
+        replica.table.read([.get(key: bytes("key250"))])
+        #expect(recorder.lastAnswer == .value(bytes("next")))
+        apply(sets("new"), to: replica)
+        replica.close()
+        #expect(try expectAll("new", in: replicas) == [])
+    }
+
+    @Test func aTornCommitNeedsNoCheckOfAllRows() throws {
+        try write(sets("old"))
+        let crashed = try crashAfter(sets("new"))
+        try editFile(crashed.tablePath() + "-wal") { $0[5000] ^= 1 }
+        #expect(try expectAll("new", in: crashed) == [])
+    }
+
+    @Test(arguments: ["VACUUM", "CREATE INDEX mine ON key_values (value)", "CREATE VIEW mine AS SELECT 1"])
+    func aChangeThatKeepsAllRowsKeepsTheTable(sql: String) throws {
+        try write(sets("new"))
+        _ = try shell(table, sql)
+        #expect(isKept(try expectAll("new", in: replicas)))
+        #expect(try expectAll("new", in: replicas) == [])
+    }
+
+    @Test(arguments: ["missing", "bit", "older"]) func damagedSumsCostOnlyACheck(kind: String) throws {
+        try write(sets("old"))
+        let old = try fileContents(table + "-sums")
+        try write(sets("new"))
+        try editFile(table + "-sums") { if kind == "bit" { $0[40] ^= 1 } else { $0 = old } }
+        if kind == "missing" { unlink(table + "-sums") }
+        #expect(isKept(try expectAll("new", in: replicas)))
+    }
+
+    @Test func anotherPageSizeIsRefusedWithAdviceThatWorks() throws {
+        try write(sets("new"))
+        _ = try shell(table, "PRAGMA journal_mode = DELETE; PRAGMA page_size = 8192; VACUUM")
+        let error = try #require(throws: StorageError.self) { _ = try replicas.open() }
+        _ = try shell(table, String(try #require(error.description.firstMatch(of: /'(.*)'/)).1))
+        #expect(isKept(try expectAll("new", in: replicas)))
+    }
+
+    @Test func theFileOfSumsStaysSmall() throws {
+        let value = String(repeating: "v", count: 2 << 20)
+        for round in 0..<24 { try write([.write(SetString(key: bytes("long"), value: bytes("\(round)" + value.dropFirst(round))))]) }
+        #expect(try fileContents(table + "-sums").count < 80 << 10)
+        #expect(recorder.seen.notices == [])
+    }
+
+    // MARK: Upgrades
+
+    private func writeAsFormerRelease() throws {
+        try write(sets("new"))
+        _ = try shell(table, tableOfRelease5)
+        unlink(table + "-sums")
+    }
+
+    @Test func theScrubLearnsTheSumsOfALargeTable() throws {
+        try writeAsFormerRelease()
+        #expect(try expectAll("new", in: replicas) == [])
+        try flipInIndex("key250", of: table)
+        #expect(isMadeAgain(try expectAll("new", in: replicas)))
+    }
+
+    @Test func damageFromBeforeTheUpgradeEntersNoSnapshot() throws {
+        try writeAsFormerRelease()
+        try flipInIndex("key250", of: table)
+        let replica = try replicas.open(recorder)
+        replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
+        replica.close()
+        #expect(recorder.seen.offers == [nil])
+        #expect(isMadeAgain(try expectAll("new", in: replicas)))
+    }
+
+    @Test(arguments: [false, true]) func aLargeTableIsCheckedSoonAfterItsUpgrade(isDamaged: Bool) throws {
+        try writeAsFormerRelease()
+        if isDamaged { try flipInIndex("key250", of: table) }
+        let replica = try replicas.open(recorder)
+        for _ in 0..<4 { replicas.executor.runDelayed() }
+        replica.close()
+        #expect(recorder.seen.damages.count == (isDamaged ? 1 : 0))
+        #expect(try fileContents(table + "-sums")[0] == (isDamaged ? 2 : 1), "the kind of its base")
+        #expect(try FileManager.default.contentsOfDirectory(atPath: replicas.path + "/snapshots") == [])
+    }
+
+    @Test func aSmallTableIsCheckedAtItsUpgrade() throws {
+        try writeAsFormerRelease()
+        try flipInIndex("key250", of: table)
+        var usual = replicas
+        usual.limits = StorageLimits()
+        #expect(isMadeAgain(try expectAll("new", in: usual)))
+    }
+}
