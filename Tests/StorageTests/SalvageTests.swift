@@ -67,6 +67,30 @@ import Testing
         #expect(!losses.mayBeOutdated)
     }
 
+    @Test func aBadBitInTheIndexBesideABadRowCostsNoFurtherKey() throws {
+        var file = specimen.file
+        file[try #require(file.range(of: Data("key:100new".utf8))).lowerBound] ^= 1
+        for range in file.ranges(of: Data("key:102".utf8)) where [2, 10].contains(file[range.lowerBound / 4096 * 4096]) {
+            file[range.upperBound - 1] ^= 0x40
+        }
+        let (losses, rows) = try salvage(file)
+        #expect(missing(in: rows) == ["key:100"])
+        #expect(names(losses.lost) == ["key:100"])
+    }
+
+    @Test(arguments: [0, 1]) func ofSeveralReplicasTheOneThatLosesLeastIsTaken(ruined: Int) throws {
+        let folders = [TemporaryDirectory(), TemporaryDirectory()]
+        for (index, folder) in folders.enumerated() {
+            let file = zeroed(index == ruined ? try specimen.page(with: "key:100new") : SalvageSpecimen.page(6))
+            try file.write(to: URL(fileURLWithPath: folder.path + "/table-000001.sqlite"))
+        }
+        let replicas = try folders.map { try ReplicaSalvage(directory: $0.path) }
+        let table = BackupTable(path: saved, medium: .operatingSystem())
+        _ = try ReplicaSalvage.write(bestOf: replicas, to: table, logPath: saved + "-log", as: Replicas.owner())
+        withExtendedLifetime(folders) {}
+        #expect(try SalvageSpecimen.rows(of: saved) == specimen.rows)
+    }
+
     @Test func withoutItsStateATableStandsAtItsLastWrite() throws {
         let (losses, rows) = try salvage(zeroed(SalvageSpecimen.page(4)))
         #expect(rows == specimen.rows)

@@ -30,6 +30,30 @@ package struct ReplicaSalvage {
         lastSlot = last
     }
 
+    /// Takes the replica that loses least. A slot that it lacks counts as much as a lost key.
+    package static func write(bestOf replicas: [ReplicaSalvage], to table: BackupTable, logPath: String, as owner: ReplicaOwner)
+        throws(StorageError) -> (BackupLog, TableLosses)
+    {
+        let newestFirst = replicas.sorted { $0.lastSlot > $1.lastSlot }
+        let newest = newestFirst[0]
+        var best = (replica: newest, cost: (Int.max, Int.max))
+        for replica in newestFirst where replicas.count > 1 && best.cost != (0, 0) {
+            let losses = try replica.copyTable(to: table, as: owner)
+            let lag = replica.lastSlot.distance(to: newest.lastSlot)
+            let isEmptied = try table.position().keyCount == 0 && !losses.isCountExact
+            let cost = (isEmptied ? .max : losses.lost.count + lag, losses.mayBeOutdated || !losses.isCountExact ? 1 : 0)
+            if cost < best.cost { best = (replica, cost) }
+        }
+        var (log, losses) = try best.replica.write(to: table, logPath: logPath, as: owner)
+        if replicas.count > 1, best.cost != (0, 0) {
+            let others = newestFirst.filter { $0.directory != best.replica.directory }.map { "\($0.directory) (slot \($0.lastSlot))" }
+            losses.warnings.append(
+                "it is taken from \(best.replica.directory) (slot \(best.replica.lastSlot)): a salvage of "
+                    + "\(others.joined(separator: " or ")) alone may have what this one lacks")
+        }
+        return (log, losses)
+    }
+
     package func write(to table: BackupTable, logPath: String, as owner: ReplicaOwner) throws(StorageError) -> (BackupLog, TableLosses) {
         let losses = try copyTable(to: table, as: owner)
         let log = BackupLog(path: logPath, after: try table.position().slot, medium: .operatingSystem())

@@ -13,7 +13,11 @@ struct SalvagedKeys: ~Copyable {
     /// Two used pages have the same key, so they are of different times.
     private var hasTwoVersions = false
 
-    private static let isUnlisted = "NOT EXISTS (SELECT 1 FROM listed WHERE listed.key = key_values.key AND listed.id = key_values.id)"
+    /// The index has no checksums. So for a row of a used page, an entry with its key or with its id is enough.
+    private static let isUnlisted = """
+        NOT EXISTS (SELECT 1 FROM listed WHERE listed.key = key_values.key AND listed.id = key_values.id)
+        AND (id IN doubtful_keys OR key NOT IN (SELECT key FROM listed) AND id NOT IN (SELECT id FROM listed))
+        """
 
     init(_ connection: borrowing Connection) throws(StorageError) {
         try connection.execute(
@@ -64,8 +68,9 @@ struct SalvagedKeys: ~Copyable {
         if isIndexWhole { losses.deleted = try dropUnlisted(connection) }
         guard hash != statedHash else { return losses }
         let unlisted = isIndexWhole ? "" : "UNION ALL SELECT key FROM damaged_keys WHERE id NOT IN (SELECT id FROM listed)"
+        let listed = "SELECT key FROM listed WHERE id NOT IN (SELECT id FROM key_values)"
         try losses.lost.add(
-            selectedBy: "SELECT key FROM (SELECT key FROM listed \(unlisted)) WHERE key NOT IN (SELECT key FROM key_values)", connection)
+            selectedBy: "SELECT key FROM (\(listed) \(unlisted)) WHERE key NOT IN (SELECT key FROM key_values)", connection)
         let missingCount = try (statedCount ?? 0) - Self.count("key_values", connection)
         losses.lost.count = max(losses.lost.count, missingCount)
         guard hash &+ damaged.stored != statedHash, hash &+ damaged.computed != statedHash else { return losses }

@@ -10,7 +10,8 @@ struct StoppedShard {
     private enum Source {
         /// The full replica that has learnt the most, and the rest of its group.
         case sound(ReplicaCopy, others: [StoredReplica])
-        case salvage(ReplicaSalvage)
+        /// At least one damaged replica.
+        case salvage([ReplicaSalvage])
     }
 
     private let owner: ReplicaOwner
@@ -44,9 +45,10 @@ struct StoppedShard {
                     "\(first.error.cause); that replica may have acknowledged writes: add the directories of other nodes, "
                         + StorageError.rescueAdvice(forReplica: first.directory))
             }
-            let newest = try damaged.map { try ReplicaSalvage(directory: $0.directory) }.max { $0.lastSlot < $1.lastSlot }
-            if let newest, best.map({ $0.replica.lastSlot < newest.lastSlot }) ?? true {
-                source = .salvage(newest)
+            let all = try damaged.map { try ReplicaSalvage(directory: $0.directory) }
+            let newer = all.filter { salvage in best.map { $0.replica.lastSlot < salvage.lastSlot } ?? true }
+            if !newer.isEmpty {
+                source = .salvage(newer)
                 return
             }
         }
@@ -79,7 +81,7 @@ struct StoppedShard {
             switch source {
             case .sound(let best, let others) where salvages: try best.salvage(to: table, logPath: logPath, with: others)
             case .sound(let best, let others): (try best.write(to: table, logPath: logPath, with: others), TableLosses())
-            case .salvage(let salvage): try salvage.write(to: table, logPath: logPath, as: owner)
+            case .salvage(let replicas): try ReplicaSalvage.write(bestOf: replicas, to: table, logPath: logPath, as: owner)
             }
         if salvages { losses = found }
         guard !isSalvaged || log.last > .none else {
