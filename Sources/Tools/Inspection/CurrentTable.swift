@@ -43,7 +43,7 @@ final class CurrentTable {
     /// To check all rows of such a table takes about half a second.
     private static let checkedBytesMax: UInt64 = 32 << 20
     /// Writes to a copy are not paced.
-    private static let medium: StorageMedium = StorageMedium(vfs: nil, fileSystem: StorageMedium.operatingSystem().fileSystem)
+    private static let medium = StorageMedium(vfs: LayeredVFS.plain, fileSystem: StorageMedium.operatingSystem().fileSystem)
 
     /// With `key`, the rows of other keys may stay behind.
     init(_ shard: SQLSource.Shard, key: Key?, scratch: SQLScratch) throws(StorageError) {
