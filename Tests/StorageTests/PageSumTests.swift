@@ -312,6 +312,18 @@ import Testing
         #expect(try FileManager.default.contentsOfDirectory(atPath: replicas.path + "/snapshots") == [])
     }
 
+    @Test func keysMoveOnlyOnceAnUpgradedTableIsChecked() throws {
+        try writeAsFormerRelease()
+        let replica = try replicas.open(recorder)
+        defer { replica.close() }
+        let scan = Query.scan(after: 0, count: 1, pattern: nil, in: nil)
+        replica.table.read([scan])
+        #expect(recorder.lastAnswer == .failed(.undecided))
+        replicas.executor.runDelayed()
+        replica.table.read([scan])
+        #expect(recorder.lastAnswer != .failed(.undecided))
+    }
+
     @Test func aSmallTableIsCheckedAtItsUpgrade() throws {
         try writeAsFormerRelease()
         try flipInIndex("key250", of: table)
