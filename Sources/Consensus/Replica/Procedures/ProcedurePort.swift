@@ -98,8 +98,8 @@ package final class ProcedureResult: Sendable {
         if let (rows, level) = found {
             expected = rows.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt, atLevel: level) }
         }
-        return Transaction(
-            conditions: effects.conditions, expected: expected + effects.expected, commands: effects.commands, reply: effects.reply)
+        expected += effects.expected
+        return Transaction(conditions: effects.conditions, expected: expected, commands: effects.commands, reply: effects.reply)
     }
 }
 
