@@ -27,7 +27,7 @@ import Testing
         if isOfEarlierRelease {
             let downgrade =
                 "ALTER TABLE state DROP COLUMN ttl_counts; ALTER TABLE state DROP COLUMN state_checksum; "
-                    + "ALTER TABLE state DROP COLUMN machine_hash; "
+                + "ALTER TABLE state DROP COLUMN machine_hash; "
                 + "DROP VIEW guide; DROP VIEW freshness; DROP TABLE refusals; DELETE FROM migrations WHERE number > 17; PRAGMA user_version = 17"
             _ = try shell(replicas.tablePath(), downgrade)
         }
