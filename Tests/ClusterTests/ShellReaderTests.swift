@@ -35,7 +35,11 @@ extension ClusterTests {
         "names the sqlite3 shell that is in the way of a replica, and goes on when it has left", .timeLimit(.minutes(3)))
     func shellsAreNamed() async throws {
         let sqlite = try #require(Program.path(of: "sqlite3"))
-        try await withCluster { cluster in
+        // A reader is in the way only while less than twice the reserve is free. The reserve's file is not made then.
+        var disk = statvfs()
+        try #require(statvfs(NSTemporaryDirectory(), &disk) == 0)
+        let mebibytes = min(disk.f_bavail * disk.f_frsize / 3 * 2, 1 << 40) >> 20
+        try await withCluster(try Cluster(settings: "limits: { disk-reserve: \(mebibytes)MiB }")) { cluster in
             try cluster.startServing()
             let (client, node) = (cluster.nodes[0].client, cluster.nodes[2])
             let ledger = try #require(cluster.databases(of: node).first { $0.contains("/shard1/ledger") })
