@@ -124,6 +124,12 @@ import Testing
         #expect(isMadeAgain(try expectAll("new", in: replicas)))
     }
 
+    @Test func anEmptyRecordOfAMigrationIsDamage() throws {
+        try write(sets("new"))
+        try Connection(path: table, access: .readWrite, busyTimeout: 0).execute("UPDATE migrations SET checksum = '' WHERE number > 15")
+        #expect(isMadeAgain(try expectAll("new", in: replicas)))
+    }
+
     @Test func aBitInAViewIsDamage() throws {
         try write(sets("new"))
         try editFile(table) { bytes in for range in bytes.ranges(of: Data("kind = 0".utf8)) { bytes[range.upperBound - 1] ^= 1 } }

@@ -99,6 +99,11 @@ struct TableSums {
             return try Schema.check(connection, .table)
         } catch {
             guard isSuspect, error.kind == .foreign || error.kind == .newerVersion else { throw error }
+            // No release records a migration without its checksum. A zeroed sector does.
+            let gaps = (try? connection.integer("SELECT count(*) FROM migrations WHERE ifnull(length(checksum), 0) = 0")) ?? 0
+            if error.kind == .newerVersion, gaps > 0 {
+                throw StorageError(.damaged, "\(path) is damaged: its record of migrations has gaps")
+            }
             let newest = Int64(DatabaseKind.table.migrations.count)
             let isOfHeader = error.kind == .foreign || (try? connection.integer("PRAGMA user_version")) != newest
             guard isOfHeader, (try? connection.integer("SELECT count(*) FROM migrations, state")) == newest else { throw error }
