@@ -20,7 +20,7 @@ package final class ShardAccess {
     private var forwardsLocalReads = false
     private let clients: ShardClients
     private let gate: RemoteLevelGate
-    private var timer: WakeTimer = WakeTimer()
+    private var timer = WakeTimer()
     /// The node that was last known to lead. Nil until this node learns of a leader.
     package private(set) var leader: NodeID?
     /// Called for changed keys, if `reportChanges` has asked for it. Nil if any key may have changed.

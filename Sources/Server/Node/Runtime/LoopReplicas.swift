@@ -117,7 +117,7 @@ extension LoopReplicas: HostPort {
     func makeAccess(settings: ShardServer.Settings) -> ShardAccess {
         let timing: LoopTiming = LoopTiming(round: round, alarm: alarm)
         accessTimings.append(timing)
-        let shard: ShardAccess = ShardAccess(settings: settings, network: network, timing: timing)
+        let shard = ShardAccess(settings: settings, network: network, timing: timing)
         timing.endIteration = { [unowned shard] in shard.endIteration() }
         timing.woke = { [unowned shard] in shard.woke() }
         return shard

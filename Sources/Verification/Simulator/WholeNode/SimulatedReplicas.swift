@@ -48,8 +48,8 @@ extension SimulatedReplicas: HostPort {
     }
 
     func makeAccess(settings: ShardServer.Settings) -> ShardAccess {
-        let access: AccessLife = AccessLife(life)
-        let shard: ShardAccess = ShardAccess(settings: settings, network: access, timing: access)
+        let access = AccessLife(life)
+        let shard = ShardAccess(settings: settings, network: access, timing: access)
         access.shard = shard
         accesses.append(access)
         return shard
