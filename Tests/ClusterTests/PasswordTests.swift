@@ -64,6 +64,20 @@ extension ClusterTests {
         }
     }
 
+    @Test(.timeLimit(.minutes(2))) func aNodeThatCannotReadItsUsersLetsNobodyIn() async throws {
+        try await withCluster(try Cluster(nodeCount: 3, shards: "  own: { keys: \"*\", nodes: [dc1] }")) { cluster in
+            for node in cluster.nodes { try cluster.start(node) }
+            cluster.insist("SET", "key", "secret")
+            cluster.insist("ACL", "SETUSER", "default", "resetpass", ">sesame")
+            for node in cluster.nodes { _ = cluster.terminate(node) }
+            try cluster.script("cd dc1/cluster.map; rm users.json; : > replica/ledger.sqlite", says: "")
+            try cluster.start(cluster.nodes[0])
+            cluster.expect(Deadline(30).wait { (try? RESPClient.ask(cluster.nodes[0].client, ["PING"])) != nil }, "it does not start")
+            let reply = try RESPClient(cluster.nodes[0].client, seconds: 60).ask(["GET", "key"])
+            cluster.expect(reply.text != "secret", "a client without a password has read the key")
+        }
+    }
+
     @Test(.timeLimit(.minutes(2))) func aPasswordInTheWrongPlaceIsNotShown() async throws {
         try await withCluster(try Cluster(nodeCount: 1, shards: oneShard)) { cluster in
             let address = cluster.nodes[0].client

@@ -36,9 +36,10 @@ package final class RunningNode: Sendable {
         let node = configuration.node
         let (access, filedUsers) = try AccessFiles.read(configurationPath, cluster, node)
         let hasMap: Bool = configuration.copy != nil
-        let isNew: Bool = NodeUsers.isNew(directory, hasMap: hasMap)
         let leftovers: LeftoverReplicas = LeftoverReplicas(configuration)
-        let userChanges: UserChanges = try NodeUsers.copy(in: directory)
+        let knownChanges = try NodeUsers.copy(in: directory)
+        let isNew = knownChanges == nil || NodeUsers.isNew(directory, hasMap: hasMap)
+        let userChanges = knownChanges ?? UserChanges()
         let users: Users = userChanges.applied(to: filedUsers)
         let groups = NodeGroups(cluster, LoopPlacement(count: loopCount, cluster, node: node.id))
         let mailboxes = (0..<loopCount).map { _ in StorageMailbox() }
@@ -64,7 +65,8 @@ package final class RunningNode: Sendable {
             encryption: access.encryption, facts: NodeFacts(users: users), fileText: configuration.text, requests: requests,
             manager: manager, log: log)
         do {
-            runtime = try await .start(parts, map: configuration.copy?.map, clientsMax: clientsMax, users: users, awaitsUsers: !hasMap)
+            runtime = try await .start(
+                parts, map: configuration.copy?.map, clientsMax: clientsMax, users: users, awaitsUsers: isNew || !hasMap)
         } catch {
             storage.close()
             throw .unavailable("\(error)")

@@ -18,7 +18,7 @@ package struct LoginPreview {
             users = try text?.users() ?? .everybody
             sources = try text?.passwordSources() ?? []
         } catch { throw .configuration("\(error)") }
-        let changes: UserChanges = try NodeUsers.copy(in: directory)
+        let changes = try NodeUsers.copy(in: directory) ?? UserChanges()
         isOpen = !cluster.needsClientCertificates && !changes.applied(to: users).needsLogin
         isDefaultOverridden = changes.names.contains("default")
         usesPasswordVariable = sources.contains(.variable(Secret.passwordVariable))

@@ -20,7 +20,7 @@ actor NodeUsers {
     private let log: Logger
     private var files: Users
     private var changes: UserChanges
-    /// The node has never read the map, so its gateway waits.
+    /// The node does not know the map's users, so its gateway waits.
     private var isNew: Bool
     /// The node has only its file, which may name shards that are gone. Its gateway waits for this too.
     private var awaitsShards: Bool
@@ -49,8 +49,9 @@ actor NodeUsers {
     /// A node of an earlier release has only its copy of the map.
     static func isNew(_ directory: String, hasMap: Bool) -> Bool { !hasMap && !FileLookup.mayExist(path(directory)) }
 
-    static func copy(in directory: String) throws(ExitFailure) -> UserChanges {
-        guard FileLookup.mayExist(path(directory)) else { return replicated(in: directory) }
+    /// Nil if the node has no copy, and its replica of the map can't be read. That replica reports its own trouble.
+    static func copy(in directory: String) throws(ExitFailure) -> UserChanges? {
+        guard FileLookup.mayExist(path(directory)) else { return try? replicated(in: directory) }
         guard FileManager.default.contents(atPath: path(directory)) != nil else { throw OutputFile.failure("read", path(directory)) }
         guard let text = try? FileText.read(path(directory)), CheckedJSON.isSound(text.utf8), let copy = decoded(text) else {
             throw .inputOutput("\(path(directory)) can't be read as the users of ACL SETUSER: take another node's, or rename it")
@@ -58,13 +59,13 @@ actor NodeUsers {
         return copy
     }
 
-    /// The users of the node's replica of the map. The copy may be lost, and the users of the files alone may let everybody in. The replica
-    /// deals with its own damage.
-    private static func replicated(in directory: String) -> UserChanges {
-        guard let replica = try? StoredReplica(directory: "\(directory)/\(ReplicaPaths.mapFolder)") else { return UserChanges() }
-        let appliedUpTo: Slot = (try? replica.table())?.appliedUpTo ?? .none
-        var texts: [String] = (try? StoredUsers.text(inMap: replica.tablePath)).map { [$0] } ?? []
-        _ = try? replica.log.scan(after: appliedUpTo) { texts += StoredUsers.texts(in: $0) }
+    /// The users of the node's replica of the map. The copy may be lost, and the users of the files alone may let everybody in.
+    private static func replicated(in directory: String) throws -> UserChanges {
+        let folder = "\(directory)/\(ReplicaPaths.mapFolder)"
+        guard ReplicaPaths.isReplica(folder) else { return UserChanges() }
+        let replica = try StoredReplica(directory: folder)
+        var texts = try StoredUsers.text(inMap: replica.tablePath).map { [$0] } ?? []
+        try replica.log.forEachPage(after: try replica.table().appliedUpTo) { texts += StoredUsers.texts(in: $0) }
         return texts.compactMap(decoded).reduce(UserChanges()) { $1.version > $0.version ? $1 : $0 }
     }
 
