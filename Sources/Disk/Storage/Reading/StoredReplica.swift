@@ -76,8 +76,10 @@ package struct StoredReplica: Sendable {
     func checkIsNotOlder() throws(StorageError) {
         let newest = try TableFiles(directory, FileSystem()).generations().max() ?? 0
         let path = FileLookup.mayExist(tablePath) ? tablePath : ReplicaDirectory.tablePath(directory, generation: newest)
-        // A damaged table says nothing of the ledger.
-        guard let table = try? StoredTable(path: path), table.state.incarnation == identity.incarnation else { return }
+        var table: StoredTable?
+        // A damaged table says nothing of the ledger, and a bad page may look like most errors.
+        do { table = try StoredTable(path: path) } catch { if error.kind == .inputOutput || error.kind == .busy { throw error } }
+        guard let table, table.state.incarnation == identity.incarnation else { return }
         if table.appliedUpTo > lastSlot { throw .olderLedger(ledgerPath, lastSlot: lastSlot, than: path, at: table.appliedUpTo) }
     }
 

@@ -37,9 +37,15 @@ package enum TableVerification {
             return Finding(.damaged, path, "\(error); the node can't be told (\(failure)): run this as its user")
         }
         guard replica.isAlone, replica.compactedUpTo > .none else {
-            return Finding(.repairable, path, "\(error); the node has been told, and begins to make the table again within 5 s")
+            let remedy = "the node has been told, and begins to make the table again within 5 s"
+            return Finding(.repairable, path, "\(error); \(remedy)\(condition(ofRebuilding: replica))")
         }
         return Finding(.damaged, path, "\(error); the node has been told, and stops unless it has a snapshot: see its log")
+    }
+
+    /// One node's files do not show whether its peers are sound.
+    private static func condition(ofRebuilding replica: StoredReplica) -> String {
+        replica.isAlone || replica.compactedUpTo == .none ? "" : ". THAT MAY NEED A SOUND PEER: verify another node too"
     }
 
     /// Changes nothing. The replica's node must be stopped and unable to start meanwhile: the caller holds the node's `LOCK`.
@@ -69,8 +75,7 @@ package enum TableVerification {
             }
         }
         if lines.isEmpty { return [Finding(.sound, path, "sound: applied up to \(appliedUpTo), chosen up to \(replica.chosenUpTo)")] }
-        return lines.map {
-            Finding(.repairable, path, "\($0); the node makes the table again once it meets that, or if you move its files away")
-        }
+        let remedy = "the node makes the table again once it meets that, or if you move its files away"
+        return lines.map { Finding(.repairable, path, "\($0); \(remedy)\(condition(ofRebuilding: replica))") }
     }
 }
