@@ -7,10 +7,13 @@ package struct ReplicaSalvage {
     /// How far the newest table and the sound entries behind it reach.
     package let lastSlot: Slot
     private let directory: String
+    /// The replica's own log and those of its group, with the slots behind which they begin.
+    private let logs: [(log: StoredLog, start: Slot)]
     /// The tables and snapshots, newest first.
     private let tables: [(slot: Slot, path: String)]
 
-    package init(directory: String) throws(StorageError) {
+    /// `members` are replicas of the shard with sound ledgers. They lend their logs.
+    package init(directory: String, members: [StoredReplica] = []) throws(StorageError) {
         let replica = try? StoredReplica(directory: directory)
         var files = StoredReplica.snapshots(in: directory)
         for generation in try TableFiles(directory, FileSystem()).generations().sorted() {
@@ -23,11 +26,30 @@ package struct ReplicaSalvage {
             if !table.isOfWitness { tables.append((table.state == nil ? max(table.slot, least) : table.slot, path)) }
         }
         tables.sort { $0.slot > $1.slot }
+        let lenders = members.filter { $0.directory != directory && $0.genesis == replica?.genesis ?? $0.genesis }
+        let own = (StoredLog(path: ReplicaDirectory.ledgerPath(directory)), replica?.compactedUpTo ?? .none)
+        logs = [own] + lenders.map { ($0.log, $0.compactedUpTo) }
         var last = tables.first?.slot ?? .none
-        try StoredLog(path: ReplicaDirectory.ledgerPath(directory)).salvage(after: last) { last = $0.last?.slot ?? last }
+        try Self.forEachPage(of: logs, after: last) { last = $0.last?.slot ?? last }
         self.directory = directory
         self.tables = tables
         lastSlot = last
+    }
+
+    /// Passes the entries that follow `first` without a gap. Of several at one slot, the highest ballot counts, as for a new leader.
+    private static func forEachPage(
+        of logs: [(log: StoredLog, start: Slot)], after first: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void
+    ) throws(StorageError) {
+        guard logs.count > 1 else { return try logs[0].log.salvage(after: first, body) }
+        var rows: [Slot: SlottedEntry] = [:]
+        for (log, start) in logs {
+            try log.salvage(after: max(first, start)) { page in
+                for row in page where row.entry.ballot >= rows[row.slot]?.entry.ballot ?? .zero { rows[row.slot] = row }
+            }
+        }
+        var merged: [SlottedEntry] = []
+        while let row = rows.removeValue(forKey: first.advanced(by: merged.count + 1)) { merged.append(row) }
+        try body(merged)
     }
 
     /// Takes the replica that loses least. A slot that it lacks counts as much as a lost key.
@@ -54,12 +76,10 @@ package struct ReplicaSalvage {
         return (log, losses)
     }
 
-    package func write(to table: BackupTable, logPath: String, as owner: ReplicaOwner) throws(StorageError) -> (BackupLog, TableLosses) {
+    private func write(to table: BackupTable, logPath: String, as owner: ReplicaOwner) throws(StorageError) -> (BackupLog, TableLosses) {
         let losses = try copyTable(to: table, as: owner)
         let log = BackupLog(path: logPath, after: try table.position().slot, medium: .operatingSystem())
-        try StoredLog(path: ReplicaDirectory.ledgerPath(directory)).salvage(after: log.start) { (rows) throws(StorageError) in
-            try log.append(rows)
-        }
+        try Self.forEachPage(of: logs, after: log.start) { (rows) throws(StorageError) in try log.append(rows) }
         return (log, losses)
     }
 

@@ -10,7 +10,7 @@ struct StoppedShard {
     private enum Source {
         /// The full replica that has learnt the most, and the rest of its group.
         case sound(ReplicaCopy, others: [StoredReplica])
-        /// At least one damaged replica.
+        /// The damaged replicas that reach further than any sound one, and the best sound one.
         case salvage([ReplicaSalvage])
     }
 
@@ -45,10 +45,11 @@ struct StoppedShard {
                     "\(first.error.cause); that replica may have acknowledged writes: add the directories of other nodes, "
                         + StorageError.rescueAdvice(forReplica: first.directory))
             }
-            let all = try damaged.map { try ReplicaSalvage(directory: $0.directory) }
-            let newer = all.filter { salvage in best.map { $0.replica.lastSlot < salvage.lastSlot } ?? true }
+            let all = try damaged.map { try ReplicaSalvage(directory: $0.directory, members: members) }
+            let sound = try best.map { try ReplicaSalvage(directory: $0.replica.directory, members: members) }
+            let newer = all.filter { salvage in sound.map { $0.lastSlot < salvage.lastSlot } ?? true }
             if !newer.isEmpty {
-                source = .salvage(newer)
+                source = .salvage(newer + [sound].compactMap(\.self))
                 return
             }
         }
