@@ -318,8 +318,10 @@ import Testing
         #expect(try FileManager.default.contentsOfDirectory(atPath: replicas.path + "/snapshots") == [])
     }
 
-    @Test func keysMoveOnlyOnceAnUpgradedTableIsChecked() throws {
+    @Test(arguments: [false, true]) func keysMoveOnlyOnceAnUpgradedTableIsChecked(isDiskTight: Bool) throws {
         try writeAsFormerRelease()
+        var replicas = replicas
+        if isDiskTight { replicas.limits.reserveBytes = 1 << 50 }
         let replica = try replicas.open(recorder)
         defer { replica.close() }
         let scan = Query.scan(after: 0, count: 1, pattern: nil, in: nil)

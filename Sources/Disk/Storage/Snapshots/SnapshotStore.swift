@@ -251,9 +251,15 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     }
 
     private func giveUp(_ failure: SnapshotFailure) {
-        _ = desk.perform { (desk) throws(StorageError) in try desk.folder.clearMaking() }
+        let purpose = desk.perform { (desk) throws(StorageError) in
+            try desk.folder.clearMaking()
+            return (isCheck: desk.firstCheck != nil, isAwaited: !desk.waiting.isEmpty)
+        }
         switch failure {
-        case .lacksRoom(let shortage): handlers.completed(.snapshotLacksRoom(shortage))
+        case .lacksRoom(let shortage):
+            // A split waits for the check, and is how a tight disk gets relief.
+            if purpose?.isCheck == true { table.damage.verify(vfs: medium.vfs) }
+            if purpose?.isAwaited != false { handlers.completed(.snapshotLacksRoom(shortage)) }
         case .other(let error):
             handlers.noticed("no snapshot could be made: \(error)")
             if error.kind == .full { space.deleteIdle() }
