@@ -61,6 +61,57 @@ extension ClusterTests {
             }
         }
 
+        @Test(.timeLimit(.minutes(5))) func aSubscriberAtAHealingNodeGetsNoEventTwice() async throws {
+            try await withCluster(try Cluster(shards: CheckedCluster.shard, settings: "keyspace-events: EA")) { cluster in
+                try Self.fill(cluster)
+                let node = cluster.nodes[2]
+                let subscriber = try RESPClient(node.client, seconds: 60)
+                _ = try subscriber.ask(["SUBSCRIBE", "__keyevent@0__:set"])
+                var count = 0
+                func write() {
+                    count += 1
+                    cluster.insist("SET", "a:\(count)", "1", "NX")
+                }
+                // The openings back off, so the last ones leave time for a peer's events.
+                for round in 1...6 {
+                    try cluster.script("echo doubted > \(Self.table(cluster, 2))-suspect", says: "")
+                    _ = Deadline(60).wait(pollMilliseconds: 5) {
+                        write()
+                        return cluster.logText(of: node).components(separatedBy: "the table is sound").count > round
+                    }
+                }
+                cluster.waitUntilServing()
+                let last = count
+                var numbers: [Int] = []
+                while numbers.last ?? 0 <= last {
+                    write()
+                    numbers.append(try subscriber.reply().items.last?.text.flatMap { Int($0.dropFirst(2)) } ?? .max)
+                }
+                cluster.expect(Set(numbers).count == numbers.count, "the events: \(numbers)")
+            }
+        }
+
+        /// The first node is behind. Either its table has a bad bit and the others have none, or it is sound and the second one is in ruins.
+        @Test(.timeLimit(.minutes(5)), arguments: [true, false]) func aSalvageUsesAllThatIsSound(hasOtherLogs: Bool) async throws {
+            try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in
+                try cluster.startServing()
+                for number in 40..<60 { cluster.insist("SET", "a:user:\(number):balance", "value\(number)") }
+                try cluster.succeed("backup", "--endpoint", "\(cluster.nodes[0].client)", "--out", cluster.directory + "/backup")
+                cluster.kill(cluster.nodes)
+                try cluster.script("for n in dc?; do rm -r $n; decree restore --from backup --node $n --data $n; done", says: "")
+                try cluster.startServing()
+                _ = cluster.terminate(cluster.nodes[0])
+                cluster.insist("SET", "a:late", "1", at: 1)
+                for node in cluster.nodes.dropFirst() { _ = cluster.terminate(node) }
+                let ruin = "rm -r dc3 dc2/shard1/ledger*; sed -i s/value[45]/valuex/g dc2/shard1/table-*.sqlite"
+                let bit = "rm dc[23]/shard1/table*; sed -i s/value50/valuf50/ dc1/shard1/table-*.sqlite"
+                let salvage = "decree restore --salvage $(printf -- '--from %s ' dc?) --out saved"
+                try cluster.script("\(hasOtherLogs ? bit : ruin); \(salvage)", says: "keys, lost \(hasOtherLogs ? 1 : 0)\n")
+                let query = "SELECT count(*) || ' are saved' FROM strings WHERE key GLOB 'a:user*' OR key = 'a:late'"
+                try cluster.script("decree sql saved \"\(query)\"", says: "20 are saved")
+            }
+        }
+
         /// The damage matches its sums, as after bad memory.
         @Test(.timeLimit(.minutes(5)), arguments: ["backup", "verify"]) func aToolThatFindsDamageTellsTheNode(tool: String) async throws {
             try await withCluster(try Cluster(shards: CheckedCluster.shard)) { cluster in

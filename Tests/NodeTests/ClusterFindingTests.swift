@@ -68,6 +68,12 @@ import Testing
         #expect(found.map { $0.contains("--salvage") } == [true])
     }
 
+    @Test func aFetchWithoutALeaderMayNeedASalvage() throws {
+        let fetching = #""fetching": { "slot": 0, "storedBytes": 0, "byteCount": 0 },"#
+        let reports = (1...3).map { status("dc\($0)", role: "follower", leader: nil, more: $0 == 1 ? fetching : "") }
+        #expect(try findings(reports, withAdvice: true).contains { $0.contains("Saving the only copy") })
+    }
+
     @Test func aReplicaThatChecksItsTableIsNotLost() throws {
         let checking = status("dc3", role: "none", more: #""isCheckingTable": true,"#)
         let found = try findings([status("dc1", role: "leader"), status("dc2", role: "follower"), checking])

@@ -275,6 +275,19 @@ struct DistanceTests {
         #expect(cluster.wait(watch).roundTrips < 1.2)
     }
 
+    @Test func aHolderThatClosesPassesOnTheScriptsBehindAConflict() throws {
+        let cluster = Datacenters(.everywhere)
+        cluster.write("SET k new", at: 1)
+        cluster.pass(40)
+        let first = cluster.run("get", "k", at: 3)
+        cluster.pass(50)
+        cluster.run("get", "k", at: 3, .behindProcedures)
+        let server = try #require(cluster.world[3].life?.server)
+        let count = server.load.writes
+        server.close { _, _, _ in }
+        #expect(first.reply == nil && server.load.writes == count + 1)
+    }
+
     @Test func aScriptBehindOneThatMetAnOpenWriteReturnsToTheHolder() {
         let cluster = Datacenters(.everywhere)
         cluster.write("SET k new", at: 1)

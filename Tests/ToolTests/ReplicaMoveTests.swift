@@ -13,6 +13,7 @@ import Testing
         var isDispensable = false
         var members: [(String, isVoter: Bool)] = []
         var isPending = false
+        var isChecking = false
         var witnesses: [String] = []
     }
 
@@ -51,6 +52,7 @@ import Testing
                 "name": "s", "keys": "*", "role": "\(replica.role)", "promised": { "round": 1, "node": "a" }, "chosenUpTo": \(replica.chosen),
                 "appliedUpTo": 0, "lastSlot": 0, "incarnation": "1", "boot": 1, "configuration": 1, "voters": [], "waitingFor": [],
                 "holdsLease": false, "isHandingOver": false, "followers": [], "members": [\(members)], "isWitness": \(replica.witnesses.contains(name)),
+                "isCheckingTable": \(replica.isChecking),
                 "isConfigurationPending": \(replica.isPending), "isDispensable": \(replica.isDispensable) }],
               "peers": [], "transport": {
                 "datagramsSent": 0, "datagramsReceived": 0, "datagramBytesSent": 0, "datagramBytesReceived": 0, "streamFramesSent": 0,
@@ -68,6 +70,11 @@ import Testing
         var pending = leader
         pending.isPending = true
         #expect(try steps(["a": pending, "b": follower, "c": follower, "d": Replica()]) == [.setMembers(leader: "a")])
+    }
+
+    @Test func aReplicaThatChecksItsTableIsNotGone() throws {
+        let leader = Replica(role: "leader", chosen: 9, members: voters("a", "b", "c"))
+        #expect(try steps(["a": leader, "b": follower, "c": follower, "d": Replica(isChecking: true)]) == [.wait("d checks its table")])
     }
 
     @Test func aMoveEndsOnceTheRunningMembersKnowOfIt() throws {

@@ -1,6 +1,13 @@
 import DecreePaxos
-import DecreeRows
+package import DecreeRows
 import DecreeShardState
+
+extension KeyChanges {
+    /// These changes empty clients' caches, and cause no keyspace notifications.
+    package var withoutEvents: KeyChanges {
+        KeyChanges(changes.map { KeyChange(key: $0.key, events: []) }, isFlushed: isFlushed, elements: elements, cause: cause)
+    }
+}
 
 /// Has the table report changed keys while they are needed, and sends them to subscribed nodes, which do not apply the shard's log.
 final class ChangePublisher {

@@ -9,6 +9,8 @@ final class ChangeReporting {
     var onChanges: (KeyChanges?) -> Void = { _ in }
     /// Whether the shard itself needs the changes, for blocked clients or for keys that move.
     var isNeededByShard: () -> Bool = { false }
+    /// Until this slot is applied, this node's clients have had the events already.
+    var lastRepeated: Slot?
     private var isWantedByClients: Bool = false
     private let publisher: ChangePublisher
     private let replica: Replica
@@ -51,6 +53,8 @@ final class ChangeReporting {
 
     func changed(_ changes: KeyChanges?) {
         publisher.publish(changes, at: timing.now)
-        onChanges(changes)
+        onChanges(lastRepeated == nil ? changes : changes?.withoutEvents)
     }
+
+    func recordApplied(upTo slot: Slot) { if let last = lastRepeated, slot >= last { lastRepeated = nil } }
 }

@@ -222,13 +222,14 @@ package final class ShardServer: CommandExecutor {
             queries.partsChanged()
             proposals.procedures?.keysWereFreed()
         case .tableDamaged(let reason): onTableDamaged(reason)
+        case .applied(let slot, _): changes.recordApplied(upTo: slot)
         case .hashed(let hash): hashes.hashed(hash)
         case .rowsHashed(let hash): hashes.rowsHashed(hash)
         case .tableDurable(let slot):
             replica.log.compact(
                 durable: slot, tableBytes: replica.table.byteCount, neededSlots: snapshots.neededSlots + backups.neededSlots,
                 of: replica.group, at: timing.now)
-        case .ledgerCommitted, .ledgerEntries, .applied, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
+        case .ledgerCommitted, .ledgerEntries, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
             .expiry, .roomChanged, .snapshotInstalled:
             break
         }
@@ -394,6 +395,9 @@ package final class ShardServer: CommandExecutor {
         timing.requestIteration()
     }
 
+    /// A former server of this process has had the events up to `slot`, and this one may apply those entries again.
+    package func skipEvents(through slot: Slot) { if report.appliedUpTo < slot { changes.lastRepeated = slot } }
+
     // MARK: Moving keys
 
     private func makeSenders() -> KeySenders {
@@ -428,7 +432,7 @@ package final class ShardServer: CommandExecutor {
         lateCommands = []
         senders.followLeader(nil)
         for completion in replica.reads.localCompletions { completion(.failed(.replicaRemoved)) }
-        localProcedures?.forwardAll()
+        localProcedures?.close()
         operatorTasks.close()
         while let (command, connection, completion) = levelGate.removeFirst() { forward(command, connection, completion) }
         while lateCommands?.isEmpty == false, let (command, connection, completion) = lateCommands?.removeFirst() {

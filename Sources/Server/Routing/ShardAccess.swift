@@ -18,6 +18,8 @@ package final class ShardAccess {
     private var reportsChanges = false
     /// From the end of a replica until the next one has caught up, the leader answers local reads.
     private var forwardsLocalReads = false
+    /// Set while the replica is closed, and will be opened again: the last slot that it has applied.
+    private var closedAt: Slot?
     private let clients: ShardClients
     private let gate: RemoteLevelGate
     private var timer = WakeTimer()
@@ -54,16 +56,19 @@ package final class ShardAccess {
         leader = nil
         clients.leaderIs(nil, isNotMember: false)
         server.onChanges = { [unowned self] in onChanges($0) }
+        if let slot = closedAt.take() { server.skipEvents(through: slot) }
         restartChangeReports()
     }
 
     /// Ends the replica at once. The commands that have no answer yet go on to the leader.
-    package func detach() {
+    package func detach(isReturning: Bool) {
         guard let server else { return }
+        closedAt = isReturning ? server.report.appliedUpTo : nil
         path.throughServer = nil
         clients.hasReadLease = false
         clients.leaderIs(nil, isNotMember: true)
-        clients.onChanges = { [unowned self] in onChanges($0) }
+        // A replica that returns applies the entries of the meantime, and has their events then.
+        clients.onChanges = { [unowned self] in onChanges(isReturning ? $0?.withoutEvents : $0) }
         server.close { gate.execute($0, of: $1, completion: $2) }
         self.server = nil
         forwardsLocalReads = true

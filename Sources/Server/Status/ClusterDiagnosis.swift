@@ -17,7 +17,7 @@ package struct ClusterDiagnosis {
         case lost(node: Int)
         case stall(node: Int, String, stopsShard: Bool)
         case stuckTable(node: Int, stopsShard: Bool)
-        case fetching(node: Int)
+        case fetching(node: Int, isLed: Bool)
         case checkingTable(node: Int, stopsShard: Bool)
         case noTable
     }
@@ -130,7 +130,7 @@ package struct ClusterDiagnosis {
             } else if leader?.hasLostMember(on: row.nodes[node].name, to: replica) == true {
                 note(.lost(node: node))
             } else if replica.fetching != nil, all.allSatisfy({ $0.replica.snapshotLacks == nil }) {
-                note(.fetching(node: node))
+                note(.fetching(node: node, isLed: isLed))
             }
         }
     }
@@ -247,10 +247,12 @@ package struct ClusterDiagnosis {
                     "\(name(node)), \(names): \(isOne ? "the table is" : "the tables are") stuck, and commands wait.",
                     "A very large command or the disk holds it up: see CLIENT LIST, and afterwards SLOWLOG GET. If it lasts, restart that node."
                 )
-            case .fetching(let node):
+            case .fetching(let node, let isLed):
                 (
                     .passing, "\(name(node)), \(names): \(isOne ? status.cell(status.nodes[node], names)[0] : "they fetch snapshots").",
-                    "Nothing: a replica takes part once it has caught up."
+                    isLed
+                        ? "Nothing: a replica takes part once it has caught up."
+                        : "If no bytes arrive while all nodes run, none has a current table: see \"Saving the only copy\" in docs/damage.md."
                 )
             }
         return ClusterFinding(weight: weight, text: text, advice: advice)

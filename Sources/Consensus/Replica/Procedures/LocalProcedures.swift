@@ -114,6 +114,12 @@ final class LocalProcedures {
         while let head = heads.popFirst() { forward(head.connection) }
     }
 
+    /// Also forwards the requests that wait for the leader's answers to earlier ones. Nothing would resume them.
+    func close() {
+        forwardAll()
+        for connection in lines.keys.sorted(by: { $0.rawValue < $1.rawValue }) { forward(connection) }
+    }
+
     private func answer(_ connection: ConnectionID, with reply: Bytes?) {
         let answered: Request? = lines[connection]?.popFirst()
         resume(connection)

@@ -131,7 +131,7 @@ package final class ShardHost {
     }
 
     private func stopServer(_ ordinal: Int) {
-        table.accesses[ordinal]?.detach()
+        table.accesses[ordinal]?.detach(isReturning: table.reopening.contains(ordinal))
         table.set(nil, at: ordinal)
     }
 
