@@ -150,12 +150,20 @@ groups:
           summary: "Another program keeps {{ $labels.instance }} from writing {{ $labels.shard }}"
           action: "decree status names its process. End that query, or leave its shell."
 
+      - alert: DecreeLongReader
+        expr: decree_shard_long_reader == 1
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "A query makes the files of {{ $labels.shard }} grow on {{ $labels.instance }}"
+          action: "decree status names its process. End that query, or leave its pager, before the disk is full."
+
       - alert: DecreeTableFailed
         expr: decree_table_failures_total > 0 unless decree_table_failures_total == decree_table_failures_total offset 1h
         labels: { severity: ticket }
         annotations:
-          summary: "A table of {{ $labels.instance }} was not as written"
-          action: "Its log names the file, and says whether it was damaged. If so, check the disk: the node has made the table again."
+          summary: "A table of {{ $labels.instance }} was damaged"
+          action: "Its log names the file. Check the disk: the node has made the table again."
 
       - alert: DecreeBackupOld
         expr: min(decree_backup_age_seconds) > 26 * 3600 or absent(decree_backup_age_seconds)

@@ -1,6 +1,7 @@
 import DecreeHashing
 import DecreeProcesses
 import DecreeRESP
+import DecreeStorageFixtures
 import Foundation
 import Testing
 
@@ -38,7 +39,7 @@ extension Cluster {
     /// Leaves the ledger as a crash before that entry would have.
     fileprivate func cutLog(of shard: String, at operation: String) throws {
         func run(_ query: String) throws -> String {
-            let run = try Program.run(["sqlite3", "\(data(of: nodes[0]))/\(shard)/ledger.sqlite", query])
+            let run = try Program.run(["sqlite3", "\(data(of: nodes[0]))/\(shard)/ledger.sqlite"] + withoutTriggers + [query])
             expect(run.ending == .exited(0), "\(run)")
             return run.output
         }

@@ -4,6 +4,25 @@ import Foundation
 import Testing
 
 extension ClusterTests {
+    @Test(.timeLimit(.minutes(3))) func aLongReaderIsNamedWhileItStopsNothing() async throws {
+        let sqlite = try #require(Program.path(of: "sqlite3"))
+        try await withCluster(try Cluster(nodeCount: 1, shards: CheckedCluster.shard)) { cluster in
+            let node = cluster.nodes[0]
+            try cluster.startServing()
+            let shell = try Shell(sqlite, cluster.data(of: node) + "/shard1/ledger.sqlite")
+            _ = try shell.row("BEGIN; SELECT count(*) FROM log;")
+            for _ in 0..<20 { cluster.insist("SET", "a:key", String(repeating: "x", count: 1 << 20)) }
+            let line = "process \(shell.identifier) (sqlite3) keeps a transaction open"
+            func metric(is value: Int) -> Bool {
+                HTTPClient.get("/metrics", from: node.http)?.body.contains("decree_shard_long_reader{shard=\"shard1\"} \(value)") == true
+            }
+            cluster.expect(Deadline(60).wait { cluster.logText(of: node).contains(line) && metric(is: 1) }, cluster.lastLines(node))
+            try cluster.script("decree status --endpoint \(node.client)", says: line)
+            try shell.leave()
+            cluster.expect(Deadline(60).wait { metric(is: 0) }, "it is still named")
+        }
+    }
+
     /// When a sqlite3 shell ends, it checkpoints and deletes the write-ahead log if it believes that it is the last user of the database.
     /// It must never believe so while the node runs. If the node lost its locks, writes acknowledged after that would be lost at the next
     /// crash.

@@ -94,6 +94,7 @@ import Testing
             "SELECT sum(checksum & 0xFFFFFFFF), sum(checksum >> 32) FROM key_values; SELECT checksum FROM sessions; "
             + "SELECT rows_hash FROM state"
         let before = try shell(replicas.tablePath(), sums)
+        try dropGuards(of: replicas.tablePath())
         _ = try shell(
             replicas.tablePath(),
             """
@@ -106,7 +107,7 @@ import Testing
             """)
         try replicas.open(recorder).close()
         #expect(try shell(replicas.tablePath(), sums) == before)
-        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "21\n21")
+        #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "22\n22")
     }
 
     private static func history(through last: UInt64) -> [SlottedEntry] {

@@ -67,7 +67,7 @@ import Testing
             .changeLibraries(.delete(name: bytes("mylib"))),
             .changeLibraries(.load([FunctionLibrary(name: bytes("mylib"), source: long, functions: [])], .replace)),
             .transaction(transaction),
-            .request("HSET a b 1"), .request("SDIFFSTORE a b c"),
+            .request("HSET a b 1"), .request("SDIFFSTORE a b c"), .request("SMOVE a b m"), .request("HINCRBY a total 5"),
         ]
         let all = try rows(
             mutations, "SELECT slot, operation, key, substr(value, 1, 5), length(value), expires_at FROM log_writes ORDER BY slot")
@@ -93,7 +93,9 @@ import Testing
                 20|change bits|a|||
                 21|combine bits|a|||
                 22|copy|a|b|1|
+                22|copy|b|a|1|
                 23|rename|a|b|1|
+                23|rename|b|a|1|
                 24|expire|a|||
                 25|get and expire|a|||1970-01-01 00:00:02.000
                 26|delete all||||
@@ -109,6 +111,9 @@ import Testing
                 29|increment|a|-3|2|
                 30|hash set|a|1|1|
                 31|set combine into|a|||
+                32|set move|a|m|1|
+                32|set move|b|a|1|
+                33|hash increment|a|5|1|
                 """)
         #expect(try shell(replicas.ledgerPath, "SELECT DISTINCT leader, is_chosen FROM log_writes") == "dc1|1")
         let values = "SELECT slot, operation, value FROM log_entries WHERE value IS NOT NULL ORDER BY slot"

@@ -31,6 +31,16 @@ import Testing
         try reader.execute("COMMIT")
     }
 
+    @Test func theSpaceComesBackWithoutAFurtherWrite() throws {
+        let replica = try roomy.open(recorder)
+        let reader = try Connection(path: roomy.ledgerPath, access: .readOnly, busyTimeout: 0)
+        try reader.execute("BEGIN; SELECT count(*) FROM log")
+        replica.ledger.commit(LedgerWrite(number: 1, entries: [set(1, "key", String(repeating: "x", count: 10 << 20))]))
+        try reader.execute("COMMIT")
+        for _ in 0..<2 { roomy.executor.runDelayed() }
+        #expect(try fileContents(roomy.ledgerPath + "-wal").isEmpty)
+    }
+
     /// Commits until a commit is not answered. Returns how many were answered.
     private func fillTheLog(_ replica: OpenReplica, from first: UInt64 = 1) -> UInt64 {
         for number in first...first + 200 {

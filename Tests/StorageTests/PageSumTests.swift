@@ -286,6 +286,7 @@ import Testing
 
     private func writeAsFormerRelease() throws {
         try write(sets("new"))
+        try dropGuards(of: table)
         _ = try shell(table, tableOfRelease5)
         unlink(table + "-sums")
     }

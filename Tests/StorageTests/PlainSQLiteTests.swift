@@ -67,6 +67,53 @@ import Testing
         }
     }
 
+    @Test func eachTableRefusesTheWritesOfAShell() throws {
+        try open(applying: log(through: 4)).close()
+        for (path, table) in [(replicas.ledgerPath, "log_rows"), (replicas.linkPath, "key_values")] {
+            #expect(try run("/bin/sh", ["-c", "sqlite3 \(path) 'DELETE FROM \(table)' 2>&1; true"]).contains("would bypass Paxos"))
+            let unguarded = "SELECT tbl_name FROM sqlite_schema WHERE type <> 'view' GROUP BY 1 HAVING sum(type = 'trigger') <> 3"
+            #expect(try shell(path, unguarded) == "")
+        }
+        #expect(try keyCount() == "3")
+    }
+
+    @Test func aNodeDropsIndexesAndStatisticsAndKeepsViews() throws {
+        try open(applying: log(through: 4)).close()
+        let files = [(replicas.ledgerPath, "log_rows"), (replicas.tablePath(), "key_values")]
+        let names = "SELECT group_concat(name) FROM sqlite_schema"
+        let before = try files.map { try shell($0.0, names) + ",mine" }
+        for (path, table) in files {
+            _ = try shell(path, "CREATE INDEX \"a\"\"b\" ON \(table) (kind ->> '$'); ANALYZE; CREATE VIEW mine AS SELECT 1")
+        }
+        try replicas.open().close()
+        #expect(try files.map { try shell($0.0, names) } == before)
+    }
+
+    @Test func aPrefixUsesTheIndex() throws {
+        try open(applying: [opening] + zip(2..., ["user", "user:", "user:é", "user;"]).map { set($0, $1, "v") }).close()
+        let query = "SELECT key FROM key_prefixes WHERE prefix = 'user:'"
+        #expect(try shell(replicas.linkPath, query) == "user:\nuser:é")
+        #expect(try shell(replicas.linkPath, "EXPLAIN QUERY PLAN " + query).contains("(key>? AND key<?)"))
+    }
+
+    @Test func aShortPauseWritesABatchButOnlyAFewTimesUnderLoad() throws {
+        var replicas = replicas
+        replicas.limits.fit(replicaCount: 1)
+        let replica = try replicas.open()
+        defer { replica.close() }
+        replica.table.apply([opening])
+        var last: UInt64 = 1
+        func isWrittenAfterTwoLooks() throws -> Bool {
+            replica.table.apply((last + 1...last + 50).map { set($0, "key", "value") })
+            last += 50
+            for _ in 0..<2 { replicas.executor.runDelayed() }
+            return try shell(replicas.linkPath, "SELECT slot FROM freshness") == "\(last)"
+        }
+        #expect(try (0..<6).map { _ in try isWrittenAfterTwoLooks() } == [true, true, true, true, false, false])
+        for _ in 0..<15 { replicas.executor.runDelayed() }
+        #expect(try isWrittenAfterTwoLooks())
+    }
+
     @Test func theGuideNamesOnlyViewsThatExist() throws {
         try replicas.open().close()
         for path in [replicas.ledgerPath, replicas.linkPath] {

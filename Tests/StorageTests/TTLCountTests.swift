@@ -25,6 +25,7 @@ import Testing
         first.table.apply(all)
         first.close()
         if isOfEarlierRelease {
+            try dropGuards(of: replicas.tablePath())
             let downgrade =
                 "ALTER TABLE state DROP COLUMN ttl_counts; ALTER TABLE state DROP COLUMN state_checksum; "
                 + "ALTER TABLE state DROP COLUMN machine_hash; "

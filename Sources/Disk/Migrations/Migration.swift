@@ -22,6 +22,7 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 10, name: "V0010_two_phase", release: "0.3.0", sql: PackageResources.V0010_two_phase_sql),
         Migration(number: 11, name: "V0011_clock_reset", release: "0.4.0", sql: PackageResources.V0011_clock_reset_sql),
         Migration(number: 12, name: "V0012_guide", release: "0.5.0", sql: PackageResources.V0012_guide_sql),
+        Migration(number: 13, name: "V0013_ledger_guards", release: "0.6.0", sql: PackageResources.V0013_ledger_guards_sql),
     ]
     package static let table = [
         Migration(number: 1, name: "V0001_table", release: "0.1.0", sql: PackageResources.V0001_table_sql),
@@ -46,5 +47,6 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 19, name: "V0019_state_checksum", release: "0.5.0", sql: PackageResources.V0019_state_checksum_sql),
         Migration(number: 20, name: "V0020_guide_and_refusals", release: "0.5.0", sql: PackageResources.V0020_guide_and_refusals_sql),
         Migration(number: 21, name: "V0021_page_sums", release: "0.6.0", sql: PackageResources.V0021_page_sums_sql),
+        Migration(number: 22, name: "V0022_table_guards", release: "0.6.0", sql: PackageResources.V0022_table_guards_sql),
     ]
 }

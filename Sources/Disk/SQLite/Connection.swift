@@ -27,9 +27,10 @@ package struct Connection: ~Copyable {
             throw StorageError(error, path: path)
         }
         let database = DatabaseHandle(pointer: pointer, path: path)
-        // A damaged or hostile schema must not make this process run or overwrite anything.
+        // A damaged or hostile schema must not make this process run or overwrite anything. It may call SQLite's own functions, and there are no
+        // others: before 3.42, an untrusted schema counts as malformed once a person has indexed a field of JSON.
         for (option, value) in [
-            (SQLITE_DBCONFIG_DEFENSIVE, 1), (SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0), (SQLITE_DBCONFIG_ENABLE_TRIGGER, 0),
+            (SQLITE_DBCONFIG_DEFENSIVE, 1), (SQLITE_DBCONFIG_TRUSTED_SCHEMA, 1), (SQLITE_DBCONFIG_ENABLE_TRIGGER, 0),
             (SQLITE_DBCONFIG_DQS_DDL, 0), (SQLITE_DBCONFIG_DQS_DML, 0), (SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0),
         ] as [(Int32, Int32)] {
             try database.check(decree_sqlite3_db_config(pointer, option, value))

@@ -17,7 +17,7 @@ package struct StorageLimits: Hashable, Sendable {
     /// table's share of a `CacheBudget` replaces this limit.
     package var cachedBytesMax = 64 << 20
     /// While a batch is written, its pages may take this much, whatever the table's share is.
-    var batchPageBytes = DatabaseKind.table.cacheBytes
+    package var batchPageBytes = DatabaseKind.table.cacheBytes
     /// An inline read takes at most so many pages from the kernel, in about 50 µs. With 0 it leaves the file alone.
     package var inlinePagesMax = 16
     /// Once reads have looked at this many elements, the table's other work comes before the next read. They take a few milliseconds.
@@ -51,6 +51,9 @@ package struct StorageLimits: Hashable, Sendable {
     /// If not, entries that change no row wait in memory for the next command. So an election opens no table.
     package var writesWithoutCommands = true
 
+    /// How often in each interval a table looks whether its writes have paused. With 1, only a whole interval counts as a pause.
+    package var looksPerInterval = 1
+
     /// With more replicas, the open files of the idle ones would be most of a node's memory.
     private static let openReplicasMax = 64
     private static let checkpointFramesMin = 256
@@ -74,6 +77,8 @@ package struct StorageLimits: Hashable, Sendable {
             idlePassesMax = 3
             closesAtStart = true
             writesWithoutCommands = false
+        } else {
+            looksPerInterval = 5
         }
     }
 

@@ -61,7 +61,9 @@ struct CertificateFiles {
     private static func read(_ path: String) throws(EncryptionProblem) -> [UInt8] {
         do { return Array(try Data(contentsOf: URL(fileURLWithPath: path))) } catch {
             let exists: Bool = FileManager.default.fileExists(atPath: path)
-            throw EncryptionProblem("\(path) can't be read; \(exists ? "let user \(getuid()) read it" : "decree certificates makes it")")
+            throw EncryptionProblem(
+                "\(path) can't be read; \(exists ? "let user \(getuid()) read it" : "put it there; for a new cluster, decree certificates makes it")"
+            )
         }
     }
 

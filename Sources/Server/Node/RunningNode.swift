@@ -58,7 +58,7 @@ package final class RunningNode: Sendable {
                 """)
         }
         let requests = NodeRequests()
-        let disk = DiskUsage(directory: directory, shardNames: cluster.shards.map(\.name))
+        let disk = DiskUsage(directory: directory, shardNames: cluster.shards.map(\.name), log: log)
         let scripts = ScriptEngine(cluster: cluster, wallClockMicroseconds: WallClock.microseconds) { log.notice("\($0)") }
         let parts = NodeParts(
             groups: groups, node: node, storage: storage, mailboxes: mailboxes, disk: disk, scripts: scripts,

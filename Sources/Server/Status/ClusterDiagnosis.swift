@@ -16,6 +16,7 @@ package struct ClusterDiagnosis {
         case spare(node: Int)
         case lost(node: Int)
         case stall(node: Int, String, stopsShard: Bool)
+        case longReader(node: Int, String)
         case stuckTable(node: Int, stopsShard: Bool)
         case fetching(node: Int, isLed: Bool)
         case checkingTable(node: Int, stopsShard: Bool)
@@ -120,6 +121,7 @@ package struct ClusterDiagnosis {
         if let dispute = row.dispute(in: name) { note(.dispute(nodes: dispute.tables.map(\.node))) }
         for (node, replica) in all {
             if let stall = replica.stall { note(.stall(node: node, stall, stopsShard: !isLed || replica.role == "leader")) }
+            if let reader = replica.longReader, replica.stall == nil { note(.longReader(node: node, reader)) }
             if replica.isTableStuck { note(.stuckTable(node: node, stopsShard: !isLed || replica.role == "leader")) }
             // A replacement needs a majority.
             guard !isLost else { continue }
@@ -235,6 +237,11 @@ package struct ClusterDiagnosis {
                 (
                     stopsShard ? .failure : .warning, "\(name(node)) can't write \(names): \(cause).",
                     "End that query, or leave its shell. The replica then goes on by itself."
+                )
+            case .longReader(let node, let cause):
+                (
+                    .warning, "\(name(node)), \(names): \(cause).",
+                    "End that query, or leave its pager. The file grows with each write until then, and shrinks afterwards."
                 )
             case .checkingTable(let node, let stopsShard):
                 (

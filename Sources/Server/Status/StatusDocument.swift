@@ -145,6 +145,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var tableBytes: UInt64?
         /// Another program that keeps this replica from writing its files.
         package var stall: String?
+        /// Another program whose open transaction makes a write-ahead log grow.
+        package var longReader: String?
         /// True while the replica is closed, to check its table or to make it again.
         package var isCheckingTable: Bool?
         /// Whether a restart would find the newest configuration in force. Nil before release 0.4.0.

@@ -106,6 +106,9 @@ package final class NodeClient: Sendable {
     package func request(_ arguments: [String], timeoutSeconds: Int) throws(QueryError) {
         if let login, isLoginDue.withLock({ exchange(&$0, with: false) }) {
             do throws(QueryError) { _ = try ask(login, timeoutSeconds: timeoutSeconds) } catch {
+                if login.last == "", error.description.contains("WRONGPASS") {
+                    throw QueryError(reply: "WRONGPASS this user needs a password: put it into the variable DECREE_PASSWORD")
+                }
                 guard error.description.contains("without any password configured") else { throw error }
             }
         }

@@ -13,7 +13,8 @@ struct Decree: AsyncParsableCommand {
         version: "decree \(Version.text)",
         subcommands: [
             Serve.self, Demo.self, Status.self, Apply.self, Balance.self, Replace.self, Recover.self, Trust.self, Backup.self, Restore.self,
-            Import.self, Export.self, Verify.self, Inspect.self, SQL.self, Check.self, Health.self, Certificates.self, BenchCommand.self,
+            Import.self, Export.self, Verify.self, Inspect.self, SQL.self, History.self, Check.self, Health.self, Certificates.self,
+            BenchCommand.self,
         ]
     )
 
@@ -52,6 +53,9 @@ struct Decree: AsyncParsableCommand {
         // A stray word may be the second half of a password.
         if ProcessSetup.arguments.contains(where: { $0.hasPrefix("--password") }), cause.lowercased().contains("unexpected argument") {
             cause = "Unexpected argument: put a password with blanks in quotes"
+        }
+        if let command = CommandGuess.command(like: ProcessSetup.arguments.dropFirst(), under: Decree.self) {
+            return "there is no such command: did you mean \(command)? (see decree --help)"
         }
         let help = fullMessage(for: error).firstMatch(of: /See '(decree[a-z ]* --help)'/)?.1 ?? "decree --help"
         return "\(cause) (see \(help))"

@@ -6,7 +6,7 @@ struct Export: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         abstract: "Convert a backup to an RDB file, which Redis and Valkey load.")
 
-    @Option(help: "What decree backup made: a directory, the file of a single shard, or - for standard input.", completion: .file())
+    @Option(help: "What decree backup made, - for its stream on standard input, or the directory of a stopped node.", completion: .file())
     var from: String
 
     @Option(help: ArgumentHelp("A new file, or - for standard output.", valueName: "dump.rdb"))
@@ -21,11 +21,14 @@ struct Export: ParsableCommand {
     @Flag(help: "Leave the function libraries out.")
     var withoutFunctions: Bool = false
 
+    @OptionGroup var selection: KeyOptions
+    @OptionGroup var instant: InstantOptions
     @OptionGroup var log: LogOptions
 
     func run() throws {
         try log.use()
-        try BackupExport.run(from: from, to: out, dialect: dialect, includesLibraries: !withoutFunctions)
+        try BackupExport(selection.filter, dialect: dialect, includesLibraries: !withoutFunctions).run(
+            from: from, at: instant.point, to: out)
     }
 }
 

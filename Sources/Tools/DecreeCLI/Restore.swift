@@ -2,14 +2,15 @@ import ArgumentParser
 import DecreeBackup
 import DecreeClient
 import DecreeClusterFile
-import DecreePaxos
+import DecreeImport
 import Foundation
 
 struct Restore: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Restore a backup into a node's directory. Run it for each node of the new cluster, before you start them.",
+        abstract: "Restore a backup into the directory of a new cluster's node, or with --keys put some keys back into a running cluster.",
         discussion: """
-            The new cluster may have other nodes and other shards. Its replicas never join those of the old one. With the logs of \
+            For a new cluster, run it for each node before you start them. It may have other nodes and other shards, and its replicas \
+            never join those of the old one. With --keys it only shows what would change, until you add --yes. With the logs of \
             decree backup --follow, or of stopped nodes, it can go back to any instant.
             """)
 
@@ -19,15 +20,7 @@ struct Restore: ParsableCommand {
         completion: .file())
     var from: [String]
 
-    @Option(
-        help: ArgumentHelp(
-            "Go back to this instant: 2026-03-01T14:30:00Z, '10m ago', or what date prints. Without a zone it is in UTC.", valueName: "time"
-        ))
-    var until: String?
-
-    @Option(
-        help: ArgumentHelp("Go back to just before this entry. After a flush, the nodes log the value to use.", valueName: "shard:slot"))
-    var before: String?
+    @OptionGroup var instant: InstantOptions
 
     @Option(help: "The new cluster's file. By default that of the backup, which the directory then gets.", completion: .file())
     var config: String?
@@ -48,12 +41,28 @@ struct Restore: ParsableCommand {
     @Flag(help: "Save what is intact in a damaged backup or in stopped nodes, although writes may be missing.")
     var salvage = false
 
+    @OptionGroup var selection: KeyOptions
+
+    @Flag(help: "With --keys: only create the keys that the cluster lacks. Overwrite and delete none.")
+    var onlyMissing = false
+
+    @Flag(help: "With --keys: change the keys.")
+    var yes = false
+
+    @OptionGroup var connection: Connection
     @OptionGroup var log: LogOptions
 
     mutating func validate() throws {
-        _ = try point
         guard from.count == 1 || !from.contains(StandardStream.path) else {
             throw ValidationError("--from - does not go with another --from")
+        }
+        guard selection.keys.isEmpty else {
+            if [out, node, data, config].allSatisfy({ $0 == nil }), !salvage { return }
+            throw ValidationError(
+                "--keys writes into a running cluster, so it does not go with --out, --node, --data, --config or --salvage")
+        }
+        guard !yes, !onlyMissing, selection.database == nil, connection.endpoint == nil else {
+            throw ValidationError("--endpoint, --database, --only-missing and --yes need --keys")
         }
         guard out == nil else {
             guard node == nil, data == nil else { throw ValidationError("--out does not go with --node and --data") }
@@ -65,34 +74,31 @@ struct Restore: ParsableCommand {
         if data == nil { throw ValidationError("Missing expected argument '--data <data>'") }
     }
 
-    private var point: RestorePoint {
-        get throws {
-            guard until == nil || before == nil else { throw ValidationError("--until does not go with --before") }
-            if let until {
-                let now: UInt64 = UInt64(Date().timeIntervalSince1970 * 1000)
-                if let age = TimeText.age(until) { return .until(now - min(age, now)) }
-                guard let time = TimeText.parse(until) else { throw ValidationError("--until \(TimeText.problem(until))") }
-                return .until(time)
-            }
-            guard let parts = before?.split(separator: ":").map(String.init) else { return .end }
-            guard parts.count <= 2, let slot = parts.last.flatMap({ Int64($0) }), slot > 0 else {
-                throw ValidationError("--before takes a shard and a slot, as in shard1:4711")
-            }
-            return .before(shard: parts.dropLast().first, Slot(UInt64(slot)))
+    private func restoreKeys(at point: RestorePoint) throws {
+        let time = instant.absoluteTime(of: point)
+        if let time, yes { printNow("if this is interrupted, run it again with --until \(time)") }
+        let restore = try KeyRestore(selection.filter, isOnlyMissing: onlyMissing, into: connection.access)
+        try PastKeys.with(from, at: point) { saved in
+            let plan = try restore.plan(from: saved)
+            plan.lines.forEach(printNow)
+            guard !plan.isEmpty else { return }
+            guard yes else { return printNow("NOTHING HAS CHANGED: run it again with --yes" + (time.map { " and --until \($0)" } ?? "")) }
+            try restore.carryOut(plan, from: saved)
         }
     }
 
     func run() throws {
         try log.use()
-        let point: RestorePoint = try point
+        let point = try instant.point
+        guard selection.keys.isEmpty else { return try restoreKeys(at: point) }
         guard let data else {
             return try RestoreSource.writeBackup(of: from, point: point, salvages: salvage, to: out ?? "", configurationPath: config)
         }
         func prepare(_ paths: [String]) throws -> NodeRestore {
             let source: RestoreSource = try RestoreSource(paths, point: point, salvages: salvage)
             let restore: NodeRestore = try NodeRestore(source, configurationPath: config, nodeName: node, directory: data)
-            if restore.hasOtherNodes, let until, TimeText.age(until) != nil, case .until(let time) = point {
-                throw ExitFailure.usage("'\(until)' would be another instant for each node: give them all --until \(TimeText.of(time))")
+            if restore.hasOtherNodes, let until = instant.until, let time = instant.absoluteTime(of: point) {
+                throw ExitFailure.usage("'\(until)' would be another instant for each node: give them all --until \(time)")
             }
             return restore
         }

@@ -21,22 +21,32 @@ struct SQL: ParsableCommand {
     @Flag(help: "Fill the view 'writes' even from logs above 32 MiB. Write it before the directory.")
     var writes: Bool = false
 
-    @Argument(help: "The directory of a node, whether it runs or not, or a backup. By default DECREE_DATA.", completion: .file())
+    @OptionGroup var instant: InstantOptions
+
+    @Argument(help: "The directory of a node, whether it runs or not, or any backup. By default DECREE_DATA.", completion: .file())
     var directory: String?
 
     @Argument(parsing: .captureForPassthrough, help: "Options and queries for sqlite3.")
     var arguments: [String] = []
 
     mutating func validate() {
+        // All that follows the directory is meant for sqlite3, which has no such options.
+        instant.until = takeOption("--until") ?? instant.until
+        instant.before = takeOption("--before") ?? instant.before
         // With the variable, the first word may be the query.
         guard Variable.data.text != nil, let first = directory, first.contains(" "), access(first, F_OK) != 0 else { return }
         (directory, arguments) = (nil, [first] + arguments)
     }
 
+    private mutating func takeOption(_ name: String) -> String? {
+        guard let index = arguments.dropLast().firstIndex(of: name) else { return nil }
+        defer { arguments.removeSubrange(index...index + 1) }
+        return arguments[index + 1]
+    }
+
     func run() throws {
         guard let directory = directory ?? Variable.data.text else { throw ExitFailure.usage("name the directory of a node, or a backup") }
-        let shell: SQLShell = try SQLShell(directory, only: shard, isPartial: partial)
-        let code: Int32 = try shell.run(arguments, readsLogs: writes)
+        let code = try SQLShell.run(arguments, on: directory, at: instant.point, only: shard, isPartial: partial, readsLogs: writes)
         if code != 0 { throw ExitCode(code) }
     }
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import DecreeBackup
 import DecreeClient
+import DecreeClusterFile
 import DecreeInspection
 import Foundation
 
@@ -9,17 +10,27 @@ struct Verify: ParsableCommand {
         abstract: "Check every row and page of a backup, or of a node's files. The node may run.",
         discussion: "It prints a line for each file, and exits with 74 if something is damaged, is missing or can't be checked.")
 
-    @Argument(help: "A backup, - for its stream on standard input, a node's directory, or a replica's in it.", completion: .file())
+    @Argument(
+        help: "A backup, - for its stream on standard input, a node's directory, or a replica's directory or file in it.",
+        completion: .file())
     var path: String
 
     func run() throws {
-        if BackupVerification.isBackup(path) {
-            guard try BackupVerification.run(path) else { throw ExitCode(74) }
-            return
+        // A script that checks backups expects one exit code for all that is wrong with them.
+        guard path == StandardStream.path || access(path, F_OK) == 0 else { throw OutputFile.failure("read", path) }
+        guard try ScratchDirectory.withBackup(at: path, isSound) else { throw ExitCode(74) }
+    }
+
+    private func isSound(_ root: String) throws -> Bool {
+        let kind = try DataPath(root)
+        let verification: DirectoryVerification
+        switch kind {
+        case .node(let directory): verification = try DirectoryVerification(of: directory, isReplica: false)
+        case .replica(let directory): verification = try DirectoryVerification(of: directory, isReplica: true)
+        default: return try BackupVerification.run(kind, at: root, shownAs: path == StandardStream.path ? "stream" : path)
         }
-        let verification = try DirectoryVerification(of: path)
         for line in verification.lines { printNow(line) }
         printNow(verification.summary)
-        if verification.damagedCount + verification.uncheckedCount > 0 { throw ExitCode(74) }
+        return verification.damagedCount + verification.uncheckedCount == 0
     }
 }

@@ -57,11 +57,14 @@ struct ImportLimits {
         return database
     }
 
-    func check(_ key: RDBFileReader.Key) throws {
-        guard key.name.count <= parser.keyBytesMax else {
-            throw RequestError("the key's \(key.name.count) bytes are over the limit of \(parser.keyBytesMax) (key-bytes)")
+    func check(_ key: RDBFileReader.Key) throws { try check(stored: try Self.database(key.database).stored(key.name)) }
+
+    func check(stored key: Key) throws {
+        let byteCount = Database.name(of: key).count
+        guard byteCount <= parser.keyBytesMax else {
+            throw RequestError("the key's \(byteCount) bytes are over the limit of \(parser.keyBytesMax) (key-bytes)")
         }
-        try checkShard(of: [try Self.database(key.database).stored(key.name)])
+        try checkShard(of: [key])
     }
 
     private func checkShard(of keys: [Key]) throws {

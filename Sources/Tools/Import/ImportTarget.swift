@@ -10,7 +10,7 @@ import DecreeRows
 import DecreeSharding
 import Foundation
 
-/// The cluster into which an import writes. If a node fails, it goes on at another one.
+/// The cluster into which an import or a restore of keys writes. If a node fails, it goes on at another one.
 final class ImportTarget {
     /// The error codes after which the same request may succeed.
     private static let passingErrors: Set<QueryError.Code?> = [
@@ -84,7 +84,7 @@ final class ImportTarget {
             let error = QueryError(reply: text)
             if Self.passingErrors.contains(error.code) { throw error }
             if error.code == .noperm || error.code == .noauth {
-                throw ExitFailure.configuration("\(text): an import needs a user that may do everything")
+                throw ExitFailure.configuration("\(text): this command needs a user that may do everything")
             }
         }
         return Array(all.dropFirst())
@@ -160,8 +160,9 @@ final class ImportTarget {
         }
     }
 
-    func forEachPageOfKeys(in database: Database, type: String? = nil, _ body: ([Bytes]) throws -> Void) throws {
-        let options: [Bytes] = (["COUNT", "2000"] + (type.map { ["TYPE", $0] } ?? [])).map(Bytes.init(word:))
+    func forEachPageOfKeys(in database: Database, type: String? = nil, pattern: Bytes? = nil, _ body: ([Bytes]) throws -> Void) throws {
+        var options: [Bytes] = (["COUNT", "2000"] + (type.map { ["TYPE", $0] } ?? [])).map(Bytes.init(word:))
+        if let pattern { options += [Bytes(word: "MATCH"), pattern] }
         var cursor: Bytes = Bytes(word: 0)
         repeat {
             let reply: Reply = try ask([[Bytes(word: "SCAN"), cursor] + options], in: database)[0]

@@ -42,8 +42,7 @@ final class CurrentTable {
     private static let smallBytesMax: UInt64 = 64 << 20
     /// To check all rows of such a table takes about half a second.
     private static let checkedBytesMax: UInt64 = 32 << 20
-    /// Writes to a copy are not paced.
-    private static let medium = StorageMedium(vfs: LayeredVFS.plain, fileSystem: StorageMedium.operatingSystem().fileSystem)
+    private static let medium = ScratchReplay.medium
 
     /// With `key`, the rows of other keys may stay behind.
     init(_ shard: SQLSource.Shard, key: Key?, scratch: SQLScratch) throws(StorageError) {

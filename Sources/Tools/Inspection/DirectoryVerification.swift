@@ -15,16 +15,12 @@ package struct DirectoryVerification {
     package let repairableCount: Int
     package let uncheckedCount: Int
 
-    /// `directory` belongs to a node, or to one replica in it. A stopped node can't start during the check.
-    package init(of directory: String) throws(ExitFailure) {
-        let path = directory.count > 1 && directory.hasSuffix("/") ? String(directory.dropLast()) : directory
-        let isReplica = ReplicaPaths.isReplica(path)
-        let parent = URL(fileURLWithPath: path).deletingLastPathComponent()
-        let isMap = parent.lastPathComponent == ClusterDescription.mapName
-        let nodeDirectory = isReplica ? (isMap ? parent.deletingLastPathComponent() : parent).path : path
+    /// `path` is the directory of a node, or of one replica in it. A stopped node can't start during the check.
+    package init(of path: String, isReplica: Bool) throws(ExitFailure) {
+        let nodeDirectory = isReplica ? DataPath.node(ofReplica: path) : path
         let map = Self.unreadableMap(in: path).isEmpty ? ["\(path)/\(ReplicaPaths.mapFolder)"].filter(ReplicaPaths.isReplica) : []
         guard !RestoreMark.stands(in: nodeDirectory) else { throw .inputOutput(RestoreMark.problem(nodeDirectory)) }
-        let replicas = isReplica ? [path] : try ReplicaPaths.all(in: path)
+        let replicas = isReplica ? [path] : try DataPath.replicas(ofNode: path)
         var lock: NodeLock?
         do throws(StorageError) { lock = try NodeLock(reading: nodeDirectory) } catch {
             guard error.kind == .inUse else { throw ExitFailure(error) }

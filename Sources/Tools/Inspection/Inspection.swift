@@ -1,3 +1,4 @@
+import DecreeBackup
 import DecreeClient
 package import DecreeClusterFile
 import DecreeNodeDirectory
@@ -15,7 +16,12 @@ package enum Inspection {
     /// `directory` belongs to a replica, or to a node with several of them. Returns a text for each replica, or the reason why it can't be
     /// read.
     package static func texts(of directory: String) throws(ExitFailure) -> [Result<String, ExitFailure>] {
-        let paths = ReplicaPaths.isReplica(directory) ? [directory] : try ReplicaPaths.all(in: directory)
+        let paths: [String]
+        switch FileLookup.mayExist(directory) ? try DataPath(directory) : .node(directory) {
+        case .node(let node): paths = try DataPath.replicas(ofNode: node)
+        case .replica(let replica): paths = [replica]
+        default: throw .inputOutput("\(directory) holds no replica: decree verify and decree sql read backups and single tables")
+        }
         return paths.map { path in
             do throws(StorageError) {
                 return .success(try text(of: StoredReplica(directory: path)))

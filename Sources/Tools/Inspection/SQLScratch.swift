@@ -2,13 +2,16 @@ import DecreeSQLite
 import DecreeStorage
 import Foundation
 
-/// The temporary files of `decree sql`. Their directory is made at its first use, so that most queries need none.
+/// The temporary files of `decree sql` and `decree history`. Their directory is made at its first use, so that most queries need none.
 final class SQLScratch {
-    private let parent: String = FileManager.default.temporaryDirectory.path
+    private let parent: String
     let directory: String
     private var fileCount: Int = 0
 
-    init() { directory = "\(parent)/decree-sql-\(UUID().uuidString.prefix(8))" }
+    init(in parent: String = FileManager.default.temporaryDirectory.path) {
+        self.parent = parent
+        directory = "\(parent)/decree-sql-\(UUID().uuidString.prefix(8))"
+    }
 
     /// A path for a new file. A node may have its files on the same disk, so as much again has to stay free.
     func path(forBytes byteCount: UInt64 = 0) throws(StorageError) -> String {

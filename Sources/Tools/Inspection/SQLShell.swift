@@ -1,4 +1,4 @@
-import DecreeBackup
+package import DecreeBackup
 import DecreeClient
 package import DecreeClusterFile
 import DecreePaxos
@@ -19,15 +19,12 @@ package struct SQLShell {
     private let only: [String]
     private let isPartial: Bool
 
-    /// With `only`, the other shards are left out. With `isPartial`, a node may lack some.
-    package init(_ path: String, only: [String], isPartial: Bool) throws(ExitFailure) {
-        source = try failing { try SQLSource(path) }
-        self.only = only
-        self.isPartial = isPartial
-    }
-
-    /// Returns the shell's exit code. `arguments` are its options and queries. With `readsLogs`, `writes` is made however long that takes.
-    package func run(_ arguments: [String], readsLogs: Bool) throws(ExitFailure) -> Int32 {
+    /// Returns the shell's exit code. `arguments` are its options and queries. With `only`, the other shards are left out. With `isPartial`,
+    /// a node may lack some. With `readsLogs`, `writes` is made however long that takes.
+    package static func run(
+        _ arguments: [String], on path: String, at point: RestorePoint, only: [String], isPartial: Bool, readsLogs: Bool
+    ) throws(ExitFailure) -> Int32 {
+        StandardOutput.reserveForData()
         let scratch: SQLScratch = SQLScratch()
         let shell: SQLProcess = SQLProcess()
         let signals: WatchedSignals = shell.watchSignals(deleting: scratch.directory)
@@ -35,6 +32,11 @@ package struct SQLShell {
             ScratchDirectory.delete(scratch.directory)
             signals.release()
         }
+        let source = try failing { try SQLSource(path, at: point, scratch) }
+        return try SQLShell(source: source, only: only, isPartial: isPartial).run(arguments, in: shell, readsLogs: readsLogs, scratch)
+    }
+
+    private func run(_ arguments: [String], in shell: SQLProcess, readsLogs: Bool, _ scratch: SQLScratch) throws(ExitFailure) -> Int32 {
         let lookUp: SQLLookUp? = SQLLookUp(arguments: arguments).flatMap { (SQLViews.keyViews + ["writes"]).contains($0.view) ? $0 : nil }
         let named: Set<String>? = lookUp.map { [$0.view] } ?? Self.names(in: arguments)
         let tables: SQLTables = SQLTables(source, scratch: scratch, staysOpen: named == nil)
@@ -58,11 +60,13 @@ package struct SQLShell {
     ) {
         var file: String?
         var hint: [String] = []
-        if readsLogs || named?.contains("writes") == true {
+        if source.past != nil, source.generation == nil {
+            hint = [SQLViews.refusal(of: "writes", "a node has writes only without --until and --before")]
+        } else if readsLogs || named?.contains("writes") == true {
             file = try writesFile(of: parts, key: key, scratch)
         } else if named == nil {
             do {
-                if try ledgerBytes(of: parts) <= Self.unaskedLedgerBytesMax { file = try writesFile(of: parts, key: nil, scratch) }
+                if try logBytes(of: parts) <= Self.unaskedLedgerBytesMax { file = try writesFile(of: parts, key: nil, scratch) }
                 if file == nil { hint = [SQLViews.refusal(of: "writes", "the logs are long: run decree sql --writes")] }
             } catch let error as StorageError where error.kind == .full || error.kind == .inputOutput {
                 hint = [SQLViews.refusal(of: "writes", error.description)]
@@ -70,7 +74,7 @@ package struct SQLShell {
         }
         let views = SQLViews(parts: parts)
         if file == nil, views.needsCopies { file = try scratch.path() }
-        return (file, views.statements(for: named) + hint)
+        return (file, views.statements(for: named) + views.ledgerStatements(for: named) + hint)
     }
 
     /// Only what a query names has to be made. Nil for queries from standard input or from a file, which may name anything.
@@ -93,15 +97,22 @@ package struct SQLShell {
         return holders.isEmpty ? Array(all.prefix(1)) : holders
     }
 
-    private func ledgerBytes(of parts: [Part]) throws -> UInt64 {
+    private func logBytes(of parts: [Part]) throws -> UInt64 {
         let files: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+        if source.generation != nil {
+            let names = try FileManager.default.subpathsOfDirectory(atPath: source.path)
+            return try names.compactMap { try files.byteCount(of: "\(source.path)/\($0)") }.reduce(0, +)
+        }
         return try parts.compactMap(\.table.replica).compactMap { try files.byteCount(of: $0.ledgerPath) }.reduce(0, +)
     }
 
     private func writesFile(of parts: [Part], key: [UInt8]?, _ scratch: SQLScratch) throws -> String {
-        let path: String = try scratch.path()
-        let file: WritesFile = try WritesFile(path: path)
-        for part in parts { try LoggedWrites.add(of: part.table, key: key, to: file) }
-        return path
+        let view = try WritesView(key: key, scratch)
+        if let rewind = source.past?.rewind, case .followed(let path) = try DataPath(source.path) {
+            try view.add(FollowedLogs(in: path, through: source.generation), upTo: rewind, only: only)
+        } else {
+            try view.add(parts.map(\.table))
+        }
+        return view.path
     }
 }

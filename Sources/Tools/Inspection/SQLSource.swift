@@ -27,27 +27,33 @@ struct SQLSource {
     /// Set for a node's directory that says which shards there are.
     private(set) var cluster: ClusterDescription?
 
-    init(_ path: String) throws {
+    /// Set if the tables were brought to an instant.
+    private(set) var past: PastTables?
+    /// The directory of the continuous backup's generation that has that instant.
+    private(set) var generation: String?
+
+    init(_ path: String, at point: RestorePoint = .end, _ scratch: SQLScratch) throws {
         self.path = path
-        var isDirectory: ObjCBool = false
-        guard FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory) else {
-            do { _ = try FileLookup.exists(path) } catch { throw ExitFailure(error) }
-            throw ExitFailure.configuration("\(path) is not there: name the directory of a node, or a backup")
+        let kind = try DataPath(path)
+        switch kind {
+        case _ where point != .end, .followed: try readPast(at: point, scratch)
+        case .file(let file, _), .tableWithoutLog(let file):
+            backupShards = [Shard(name: try StoredTable(path: file).owner.shardName, path: file, replica: nil)]
+            kind.warning.map(printWarning)
+        case .backup(let directory): try readBackup(directory)
+        case .node(let directory): try readNode(directory, isReplica: false)
+        case .replica(let directory): try readNode(directory, isReplica: true)
         }
-        if !isDirectory.boolValue {
-            do { try TarReader.refuseArchive(at: path) } catch {
-                throw ExitFailure.usage("\(path) is an archive: unpack it, and name that directory")
-            }
-            backupShards = [Shard(name: try StoredTable(path: path).owner.shardName, path: path, replica: nil)]
-            BackupManifest.whole(ofFile: path).map(printWarning)
-        } else if FileLookup.mayExist("\(path)/\(BackupManifest.name)") {
-            try readBackup(path)
-        } else if try FollowManifest.all(in: path).isEmpty {
-            try readNode(path)
-        } else {
-            throw ExitFailure.configuration(
-                "\(path) has many instants: first make a backup of one, with decree restore --until TIME --out DIR")
-        }
+    }
+
+    private mutating func readPast(at point: RestorePoint, _ scratch: SQLScratch) throws {
+        let source = try RestoreSource([path], point: point)
+        let directory = try scratch.path()
+        try OutputFile.makeDirectories(directory)
+        let tables = try source.tables(in: directory, report: printWarning)
+        backupShards = tables.paths.sorted { $0.key < $1.key }.map { Shard(name: $0, path: $1, replica: nil) }
+        past = tables
+        generation = source.generationDirectory
     }
 
     private mutating func readBackup(_ path: String) throws {
@@ -61,13 +67,12 @@ struct SQLSource {
         backupShards = manifest.shards.map { Shard(name: $0.name, path: "\(path)/\($0.file)", replica: nil) }
     }
 
-    private mutating func readNode(_ path: String) throws {
-        let isReplica: Bool = ReplicaPaths.isReplica(path)
+    private mutating func readNode(_ path: String, isReplica: Bool) throws {
         guard !RestoreMark.stands(in: path) else { throw ExitFailure.configuration(RestoreMark.problem(path)) }
-        do throws(StorageError) { try NodeLock(reading: isReplica ? "\(path)/.." : path).release() } catch {
+        do throws(StorageError) { try NodeLock(reading: isReplica ? DataPath.node(ofReplica: path) : path).release() } catch {
             isRunning = error.kind == .inUse
         }
-        directories = try isReplica ? [path] : ReplicaPaths.all(in: path)
+        directories = try isReplica ? [path] : DataPath.replicas(ofNode: path)
         if !isReplica {
             cluster =
                 try MapCopy.read(path)?.map.rows.cluster(source: "the map")

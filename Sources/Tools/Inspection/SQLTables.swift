@@ -48,6 +48,7 @@ struct SQLTables {
                 "this node lacks the keys of \(NameList.text(lacking)): ask a backup, or add --partial or --shard NAME before the directory"
             )
         }
+        if let keys = source.past?.keys { return tables.map { ($0, keys.ranges[$0.name] ?? []) } }
         let holders: KeyHolders = source.cluster.map { KeyHolders(transfers, laggingIn: $0) } ?? KeyHolders(transfers)
         return tables.map { table in
             let hasOtherRows: Bool = Self.isMoving(table.progress.transfers) || holders.lagging.contains(table.name)

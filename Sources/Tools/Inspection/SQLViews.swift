@@ -10,7 +10,11 @@ struct SQLViews {
     let parts: [SQLTables.Part]
 
     /// The views with the rows of keys.
-    static let keyViews: [String] = mainViews + elementViews
+    static let keyViews: [String] = mainViews + elementViews + [prefixView]
+
+    /// It has many rows for each key, so a copy of it is made only for a query that names it.
+    private static let prefixView = "key_prefixes"
+    private static let ledgerViews = ["log_entries", "log_writes", "log_reach"]
 
     private static let mainViews: [String] = [
         "keys", "strings", "key_sizes", "hash_fields", "set_members", "zset_members", "list_elements", "stream_fields",
@@ -42,11 +46,29 @@ struct SQLViews {
             return Self.refusal(of: name, "each shard has its own \(name): \(advice)run decree sql --shard SHARD")
         }
         guard needsCopies else { return attaching(views) + refusals }
-        let copied: [String] = views.filter { named?.contains($0) ?? !Self.elementViews.contains($0) }
+        let copied: [String] = views.filter { named?.contains($0) ?? !(Self.elementViews + [Self.prefixView]).contains($0) }
         let omitted: [String] = views.filter { !copied.contains($0) }.map {
             Self.refusal(of: $0, "with more than \(Self.attachedMax) shards, only a query on the command line can read \($0)")
         }
         return copying(copied) + omitted + refusals
+    }
+
+    /// A ledger's other names would lead to the first shard alone. So with several shards, only a query that names these views gets them.
+    func ledgerStatements(for named: Set<String>?) -> [String] {
+        let replicas = parts.compactMap(\.table.replica)
+        guard !replicas.isEmpty, 2 * parts.count <= Self.attachedMax,
+            named.map({ !$0.isDisjoint(with: Self.ledgerViews) }) ?? (parts.count == 1)
+        else {
+            let advice = replicas.isEmpty ? "only a node has a ledger: ask the view writes" : "run decree sql --shard SHARD for its ledger"
+            return Self.ledgerViews.map { Self.refusal(of: $0, advice) }
+        }
+        return replicas.enumerated().map { attach($1.ledgerPath, hasWAL: $1.hasWAL, as: "ledger.\($0)") }
+            + Self.ledgerViews.map { view in
+                let selects = replicas.enumerated().map {
+                    "SELECT *, \(Self.quoted($1.owner.shardName)) AS shard FROM 'ledger.\($0)'.\(view)"
+                }
+                return "CREATE TEMP VIEW \(view) AS \(selects.joined(separator: " UNION ALL "))"
+            }
     }
 
     /// A query of this view gets the reason in its error, as the name of a missing table.
@@ -74,12 +96,14 @@ struct SQLViews {
         return script
     }
 
-    /// A file without a write-ahead log is not in use. Opening it in the usual way would leave one behind.
     private func attach(_ table: CurrentTable, as schema: String) -> String {
-        let path: String =
-            URL(fileURLWithPath: table.path).path.addingPercentEncoding(withAllowedCharacters: .alphanumerics.union(["/"])) ?? ""
-        return
-            "ATTACH 'file:\(path)?\(table.progress.hasWAL ? "mode=ro" : "immutable=1")' AS \(Self.quoted(schema))"
+        attach(table.path, hasWAL: table.progress.hasWAL, as: schema)
+    }
+
+    /// A file without a write-ahead log is not in use. Opening it in the usual way would leave one behind.
+    private func attach(_ file: String, hasWAL: Bool, as schema: String) -> String {
+        let path = URL(fileURLWithPath: file).path.addingPercentEncoding(withAllowedCharacters: .alphanumerics.union(["/"])) ?? ""
+        return "ATTACH 'file:\(path)?\(hasWAL ? "mode=ro" : "immutable=1")' AS \(Self.quoted(schema))"
     }
 
     private func select(_ view: String, of part: SQLTables.Part, in schema: String) -> String {

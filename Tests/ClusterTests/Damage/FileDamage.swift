@@ -1,5 +1,6 @@
 import DecreeProcesses
 import DecreeRandomness
+import DecreeStorageFixtures
 import Foundation
 
 /// One damage to one file or directory of a node or a backup.
@@ -29,7 +30,7 @@ struct FileDamage: Sendable, CustomStringConvertible {
         var random = SplitMix64(seed: seed)
         return try files.subpathsOfDirectory(atPath: directory).sorted().flatMap { path -> [FileDamage] in
             // Any other damage through the link is one of the table's own file.
-            if path.hasSuffix("/table.sqlite") { return [FileDamage(path: path, kind: .missing)] }
+            if path.contains("/table.sqlite") { return [FileDamage(path: path, kind: .missing)] }
             let (own, former) = ("\(directory)/\(path)", "\(older)/\(path)")
             var kinds: [Kind] = [.missing]
             if files.contents(atPath: own)?.isEmpty != true { kinds.append(.empty) }
@@ -79,7 +80,8 @@ struct FileDamage: Sendable, CustomStringConvertible {
 
     private static func flip(_ column: String, of table: String, in file: String) throws {
         func run(_ statement: String) throws -> String {
-            let (ending, output) = try Program.run(["sqlite3", file, "PRAGMA ignore_check_constraints = ON", statement])
+            let (ending, output) = try Program.run(
+                ["sqlite3", file] + withoutTriggers + ["PRAGMA ignore_check_constraints = ON", statement])
             guard ending == .exited(0) else { throw HarnessFailure(description: "\(statement): \(output)") }
             return String(output.dropLast())
         }

@@ -51,6 +51,7 @@ package struct Replicas {
 
     /// Converts a closed ledger to the schema version in which rows had no places.
     package func beforePlaces() throws {
+        try dropGuards(of: ledgerPath)
         let columns = "ballot_round INTEGER NOT NULL, ballot_node INTEGER NOT NULL, stamp INTEGER NOT NULL, kind INTEGER NOT NULL"
         _ = try shell(
             ledgerPath,
@@ -97,4 +98,14 @@ package func run(_ program: String, _ arguments: [String]) throws -> String {
     return String(decoding: bytes, as: UTF8.self).trimmingCharacters(in: .whitespacesAndNewlines)
 }
 
-package func shell(_ path: String, _ sql: String) throws -> String { try run("/usr/bin/env", ["sqlite3", path, sql]) }
+/// Commands of the `sqlite3` shell after which a file's triggers no longer refuse writes.
+package let withoutTriggers = [".output /dev/null", ".dbconfig enable_trigger off", ".output"]
+
+package func shell(_ path: String, _ sql: String) throws -> String { try run("/usr/bin/env", ["sqlite3", path] + withoutTriggers + [sql]) }
+
+/// Takes from a closed file the triggers and the views that came with them.
+package func dropGuards(of path: String) throws {
+    let added =
+        "SELECT format('DROP %s %s;', type, name) FROM sqlite_schema WHERE type = 'trigger' OR name IN ('key_prefixes', 'log_reach')"
+    _ = try shell(path, shell(path, added))
+}

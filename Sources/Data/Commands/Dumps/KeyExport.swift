@@ -23,14 +23,22 @@ package struct KeyExport {
             if collection.kind == .stream { try forEachPage(of: collection) { _ in count += 1 } }
             let firstExpiry: Int64? = collection.kind == .hash ? collection.details.first.map(Int64.init(clamping:)) : nil
             file.begin(key, KeyKind(collection.kind), count: count, expiresAt: state?.expiresAt, firstExpiry: firstExpiry)
-            try forEachPage(of: collection) {
-                file.write(try piece($0, of: collection))
+            try forEachPiece(of: .collection(collection)) {
+                file.write($0)
                 try didWrite(&file)
             }
-            if collection.kind == .stream, let end = try rows.streamWithoutEntries(collection, .newest) { file.write(.streamEnd(end)) }
         }
         try didWrite(&file)
         return true
+    }
+
+    package func forEachPiece(of content: RowContent, _ body: (RDBPiece) throws -> Void) throws {
+        switch content {
+        case .string(let value): try body(.string(value.bytes))
+        case .collection(let collection):
+            try forEachPage(of: collection) { try body(try piece($0, of: collection)) }
+            if collection.kind == .stream, let end = try rows.streamWithoutEntries(collection, .newest) { try body(.streamEnd(end)) }
+        }
     }
 
     private func forEachPage(of collection: Collection, _ body: ([Element]) throws -> Void) throws {

@@ -6,6 +6,15 @@ package import DecreeShardState
 /// A backup's copy of a table, which no other program has open. It goes on through the state machine, as a replica's table does. The file is
 /// open only during a call, so that a backup of many shards has one of them in memory at a time.
 package struct BackupTable: Sendable {
+    /// What a tool wants to learn while entries are applied.
+    package struct Observer {
+        package var watch: KeyWatch?
+        package var onRefusal: ((Slot, RefusedCommands) -> Void)?
+        package var onProgress: ((Slot) -> Void)?
+
+        package init() {}
+    }
+
     package let path: String
     private let medium: StorageMedium
 
@@ -56,15 +65,16 @@ package struct BackupTable: Sendable {
     package func parts() throws(StorageError) -> [OpenTransaction] { try PartTable.read(reader()).all.map(\.open) }
 
     /// Applies the entries of `log` up to `end`. The table is at one of its slots, or at its start.
-    package func rollForward(_ log: BackupLog, through end: Slot) throws(StorageError) {
+    package func rollForward(_ log: BackupLog, through end: Slot, _ observer: Observer = Observer()) throws(StorageError) {
         let start: Slot = try position().slot
-        guard end > start else { return }
-        try change { (table, group) throws(StorageError) in
+        guard end > start || observer.watch != nil else { return }
+        try change(observer) { (table, group) throws(StorageError) in
             try log.forEachPage(after: start, through: end) { (entries) throws(StorageError) in
                 for entry in entries { group.take(entry) }
                 try table.replay(entries)
                 // No replica takes these reports, and they would pile up.
                 _ = table.applied.takePartChanges()
+                observer.onProgress?(table.applied.appliedUpTo)
             }
         }
     }
@@ -84,8 +94,8 @@ package struct BackupTable: Sendable {
     }
 
     /// Like `settle`, but keeps the parts that `commits` does not name, for an operator to look at.
-    package func finish(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) {
-        try change { (table, _) throws(StorageError) in
+    package func finish(committing commits: [TransactionID: [PreparedSlot]], _ observer: Observer = Observer()) throws(StorageError) {
+        try change(observer) { (table, _) throws(StorageError) in
             while let mutation = Self.nextMutations(table.applied.deferred, commits).first(where: Self.keepsParts) {
                 _ = try Self.apply(mutation, to: &table)
             }
@@ -120,6 +130,8 @@ package struct BackupTable: Sendable {
         return parts.isEmpty ? [] : [.twoPhase(.forget(parts.map(\.id)))]
     }
 
+    package func seal() throws(StorageError) -> TableSeal { try TableSeal(reader()) }
+
     private func reader() throws(StorageError) -> Connection {
         let connection: Connection = try Database.connect(path, .immutable, vfs: medium.vfs)
         try Schema.check(connection, .table)
@@ -127,13 +139,17 @@ package struct BackupTable: Sendable {
     }
 
     /// Afterwards the file is like a snapshot again. The caller syncs it.
-    private func change(_ body: (inout OpenTable, inout GroupRecord) throws(StorageError) -> Void) throws(StorageError) {
+    private func change(_ observer: Observer = Observer(), _ body: (inout OpenTable, inout GroupRecord) throws(StorageError) -> Void)
+        throws(StorageError)
+    {
         guard let state = try TableState.read(reader()) else { throw StorageError(.damaged, "\(path) has no state row") }
         var group: GroupRecord = try GroupRecord.read(reader())
         // The table has to be closed before its write-ahead log can go.
         func apply() throws(StorageError) {
             let sums = PageSums(PageMap(unknownBytes: try medium.fileSystem.byteCount(of: path) ?? 0), isVerified: false)
             var table = try OpenTable(path: path, sums: sums, medium: medium, expected: state, hashEvery: .max)
+            table.applied.recorder.onRefusal = observer.onRefusal
+            if let watch = observer.watch { try table.applied.use(watch) }
             try body(&table, &group)
             if table.applied.isDirty { try table.writeBatch() }
         }

@@ -1,23 +1,27 @@
-package import DecreePaxos
+import DecreePaxos
+import DecreeRows
 package import DecreeSQLite
 
 /// A temporary SQLite file with the view `writes`, which `decree sql` fills from the logs.
-package struct WritesFile {
+package final class WritesFile {
     /// One command. Its text is stored once, however many keys it has.
     package struct Row {
-        package typealias Key = (database: UInt8, name: [UInt8])
+        package enum Keys {
+            case named([(database: UInt8, name: [UInt8])])
+            /// Nil stands for all databases.
+            case flushed(database: UInt8?)
+        }
 
         let slot: Slot
         let stamp: Stamp
         let node: String?
-        /// Empty for a flush.
-        let keys: [Key]
+        let keys: Keys
         let command: String
         let redisCommand: String
 
-        package init(_ entry: SlottedEntry, node: String?, keys: [Key], command: String, redisCommand: String) {
-            slot = entry.slot
-            stamp = entry.entry.stamp
+        package init(_ origin: KeyWatch.Origin, node: String?, keys: Keys, command: String, redisCommand: String) {
+            slot = origin.slot
+            stamp = origin.stamp
             self.node = node
             self.keys = keys
             self.command = command
@@ -26,6 +30,8 @@ package struct WritesFile {
     }
 
     private let path: String
+    /// The shard that is being added, and for each database the last row of `logged_keys` that its next flush does not concern.
+    private var flushes: (shard: String, lastRows: [Int64])?
 
     package init(path: String) throws(StorageError) {
         self.path = path
@@ -43,6 +49,7 @@ package struct WritesFile {
             """)
     }
 
+    /// The shards come one after the other.
     package func add(_ rows: [Row], of shard: String) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: nil)
         try connection.execute("PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF")
@@ -50,18 +57,37 @@ package struct WritesFile {
         var id: Int64 = try connection.integer("SELECT max(id) FROM logged_commands") ?? 0
         let commands: Statement = try connection.prepare("INSERT INTO logged_commands VALUES (?1, ?2, nullif(?3, ''), ?4, ?5, ?6, ?7)")
         let keys: Statement = try connection.prepare("INSERT INTO logged_keys VALUES (?1, CAST(?2 AS TEXT), ?3)")
+        if flushes?.shard != shard { flushes = (shard, Array(repeating: try Self.lastRow(connection), count: DecreeRows.Database.count)) }
         for row in rows {
             id += 1
             try commands.run(
                 with: id, Int64(clamping: row.stamp.rawValue), row.node ?? "", row.command, shard, Int64(clamping: row.slot.rawValue),
                 row.redisCommand)
-            if row.keys.isEmpty { try connection.execute("INSERT INTO logged_keys (id) VALUES (\(id))") }
-            for key in row.keys {
-                try keys.bind(id, at: 1)
-                try keys.bind(Int64(key.database), at: 3)
-                try keys.binding(key.name, at: 2) { () throws(StorageError) in try keys.run() }
+            switch row.keys {
+            case .flushed(let database): try addFlush(id, of: database, connection)
+            case .named(let all):
+                for key in all {
+                    try keys.bind(id, at: 1)
+                    try keys.bind(Int64(key.database), at: 3)
+                    try keys.binding(key.name, at: 2) { () throws(StorageError) in try keys.run() }
+                }
             }
         }
         try transaction.commit()
+    }
+
+    /// A flush has a row without a key, and one for each key that the log has written since the flush before.
+    private func addFlush(_ id: Int64, of database: UInt8?, _ connection: borrowing Connection) throws(StorageError) {
+        try connection.execute("INSERT INTO logged_keys (id) VALUES (\(id))")
+        for (number, last) in (flushes?.lastRows ?? []).enumerated() where database == nil || database == UInt8(number) {
+            try connection.execute(
+                "INSERT INTO logged_keys SELECT DISTINCT \(id), key, database FROM logged_keys WHERE rowid > \(last) AND database = \(number)"
+            )
+            flushes?.lastRows[number] = try Self.lastRow(connection)
+        }
+    }
+
+    private static func lastRow(_ connection: borrowing Connection) throws(StorageError) -> Int64 {
+        try connection.integer("SELECT max(rowid) FROM logged_keys") ?? 0
     }
 }

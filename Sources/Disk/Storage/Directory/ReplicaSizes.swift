@@ -6,6 +6,11 @@ package struct ReplicaSizes: Hashable, Sendable {
     package var tableLog: UInt64 = 0
     package var snapshots: UInt64 = 0
 
+    /// The files whose write-ahead logs are longer than checkpoints leave them, with those lengths.
+    package private(set) var longLogs: [String: UInt64] = [:]
+
+    private static let usualLogBytesMax: UInt64 = 16 << 20
+
     package var total: UInt64 { ledger + ledgerLog + table + tableLog + snapshots }
 
     /// Looks at the directory of a replica that may be open. It opens no file: see rules 2 and 3 of docs/internals/files.md. A file that is gone by
@@ -16,11 +21,14 @@ package struct ReplicaSizes: Hashable, Sendable {
         let ledgerPath = ReplicaDirectory.ledgerPath(directory)
         ledger = size(ledgerPath)
         ledgerLog = size(ledgerPath + "-wal")
+        if ledgerLog > Self.usualLogBytesMax { longLogs[ledgerPath] = ledgerLog }
         // After a snapshot has been installed, there are two tables for a moment.
         for name in names(directory) {
             let base = name.hasSuffix("-wal") ? name.dropLast(4) : name[...]
             guard ReplicaDirectory.tableGeneration(ofName: base) != nil else { continue }
-            if name.hasSuffix("-wal") { tableLog += size("\(directory)/\(name)") } else { table += size("\(directory)/\(name)") }
+            let byteCount = size("\(directory)/\(name)")
+            if base == name { table += byteCount } else { tableLog += byteCount }
+            if base != name, byteCount > Self.usualLogBytesMax { longLogs["\(directory)/\(base)"] = byteCount }
         }
         let snapshotsPath = ReplicaDirectory.snapshotsPath(directory)
         for name in names(snapshotsPath) where !name.hasPrefix(".") { snapshots += size("\(snapshotsPath)/\(name)") }

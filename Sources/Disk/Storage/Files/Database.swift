@@ -21,6 +21,8 @@ enum Database {
         try connection.keepWALFiles()
         guard mode == "wal" else { throw StorageError(.inputOutput, "\(path): this file system can't hold a write-ahead log") }
         try Schema.upgrade(connection, kind)
+        // A connection keeps the statistics that it has loaded.
+        if try Additions.drop(connection) { return try open(path, kind, vfs: vfs, sums: sums) }
         return connection
     }
 

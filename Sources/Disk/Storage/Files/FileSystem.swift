@@ -39,6 +39,12 @@ struct FileSystem: StorageFileSystem {
     }
 
     func link(_ path: String, to target: String) throws(StorageError) {
+        try linkFile(path, to: target)
+        // SQLite never uses this link. A copy that follows links needs it, or its table would lack the last commits.
+        if try FileLookup.exists("\(Self.parent(of: path))/\(target)-wal") { try linkFile(path + "-wal", to: target + "-wal") }
+    }
+
+    private func linkFile(_ path: String, to target: String) throws(StorageError) {
         var present = [UInt8](repeating: 0, count: target.utf8.count + 1)
         let length = readlink(path, &present, present.count)
         guard !present.prefix(max(0, length)).elementsEqual(target.utf8) else { return }

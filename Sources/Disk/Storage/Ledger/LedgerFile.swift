@@ -189,6 +189,9 @@ struct LedgerFile: ~Copyable {
         emptiedAt = connection.commitCount
     }
 
+    /// Whether a reader has kept the write-ahead log from starting over.
+    var hasLongWAL: Bool { connection.framesInLog > 2 * DatabaseKind.ledger.checkpointFrames }
+
     /// On a full disk the checkpoint comes later, and nothing is lost by that.
     mutating func checkpointIfDue(isWanted: Bool = false) throws(StorageError) {
         do throws(StorageError) {

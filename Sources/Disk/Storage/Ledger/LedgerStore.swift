@@ -243,7 +243,9 @@ package final class LedgerStore: LedgerPort, Sendable {
             // A file shrinks only at a checkpoint.
             try file.checkpointIfDue(
                 isWanted: isIdle && !file.compaction.hasRoom || isLongIdle && !hasMore && file.compaction.hasReleasedPages)
-            if truncatesWAL, isLongIdle, !hasMore { try file.truncateWAL() }
+            if truncatesWAL && isLongIdle && !hasMore || isIdle && file.hasLongWAL { try file.truncateWAL() }
+            // Unlike a table, a ledger is not opened again after another program's commit.
+            if checksFiles, !isIdle { try Additions.drop(file.connection) }
             if isIdle, !hasMore { file.connection.releaseCache() }
             return hasMore && obstacle == nil
         }

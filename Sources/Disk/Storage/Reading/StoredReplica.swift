@@ -46,6 +46,8 @@ package struct StoredReplica: Sendable {
     package var configurations: [ChosenConfiguration] { header.group.configurations }
     package var ledgerPath: String { ReplicaDirectory.ledgerPath(directory) }
     package var tablePath: String { ReplicaDirectory.tablePath(directory, generation: header.acceptor.tableGeneration) }
+    /// If false, no node uses the ledger, and it can be read as immutable.
+    package var hasWAL: Bool { Reading.hasLog(ledgerPath) }
     package var log: StoredLog { StoredLog(path: ledgerPath) }
 
     /// Whether the replica waits for the other first members, or has not met its group.
@@ -111,7 +113,7 @@ package struct StoredReplica: Sendable {
     }
 
     /// The files of the snapshots in a replica's directory, ascending.
-    static func snapshots(in directory: String) -> [(slot: Slot, path: String)] {
+    package static func snapshots(in directory: String) -> [(slot: Slot, path: String)] {
         let folder = ReplicaDirectory.snapshotsPath(directory)
         let names = (try? FileSystem().names(in: folder)) ?? []
         let slots = names.compactMap { $0.hasSuffix(".sqlite") ? UInt64($0.dropLast(".sqlite".count)) : nil }

@@ -43,6 +43,7 @@ package struct StoredTable: Sendable {
     package var hasWAL: Bool { Reading.hasLog(path) }
     package var owner: ReplicaOwner { state.owner }
     package var appliedUpTo: Slot { state.appliedUpTo }
+    package var stamp: Stamp { state.stamp }
     package var keyCount: UInt64 { state.keyCount }
     package var largestID: UInt64 { state.largestID }
     /// The slot of the oldest command that runs in steps, or waits.

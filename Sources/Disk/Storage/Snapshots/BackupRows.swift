@@ -70,10 +70,8 @@ package final class BackupRows {
         }
     }
 
-    /// Leaves out the copies of keys that a split has not handed over yet, or has already. Keys that have expired may come.
-    package func forEachKey(_ body: (Key, any ReadableRows) throws -> Void) throws { try forEachKey(where: machine.transfers.serves, body) }
-
-    private func forEachKey(where isWanted: (Key) -> Bool, _ body: (Key, any ReadableRows) throws -> Void) throws {
+    /// Keys that have expired may come.
+    package func forEachKey(where isWanted: (Key) -> Bool, _ body: (Key, any ReadableRows) throws -> Void) throws {
         var after: UInt64 = 0
         while case let page = try rows.keys(after: after, limit: 1000), let last = page.last {
             for row in page where isWanted(row.key) { try body(row.key, rows) }

@@ -21,6 +21,8 @@ final class TableDamage: Sendable {
     /// A snapshot replaces the table.
     func watch(_ path: String, _ sums: PageSums) { table.withLock { $0 = (path, sums) } }
 
+    var path: String { table.withLock { $0.path } }
+
     /// Whether the table's sums are known to cover no damage.
     var isVerified: Bool { table.withLock { $0.sums.isVerified } }
 
@@ -40,7 +42,7 @@ final class TableDamage: Sendable {
 
     /// `decree verify` leaves a mark. If it can't be read now, the next call tries again.
     func lookForMark() {
-        if let reason = try? SuspectMark(ofTable: table.withLock { $0.path }, fileSystem).reason() { suspect(reason) }
+        if let reason = try? SuspectMark(ofTable: path, fileSystem).reason() { suspect(reason) }
     }
 
     /// Has all rows checked. Only the result decides whether the table is kept.

@@ -60,6 +60,9 @@ package final class TableStore: TablePort, Sendable {
     /// The rows of all databases, as of a moment ago.
     package var keyCount: UInt64 { appliedKeyCount.load(ordering: .relaxed) }
 
+    /// A table that is made again has another path.
+    package var path: String { damage.path }
+
     /// Nil unless a write waits.
     package var stall: StorageStall? { writer.stall }
 
@@ -301,7 +304,7 @@ package final class TableStore: TablePort, Sendable {
                 executor.enqueue { [self] in batchIsWritten() }
             }
         }
-        if after.needsInterval { runInterval() }
+        if after.needsInterval { runInterval(medium.batchPace.beginWait(), looks: medium.limits.looksPerInterval) }
         for work in after.continuations { work() }
     }
 
@@ -312,10 +315,13 @@ package final class TableStore: TablePort, Sendable {
         }
     }
 
-    private func runInterval() {
-        let wait: BatchPace.Wait = medium.batchPace.beginWait()
-        executor.enqueue(after: Self.writeInterval * Int64(wait.intervalCount)) { [weak self] in
-            self?.runWithFollowUp { (table, _) throws(StorageError) in table.intervalsHavePassed(wait.intervalCount) }
+    private func runInterval(_ wait: BatchPace.Wait, looks: Int) {
+        let whole = Self.writeInterval * Int64(wait.intervalCount)
+        executor.enqueue(after: TimeSpan(nanoseconds: whole.nanoseconds / Int64(medium.limits.looksPerInterval))) { [weak self] in
+            self?.runWithFollowUp { (table, _) throws(StorageError) in
+                if looks > 1 { table.lookForPause() } else { table.intervalsHavePassed(wait.intervalCount) }
+            }
+            if looks > 1 { self?.runInterval(wait, looks: looks - 1) }
         }
     }
 

@@ -23,7 +23,7 @@ enum IntrospectionCommands {
             "command|docs", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "7.0.0",
             complexity: "O(N)", "Returns documentary information about one, multiple or all commands."
         ) { arguments, _, _ in
-            guard arguments.count <= namesMax else { return tooManyNames }
+            guard arguments.count - 2 <= namesMax else { return tooManyNames }
             let commands =
                 arguments.count > 2 ? (2..<arguments.count).compactMap { CommandTable.named(arguments.text($0)) } : CommandTable.all
             return .reply(.map(commands.flatMap { [.text($0.name), $0.documentation] }))
@@ -46,7 +46,7 @@ enum IntrospectionCommands {
             "command|info", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "2.8.13",
             complexity: "O(N)", "Returns information about one, multiple or all commands."
         ) { arguments, _, _ in
-            guard arguments.count <= namesMax else { return tooManyNames }
+            guard arguments.count - 2 <= namesMax else { return tooManyNames }
             guard arguments.count > 2 else { return .reply(.array(CommandTable.all.map(\.information))) }
             return .reply(.array((2..<arguments.count).map { CommandTable.named(arguments.text($0))?.information ?? .null }))
         },

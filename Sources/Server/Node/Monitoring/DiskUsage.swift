@@ -1,5 +1,6 @@
 import DecreeStorage
 import Dispatch
+import Logging
 import Synchronization
 
 /// Caches the sizes of a node's files. A disk that hangs blocks only the scanning thread, and callers get the last result.
@@ -8,6 +9,7 @@ final class DiskUsage: Sendable {
         /// By the shard's name.
         var replicas: [String: ReplicaSizes] = [:]
         var freeBytes: UInt64?
+        var readers = LongReaders()
     }
 
     private struct State {
@@ -16,16 +18,29 @@ final class DiskUsage: Sendable {
         var nextScan = DispatchTime.now()
     }
 
+    /// The log names a reader, although nobody asks for the status.
+    private static let unaskedInterval = DispatchTimeInterval.seconds(2)
+
     private let directory: String
+    private let log: Logger
     private let shardNames: Mutex<[String]>
     private let fileSystem = StorageMedium.operatingSystem().fileSystem
     private let queue = DispatchQueue(label: "decree.disk-usage")
     private let state = Mutex(State())
 
-    init(directory: String, shardNames: [String]) {
+    init(directory: String, shardNames: [String], log: Logger) {
         self.directory = directory
+        self.log = log
         self.shardNames = Mutex(shardNames)
         scan()
+        planRefresh()
+    }
+
+    private func planRefresh() {
+        queue.asyncAfter(deadline: .now() + Self.unaskedInterval) { [weak self] in
+            self?.refresh()
+            self?.planRefresh()
+        }
     }
 
     var sizes: Sizes { state.withLock { $0.sizes } }
@@ -45,7 +60,10 @@ final class DiskUsage: Sendable {
     private func scan() {
         let shardNames = shardNames.withLock { $0 }
         let replicas = Dictionary(uniqueKeysWithValues: shardNames.map { ($0, ReplicaSizes(of: "\(directory)/\($0)", fileSystem)) })
-        let sizes = Sizes(replicas: replicas, freeBytes: fileSystem.freeBytes(in: directory))
+        var sizes = Sizes(replicas: replicas, freeBytes: fileSystem.freeBytes(in: directory), readers: self.sizes.readers)
+        for shard in sizes.readers.look(at: replicas.mapValues(\.longLogs), holders: fileSystem.lockHolders) {
+            NodeLog.of(shard, log).warning("\(sizes.readers.byShard[shard] ?? ""): end that query before the disk is full")
+        }
         state.withLock { $0 = State(sizes: sizes, nextScan: .now() + .milliseconds(20 * shardNames.count)) }
     }
 }

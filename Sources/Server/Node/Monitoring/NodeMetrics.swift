@@ -43,7 +43,7 @@ struct NodeMetrics {
                     ("version", status.version))
             ])
         metrics.counter(
-            "decree_table_failures_total", "Times that a replica was closed, to check its table or to make it again.",
+            "decree_table_failures_total", "Times that a damaged table was made again while the node ran.",
             Double(status.tableFailures ?? 0))
         if let age = status.backupAgeSeconds {
             metrics.gauge(
@@ -149,6 +149,7 @@ struct NodeMetrics {
             "decree_shard_staleness_seconds", "How old the replica's table may be; missing where nothing bounds it.",
             each { $0.stalenessMilliseconds.map { Double($0) / 1000 } })
         metrics.gauge("decree_shard_keys", "The keys in this replica's table.", each { $0.keyCount.map { Double($0) } })
+        metrics.gauge("decree_shard_long_reader", "1 while a query makes a write-ahead log grow.", each { $0.longReader == nil ? 0 : 1 })
         metrics.gauge("decree_shard_stalled", "1 while another program keeps the replica from writing.", each { $0.stall == nil ? 0 : 1 })
         metrics.gauge("decree_shard_disk_slow", "1 while the ledger's syncs are slow, or hang.", each { $0.hasSlowDisk ? 1 : 0 })
         metrics.gauge("decree_shard_table_stuck", "1 while the table makes no progress with its work.", each { $0.isTableStuck ? 1 : 0 })

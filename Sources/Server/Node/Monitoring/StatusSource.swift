@@ -125,6 +125,7 @@ final class StatusSource: NodeDescriber {
         for (index, shard) in cluster.shards.enumerated() where document.shards[index].hasReplica {
             guard let files = parts.storage.replica(ofShard: shards.groups.ordinal(shard.id)) else { continue }
             document.shards[index].stall = files.ledger.stall?.cause ?? files.table.stall?.cause
+            document.shards[index].longReader = parts.disk.sizes.readers.byShard[shard.name]
             guard document.shards[index].hasKeys else { continue }
             document.shards[index].keyCount = files.table.keyCount
             document.shards[index].tableBytes = sizes[shard.name].map { $0.table + $0.tableLog }

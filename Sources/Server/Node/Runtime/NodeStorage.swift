@@ -126,6 +126,8 @@ final class NodeStorage: Sendable {
     private let threads: StorageThreads
     private let replicas: Mutex<[Int: Replica]>
     private let tableFailures = Atomic(0)
+    /// The path of each table that is closed for a check, by its shard's ordinal.
+    private let checkedTables = Mutex<[Int: String]>([:])
     /// Replicas are added and removed one after the other.
     private let changes = DispatchQueue(label: "decree.replicas")
 
@@ -262,14 +264,15 @@ final class NodeStorage: Sendable {
         }
     }
 
-    /// How often a table has failed since the process began.
+    /// How often a table was made again since the process began. A check that it passes, as after a `VACUUM`, does not count.
     var tableFailureCount: Int { tableFailures.load(ordering: .relaxed) }
 
     /// Closes a replica whose table has failed. Calls `completion` on another thread.
     func closeReplica(ofShard ordinal: Int, completion: @escaping @Sendable () -> Void) {
-        tableFailures.add(1, ordering: .relaxed)
         changes.async { [self] in
-            replicas.withLock { $0.removeValue(forKey: ordinal) }?.close()
+            let replica = replicas.withLock { $0.removeValue(forKey: ordinal) }
+            replica?.close()
+            checkedTables.withLock { $0[ordinal] = replica?.files.table.path }
             completion()
         }
     }
@@ -282,8 +285,12 @@ final class NodeStorage: Sendable {
         if access(ledgerPath, F_OK) != 0 {
             opener.exit(after: StorageError(.inputOutput, "\(ledgerPath) has gone while in use: put it back, and start again"), of: shard)
         }
-        addReplica(ofShard: ordinal, of: groups, isWitness: false) { [opener] result in
-            guard case .failure(let error) = result else { return completion(true) }
+        addReplica(ofShard: ordinal, of: groups, isWitness: false) { [self] result in
+            guard case .failure(let error) = result else {
+                let former = checkedTables.withLock { $0.removeValue(forKey: ordinal) }
+                if former != replica(ofShard: ordinal)?.table.path { tableFailures.add(1, ordering: .relaxed) }
+                return completion(true)
+            }
             guard error.kind == .busy || error.kind == .full else { opener.exit(after: error, of: shard) }
             NodeLog.of(shard.name, opener.log).warning("\(error.cause); the replica tries again")
             completion(false)

@@ -139,7 +139,8 @@ function summarize(picture) {
   const answering = picture.nodes.filter((node) => node.traffic);
   const total = answering.reduce((sum, node) => sum + node.traffic.recent.commandsPerSecond, 0);
   const slowest = Math.max(...answering.map((node) => node.traffic.recent.p99Milliseconds ?? 0));
-  const state = picture.findings.some((finding) => finding.weight === "failure") ? "Some commands are not served."
+  const failure = picture.shards.some((shard) => shard.leader) ? "Some commands are not served." : "No shard is served.";
+  const state = picture.findings.some((finding) => finding.weight === "failure") ? failure
     : picture.findings.length > 0 ? "The cluster serves, and needs a look." : "Everything works.";
   setText(element("cluster"), `Cluster ${picture.cluster}`);
   setText(element("totals"), picture.totals.join("; "));

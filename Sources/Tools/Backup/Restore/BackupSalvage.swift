@@ -51,9 +51,6 @@ struct BackupSalvage {
             users = try SavedUsers(backup: path)
             return manifest.shards.map { ($0.name, "\(path)/\($0.file)", .exactly(Slot($0.slot))) }
         }
-        guard !BackupManifest.lacksItsLog("\(path)/\(BackupManifest.name)") else {
-            throw ExitFailure.configuration("\(path) is only a part of a node or of a followed backup: name the directory above it")
-        }
         let names = try FileManager.default.contentsOfDirectory(atPath: path)
         let shards = names.filter { $0.hasSuffix(".sqlite") }.map { String($0.dropLast(".sqlite".count)) }.filter { !$0.contains(".") }
             .sorted()

@@ -111,27 +111,29 @@ package struct FollowedGeneration {
 
     func checkSnapshot(of shard: FollowManifest.Shard) throws(ExitFailure) {
         let path: String = FollowManifest.tablePath(of: shard.name, in: directory)
-        let (byteCount, hash): (UInt64, UInt64) = try BackupManifest.measure(path)
-        guard byteCount != shard.bytes || hexadecimal(hash) != shard.hash else { return }
-        throw .inputOutput(
-            "\(path) is not the file that was backed up: its size or its hash differs from \(FollowManifest.name); take another copy or backup"
-        )
+        try BackupManifest.check(path, bytes: shard.bytes, hash: shard.hash, shard.seal, listedIn: FollowManifest.name)
     }
 
     /// Each table is a copy at its `path`.
     package func shards(medium: StorageMedium, path: (_ shard: String) -> String) throws(StorageError) -> [LoggedShard] {
-        var all: [LoggedShard] = []
-        for shard in manifest.shards {
-            let table: BackupTable = BackupTable(path: path(shard.name), medium: medium)
-            if shard.slot == 0 {
-                try table.makeEmpty(for: ReplicaOwner(backupOf: shard.name, in: manifest.cluster))
-            } else {
-                try medium.fileSystem.delete(table.path)
-                try medium.fileSystem.copy(FollowManifest.tablePath(of: shard.name, in: directory), to: table.path)
-            }
-            all.append(try logged(shard, table, medium))
+        try manifest.shards.map { (shard) throws(StorageError) in
+            let table = BackupTable(path: path(shard.name), medium: medium)
+            try copySnapshot(of: shard, to: table, medium)
+            return try logged(shard, table, medium)
         }
-        return all
+    }
+
+    func copySnapshot(of shard: FollowManifest.Shard, to table: BackupTable, _ medium: StorageMedium) throws(StorageError) {
+        guard shard.slot > 0 else { return try table.makeEmpty(for: ReplicaOwner(backupOf: shard.name, in: manifest.cluster)) }
+        try medium.fileSystem.delete(table.path)
+        try medium.fileSystem.copy(FollowManifest.tablePath(of: shard.name, in: directory), to: table.path)
+    }
+
+    /// Nil if the generation has no cluster file.
+    func cluster() throws(ExitFailure) -> ClusterDescription? {
+        let path = "\(directory)/\(SavedClusterFile.name)"
+        if let text = manifest.clusterFile { return try ParsedFile(text: text, name: path).cluster }
+        return FileLookup.mayExist(path) ? try ParsedFile(path: path).cluster : nil
     }
 
     /// Like `shards`, but each table has only the sound rows of its snapshot.

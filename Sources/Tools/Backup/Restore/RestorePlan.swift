@@ -110,15 +110,17 @@ package struct RestorePlan: Hashable, Sendable {
     /// Checks that a node can be restored into `directory`: it must be empty, except for an unfinished restore.
     package static func checkIsFree(_ directory: String) throws(ExitFailure) {
         guard let other = RestoreMark.obstacle(in: directory) else { return }
-        throw .configuration("\(directory) is not empty, it has \(other): a backup is restored into a new directory, never over anything")
+        guard case .node? = try? DataPath(directory), FileLookup.mayExist("\(directory)/LOCK") else {
+            throw .configuration(
+                "\(directory) is not empty, it has \(other): a backup is restored into a new directory, never over anything")
+        }
+        throw .configuration(
+            "\(directory) is not empty, it has a node's files: a backup is restored into a new directory, never over anything. "
+                + "To put keys back into a running cluster, use --keys in place of --node and --data")
     }
 
     /// Reads the whole file, a piece at a time.
     package static func check(_ path: String, _ saved: BackupManifest.Shard) throws(ExitFailure) {
-        let (byteCount, hash): (UInt64, UInt64) = try BackupManifest.measure(path)
-        guard byteCount == saved.bytes, hash == UInt64(saved.hash, radix: 16) else {
-            throw .inputOutput(
-                "\(path) is not the file that was backed up: its size or its hash differs from backup.json; take another copy or backup")
-        }
+        try BackupManifest.check(path, bytes: saved.bytes, hash: saved.hash, saved.seal, listedIn: BackupManifest.name)
     }
 }

@@ -17,10 +17,6 @@ package struct RestoreSource {
         case nodes([String])
     }
 
-    /// The former cluster's name, and the paths of its tables by shard. A plain backup has no `keys`: its tables are not ours to move.
-    /// The `incomplete` shards may lack acknowledged writes.
-    private typealias Tables = (name: String, paths: [String: String], keys: KeyHolders?, incomplete: [String], users: SavedUsers?)
-
     private let kind: Kind
     private let point: RestorePoint
     /// Whether damaged files are read as far as they go.
@@ -32,21 +28,42 @@ package struct RestoreSource {
     package init(_ paths: [String], point: RestorePoint, salvages: Bool = false) throws(ExitFailure) {
         self.salvages = salvages
         self.point = point
-        if let absent = try failing({ try paths.first { try !FileLookup.exists($0) } }) {
-            throw .configuration("\(absent) is not there: name the directory or the file that decree backup has made")
+        let all = try paths.map { (path) throws(ExitFailure) in try DataPath(path) }
+        for case (let path, .replica(let folder)) in zip(paths, all) {
+            throw .configuration(
+                "\(path) is only a part of a node, and lacks writes: name its directory, \(DataPath.node(ofReplica: folder))")
         }
-        try TarReader.refuseArchive(at: paths[0])
-        if paths.count > 1 || (try? ReplicaPaths.all(in: paths[0])) != nil || !HeldReplicas(in: paths[0]).lost(by: nil).isEmpty {
-            kind = .nodes(paths)
-        } else if let generation = try failing({ try FollowedGeneration.find(point, in: paths[0], salvages: salvages) }) {
+        switch all[0] {
+        case _ where paths.count > 1, .node, .replica: kind = .nodes(paths)
+        case .followed(let path):
+            guard let generation = try failing({ try FollowedGeneration.find(point, in: path, salvages: salvages) }) else {
+                throw .configuration("\(path) has no complete restore point: wait for the follower, or copy its directory again")
+            }
             kind = .followed(generation)
-        } else {
+        case .tableWithoutLog(let path) where !salvages:
+            throw .configuration(
+                "\(path) lacks the writes of its log: name the directory of its node or backup. decree restore --salvage does without them")
+        case .backup(let path), .file(let path, _), .tableWithoutLog(let path):
             guard point == .end else {
                 throw .configuration(
-                    "\(paths[0]) has no log: --until and --before need a directory of decree backup --follow, or of a stopped node")
+                    "\(path) has no log: --until and --before need a directory of decree backup --follow, or of a stopped node")
             }
-            kind = .backup(paths[0])
+            all[0].warning.map(printWarning)
+            kind = .backup(path)
         }
+    }
+
+    /// Nil unless the source is a continuous backup.
+    package var generationDirectory: String? { if case .followed(let generation) = kind { generation.directory } else { nil } }
+
+    /// Brings the source's own shards to the point. `directory` exists, and gets the tables that have to be changed.
+    package func tables(in directory: String, report: (String) -> Void) throws -> PastTables {
+        var map: ParsedFile?
+        if case .nodes(let paths) = kind {
+            map = try StoppedNodes.mapFile(of: paths)
+            if map == nil { _ = try ReplicaPaths.all(in: paths[0]) }
+        }
+        return try prepareTables(in: directory, for: (map ?? clusterFile(nil).file).cluster, report: report)
     }
 
     /// The cluster file at `path`, or else the source's own.
@@ -105,15 +122,17 @@ package struct RestoreSource {
     /// `directory` exists, and has no tables.
     package func write(to directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws(ExitFailure) {
         try failing {
-            let (name, tables, keys, incomplete, users) = try prepareTables(in: directory, for: cluster, report: report)
+            let past = try prepareTables(in: directory, for: cluster, report: report)
+            let tables = past.paths
+            let users = try users(of: past, report: report)
             let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
-            if keys?.fit(cluster) == true {
+            if past.keys?.fit(cluster) == true {
                 invariant(cluster.shards.allSatisfy { tables[$0.name] != nil }, "tables that fit a cluster file include each of its shards")
                 for shard in cluster.shards { try fileSystem.rename(tables[shard.name] ?? "", to: "\(directory)/\(shard.name).sqlite") }
             } else {
                 let shards: String = cluster.owners.count == 1 ? "one shard" : "\(cluster.owners.count) shards"
                 report("the keys are copied into the \(shards) of the cluster file")
-                try Resharding.copy(tables, holding: keys, into: cluster, in: directory)
+                try Resharding.copy(tables, holding: past.keys, into: cluster, in: directory)
             }
             for shard in tables.keys {
                 for suffix in ["", "-log"] { try fileSystem.delete(Self.scratchPath(shard, in: directory) + suffix) }
@@ -124,16 +143,16 @@ package struct RestoreSource {
                 return try BackupManifest.shard(shard.name, keys: shard.keys.text, slot: try table.position().slot, cut: nil, in: directory)
             }
             var manifest: BackupManifest = BackupManifest(
-                cluster: name, takenAt: Date().formatted(.iso8601), version: Version.text, shards: shards)
-            manifest.incomplete = incomplete.isEmpty ? nil : incomplete
+                cluster: past.clusterName, takenAt: Date().formatted(.iso8601), version: Version.text, shards: shards)
+            manifest.incomplete = past.incomplete.isEmpty ? nil : past.incomplete
             try manifest.write(in: directory, users: users)
         }
     }
 
     /// The last users of the source, whatever the point.
-    private func users(report: (String) -> Void) throws -> SavedUsers? {
+    private func users(of past: PastTables, report: (String) -> Void) throws -> SavedUsers? {
         switch kind {
-        case .backup(let path): try SavedUsers(backup: path)
+        case .backup(let path): try salvages ? past.salvagedUsers : SavedUsers(backup: path)
         case .followed(let generation): try generation.manifest.usersVersion.map { _ in try SavedUsers(generation: generation.directory) }
         case .nodes(let paths): try SavedUsers(nodes: paths, report: report)
         }
@@ -141,10 +160,13 @@ package struct RestoreSource {
 
     private static func scratchPath(_ shard: String, in directory: String) -> String { "\(directory)/\(shard).former" }
 
-    /// Brings the tables to the point.
-    private func prepareTables(in directory: String, for cluster: ClusterDescription, report: (String) -> Void) throws -> Tables {
+    /// Brings the tables to the point. Only a source that does not describe its shards needs `cluster`.
+    private func prepareTables(in directory: String, for cluster: @autoclosure () throws -> ClusterDescription, report: (String) -> Void)
+        throws -> PastTables
+    {
         var found = SalvageReport()
-        func rewind(_ shards: [LoggedShard], of former: ClusterDescription, named name: String, nodes: StoppedNodes? = nil) throws -> Tables
+        func rewind(_ shards: [LoggedShard], of former: ClusterDescription, named name: String, nodes: StoppedNodes? = nil) throws
+            -> PastTables
         {
             let rewind: Rewind = try Rewind(shards, of: former, to: point, logsMayLag: nodes != nil, allowsGaps: salvages)
             if case .until(let time) = point { report("the restore goes back to \(TimeText.of(time))") }
@@ -159,30 +181,32 @@ package struct RestoreSource {
             }
             let paths = Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }
             try found.lines(for: paths).forEach(report)
-            return (name, paths, rewind.keys, incomplete.union(found.incomplete).sorted(), try users(report: report))
+            return PastTables(
+                clusterName: name, paths: paths, keys: rewind.keys, incomplete: incomplete.union(found.incomplete).sorted(), rewind: rewind)
         }
         switch kind {
         case .backup(let path) where salvages:
-            let saved = try BackupSalvage(path, for: cluster, report: report) { Self.scratchPath($0, in: directory) }
+            let saved = try BackupSalvage(path, for: cluster(), report: report) { Self.scratchPath($0, in: directory) }
             try saved.found.lines(for: saved.tables).forEach(report)
             let keys = KeyHolders(try saved.tables.mapValues { try BackupTable(path: $0, medium: .operatingSystem()).transfers() })
-            return (saved.clusterName, saved.tables, keys, Set(saved.incomplete + saved.found.incomplete).sorted(), saved.users)
+            let incomplete = Set(saved.incomplete + saved.found.incomplete).sorted()
+            return PastTables(
+                clusterName: saved.clusterName, paths: saved.tables, keys: keys, incomplete: incomplete, salvagedUsers: saved.users)
         case .backup(let path):
             let (name, tables): (String, [String: String]) = try RestorePlan.checkedTables(of: path, report: report)
-            return (name, tables, nil, (try? BackupManifest.read(path))?.incomplete ?? [], try users(report: report))
+            return PastTables(clusterName: name, paths: tables, keys: nil, incomplete: (try? BackupManifest.read(path))?.incomplete ?? [])
         case .followed(let generation):
             if !salvages { try generation.checkFiles() }
             generation.notes.forEach(report)
             if point == .end { report("the backup has all writes that were acknowledged before \(TimeText.of(generation.manifest.until))") }
-            let hasFile: Bool = FileLookup.mayExist("\(generation.directory)/\(SavedClusterFile.name)")
-            let former: ClusterDescription = hasFile || generation.manifest.clusterFile != nil ? try clusterFile(nil).file.cluster : cluster
+            let former = try generation.cluster() ?? cluster()
             let path = { Self.scratchPath($0, in: directory) }
             let shards =
                 try salvages
                 ? generation.salvagedShards(found: &found, path: path) : generation.shards(medium: .operatingSystem(), path: path)
             return try rewind(shards, of: former, named: generation.manifest.cluster)
         case .nodes(let paths):
-            let nodes: StoppedNodes = try StoppedNodes(paths, given: cluster, salvages: salvages)
+            let nodes: StoppedNodes = try StoppedNodes(paths, given: cluster(), salvages: salvages)
             defer { withExtendedLifetime(nodes) {} }
             var shards = try nodes.shards(found: &found, report: report) { Self.scratchPath($0, in: directory) }
             if point == .end, !nodes.salvaged.isEmpty {
@@ -258,7 +282,7 @@ package struct RestoreSource {
         try shard.log.forEachPage(after: shard.start, through: cut) { entries in
             flush = entries.last { shard.times.of($0) + Self.flushWarningMilliseconds >= time && $0.entry.flush != nil }?.slot ?? flush
         }
-        if let flush { report("\(shard.name): that includes a flush; --before \(shard.name):\(flush) would leave it out") }
+        if let flush { report("\(shard.name): that includes a flush; decree restore --before \(shard.name):\(flush) would leave it out") }
     }
 }
 

@@ -39,7 +39,7 @@ struct StoppedNodes {
         // A node may have only the map.
         let others: [String] = try paths.filter { try (try? ReplicaPaths.all(in: $0)) != nil || MapCopy.read($0) == nil }
         let directories: [String] = others.isEmpty ? paths : others
-        let (all, damaged) = try Self.read(directories.flatMap { try ReplicaPaths.all(in: $0) })
+        let (all, damaged) = try Self.read(directories.flatMap { try DataPath.replicas(ofNode: $0) })
         let mapsAlone: [ClusterMap] = try paths.filter { !directories.contains($0) }.compactMap { try MapCopy.read($0)?.map }
         let owners: [String] = try all.map(\.owner.cluster) + mapsAlone.map { try $0.rows.cluster(source: "the map").name }
         if let other = owners.first(where: { $0 != owners[0] }) {

@@ -1,29 +1,33 @@
-import DecreeClient
+package import DecreeClient
 import DecreeClusterFile
 import DecreeCommands
-import DecreeNodeDirectory
 package import DecreeRDB
 import DecreeRows
-import DecreeSQLite
 import DecreeShardState
 import DecreeSharding
-import DecreeStorage
 import Foundation
 
 /// `decree export`: makes one RDB file of a backup's shards.
 package struct BackupExport {
-    private let paths: [String]
-    private let out: String
+    private let filter: KeyFilter
     private let dialect: RDBDialect
     private let includesLibraries: Bool
 
+    package init(_ filter: KeyFilter, dialect: RDBDialect, includesLibraries: Bool) {
+        self.filter = filter
+        self.dialect = dialect
+        self.includesLibraries = includesLibraries
+    }
+
     /// Both paths may be `-`.
-    package static func run(from backup: String, to out: String, dialect: RDBDialect, includesLibraries: Bool) throws {
+    package func run(from backup: String, at point: RestorePoint, to out: String) throws {
         func export(to path: String) throws {
-            try ScratchDirectory.withBackup(at: backup) {
-                try BackupExport(backup: $0, out: path, dialect: dialect, includesLibraries: includesLibraries).write(
-                    named: BackupOutput.name(of: out))
+            guard !FileManager.default.fileExists(atPath: path) else {
+                throw ExitFailure.configuration("\(path) is there already: name a new file")
             }
+            let folder = URL(fileURLWithPath: path).deletingLastPathComponent().path
+            guard access(folder, W_OK) == 0 else { throw OutputFile.failure("write", path) }
+            try PastKeys.with([backup], at: point, in: folder) { try write($0, to: path, named: BackupOutput.name(of: out)) }
         }
         guard out == StandardStream.path else { return try export(to: out) }
         let stream: StandardStream = try StandardStream.takeOutput()
@@ -35,55 +39,22 @@ package struct BackupExport {
         }
     }
 
-    private init(backup: String, out: String, dialect: RDBDialect, includesLibraries: Bool) throws(ExitFailure) {
-        self.includesLibraries = includesLibraries
-        self.out = out
-        self.dialect = dialect
-        guard !FileManager.default.fileExists(atPath: out) else { throw .configuration("\(out) is there already: name a new file") }
-        var isDirectory: ObjCBool = false
-        guard FileManager.default.fileExists(atPath: backup, isDirectory: &isDirectory) else {
-            _ = try failing { try FileLookup.exists(backup) }
-            throw .configuration("\(backup) is not there: name the directory or the file that decree backup has made")
-        }
-        guard isDirectory.boolValue else {
-            guard !BackupManifest.lacksItsLog(backup) else {
-                throw .configuration("\(backup) lacks the writes of its log: export what decree backup or decree restore --out has made")
-            }
-            BackupManifest.whole(ofFile: backup).map(printWarning)
-            paths = [backup]
-            return
-        }
-        let manifest: BackupManifest = try BackupManifest.read(backup)
-        let shards: [BackupManifest.Shard] = manifest.shards
-        manifest.warning.map(printWarning)
-        for shard in shards { try RestorePlan.check("\(backup)/\(shard.file)", shard) }
-        paths = shards.map { "\(backup)/\($0.file)" }
-    }
-
-    private func write(named name: String) throws {
-        let file: OutputFile = try OutputFile(out)
-        var writer: RDBFileWriter = RDBFileWriter(dialect)
-        var keyCount: Int = 0
+    private func write(_ keys: PastKeys, to path: String, named name: String) throws {
+        let file = try OutputFile(path)
+        var writer = RDBFileWriter(dialect)
+        var keyCount = 0
         var libraries: Set<Bytes> = []
-        var progress: PeriodicLine = PeriodicLine()
-        do {
-            for path in paths {
-                let table: BackupRows = try BackupRows(path: path, scratchPath: out + ".sqlite.part")
-                // Every shard has all libraries.
-                for library in table.libraries where includesLibraries && libraries.insert(library.name).inserted {
-                    writer.write(library: library.source)
-                }
-                try table.forEachKey { key, rows in
-                    let isWritten: Bool = try KeyExport(rows).write(key, to: &writer) { writer in
-                        try checkDialect(of: writer, key)
-                        if writer.byteCount >= 1 << 20 { try file.write(writer.takeBytes()) }
-                    }
-                    keyCount += isWritten ? 1 : 0
-                    progress.print("has written \(counted(keyCount, "key"))")
-                }
+        var progress = PeriodicLine()
+        func write(_ all: [FunctionLibrary]) {
+            for library in all where includesLibraries && libraries.insert(library.name).inserted { writer.write(library: library.source) }
+        }
+        try keys.forEachKey(in: filter, libraries: write) { key, rows in
+            let isWritten: Bool = try KeyExport(rows).write(key, to: &writer) { writer in
+                try checkDialect(of: writer, key)
+                if writer.byteCount >= 1 << 20 { try file.write(writer.takeBytes()) }
             }
-        } catch let error as StorageError {
-            throw ExitFailure(error)
+            keyCount += isWritten ? 1 : 0
+            progress.print("has written \(counted(keyCount, "key"))")
         }
         try file.write(writer.finish())
         try file.finish()

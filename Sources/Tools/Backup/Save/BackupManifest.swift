@@ -3,6 +3,7 @@ import DecreeNodeDirectory
 package import DecreePaxos
 import DecreeSharding
 import DecreeStatus
+import DecreeStorage
 import Foundation
 
 /// `backup.json`, the description of a backup. Beside it, the backup has one plain SQLite file for each shard. Fields are only ever added.
@@ -20,6 +21,8 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         package var bytes: UInt64
         /// `Checksum` of the file, 16 hexadecimal digits.
         package var hash: String
+        /// Nil before release 0.6.0.
+        var seal: TableSeal?
     }
 
     package static let name = "backup.json"
@@ -47,21 +50,15 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         incomplete.map { "the backup may lack the last acknowledged writes: \(NameList.text($0)) had no leader or no majority" }
     }
 
-    /// Says of what a table's file is only a part. Nil for a backup in one file.
-    package static func whole(ofFile path: String) -> String? {
-        let file: URL = URL(fileURLWithPath: path)
-        let folder: String = file.deletingLastPathComponent().path
-        if let shards = try? read(folder).shards, shards.count > 1, shards.contains(where: { $0.file == file.lastPathComponent }) {
-            return "\(path) has only one of the \(shards.count) shards of \(folder)"
-        }
-        return lacksItsLog(path) ? "\(path) lacks the writes that are still in its log" : nil
-    }
-
-    /// True for a table of a replica, a follower or an unfinished backup.
-    static func lacksItsLog(_ path: String) -> Bool {
-        let folder: String = URL(fileURLWithPath: path).deletingLastPathComponent().path
-        return path.hasSuffix(".part")
-            || FileManager.default.fileExists(atPath: "\(folder)/\(FollowManifest.name)") || ReplicaPaths.hasLedger(folder)
+    /// Reads a table's whole file, and throws unless it has the rows that were backed up.
+    static func check(_ path: String, bytes: UInt64?, hash: String?, _ seal: TableSeal?, listedIn list: String) throws(ExitFailure) {
+        let found = try measure(path)
+        if found.byteCount == bytes, found.hash == hash.flatMap({ UInt64($0, radix: 16) }) { return }
+        let table = BackupTable(path: path, medium: .operatingSystem())
+        if seal?.isKept(byEdited: table) == true { return try failing { try table.check() } }
+        throw .inputOutput(
+            "\(path) is not the file that was backed up: its size or its hash differs from \(list); take another copy or backup"
+                + (seal == nil ? ". If it has only got an index or a view, decree restore --salvage reads it" : ""))
     }
 
     /// The size and the hash of a shard's file. It reads the whole file, a piece at a time.
@@ -83,7 +80,8 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         let (byteCount, hash): (UInt64, UInt64) = try measure("\(directory)/\(name).sqlite")
         return Shard(
             name: name, keys: keys, file: "\(name).sqlite", slot: slot.rawValue, cut: cut?.rawValue, bytes: byteCount,
-            hash: hexadecimal(hash))
+            hash: hexadecimal(hash),
+            seal: try failing { try BackupTable(path: "\(directory)/\(name).sqlite", medium: .operatingSystem()).seal() })
     }
 
     /// It comes last: without it, a directory is no backup.

@@ -1,6 +1,6 @@
 import DecreeSharding
 import DecreeClient
-import DecreeClusterFile
+package import DecreeClusterFile
 import DecreeNodeDirectory
 import DecreeStorage
 import Foundation
@@ -13,24 +13,13 @@ package struct BackupVerification {
     private let medium: StorageMedium = .operatingSystem()
     private var problemCount: Int = 0
 
-    /// Also true for a backup that lacks files.
-    package static func isBackup(_ path: String) -> Bool {
-        guard path != StandardStream.path, !isFile(path) else { return true }
-        guard !ReplicaPaths.isReplica(path), (try? ReplicaPaths.all(in: path)) == nil, !RestoreMark.stands(in: path) else { return false }
-        return ((try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []).contains {
-            [BackupManifest.name, FollowManifest.name].contains($0) || $0.contains(".sqlite") || FollowManifest.isGeneration($0)
-        }
-    }
-
-    /// Returns whether the backup is sound.
-    package static func run(_ path: String) throws -> Bool {
-        try ScratchDirectory.withBackup(at: path) { root in
-            var verification: BackupVerification = BackupVerification(root, shownAs: path == StandardStream.path ? "stream" : path)
-            let subject: String = try failing { try verification.checkAll() }
-            let count: Int = verification.problemCount
-            printNow("\(subject): \(count == 0 ? "sound" : counted(count, "problem"))")
-            return count == 0
-        }
+    /// Returns whether the backup is sound. `kind` is what `root` is.
+    package static func run(_ kind: DataPath, at root: String, shownAs name: String) throws(ExitFailure) -> Bool {
+        var verification = BackupVerification(root, shownAs: name)
+        let subject = try failing { try verification.check(kind) }
+        let count = verification.problemCount
+        printNow("\(subject): \(count == 0 ? "sound" : counted(count, "problem"))")
+        return count == 0
     }
 
     private init(_ root: String, shownAs shownRoot: String) {
@@ -44,14 +33,16 @@ package struct BackupVerification {
     }
 
     /// Returns what the backup is.
-    private mutating func checkAll() throws -> String {
-        if Self.isFile(root) { return checkFile(root) }
-        let isFollowed: Bool = Self.isFile("\(root)/\(FollowManifest.name)") || !FollowManifest.generations(in: root).isEmpty
-        return try isFollowed ? checkFollowed() : checkPlain(root)
+    private mutating func check(_ kind: DataPath) throws -> String {
+        if let part = kind.warning { fail("INCOMPLETE", part) }
+        switch kind {
+        case .file(let path, _), .tableWithoutLog(let path): return checkFile(path)
+        case .followed: return try checkFollowed()
+        case .backup(let path), .node(let path), .replica(let path): return try checkPlain(path)
+        }
     }
 
     private mutating func checkFile(_ path: String) -> String {
-        if let part = BackupManifest.whole(ofFile: path) { fail("INCOMPLETE", part) }
         check(path) {
             try Self.checkRows(path)
             _ = try SavedUsers(backup: path)

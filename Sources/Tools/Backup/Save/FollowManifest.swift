@@ -18,6 +18,8 @@ package struct FollowManifest: Codable, Hashable, Sendable {
         package var slot: UInt64 = 0
         var bytes: UInt64?
         var hash: String?
+        /// Nil before release 0.6.0.
+        var seal: TableSeal?
         /// The log counts up to here.
         package var end: UInt64 = 0
     }
@@ -67,9 +69,13 @@ package struct FollowManifest: Codable, Hashable, Sendable {
 
     /// Says which snapshot is gone, or has another size.
     func missingSnapshot(in directory: String, _ fileSystem: any StorageFileSystem) -> String? {
-        shards.first { $0.slot > 0 && (try? fileSystem.byteCount(of: Self.tablePath(of: $0.name, in: directory))) != $0.bytes }.map {
-            "\(Self.tablePath(of: $0.name, in: directory)) is gone, or has another size"
+        for shard in shards where shard.slot > 0 {
+            let path = Self.tablePath(of: shard.name, in: directory)
+            guard (try? fileSystem.byteCount(of: path)) != shard.bytes else { continue }
+            if shard.seal?.isKept(byEdited: BackupTable(path: path, medium: .operatingSystem())) == true { continue }
+            return "\(path) is gone, or has another size"
         }
+        return nil
     }
 
     /// Whether this has a later state of the same groups. A cluster that was restored, or has begun again empty, has others.

@@ -86,6 +86,7 @@ package final class LogFollower {
             try medium.fileSystem.sync(path + ".part")
             try medium.fileSystem.rename(path + ".part", to: path)
             (shard.bytes, shard.hash) = (snapshot.byteCount, hexadecimal(snapshot.hash))
+            shard.seal = try BackupTable(path: path, medium: medium).seal()
             manifest.shards.append(shard)
         }
     }

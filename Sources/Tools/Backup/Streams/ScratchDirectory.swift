@@ -11,7 +11,7 @@ package enum ScratchDirectory {
     package static let prefix: String = "decree.scratch."
     private static let paths: Mutex<Set<String>> = Mutex([])
 
-    static func with<Value>(in parent: String? = nil, _ body: (String) throws -> Value) throws -> Value {
+    package static func with<Value>(in parent: String? = nil, _ body: (String) throws -> Value) throws -> Value {
         let path: String = try make(in: parent ?? defaultParent)
         let lock: Int32 = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         flock(lock, LOCK_EX)
@@ -29,13 +29,12 @@ package enum ScratchDirectory {
     }
 
     /// Passes `path` to `body`, or for `-` the backup that standard input has.
-    static func withBackup<Value>(at path: String, in parent: String? = nil, salvages: Bool = false, _ body: (String) throws -> Value)
+    package static func withBackup<Value>(
+        at path: String, in parent: String? = nil, salvages: Bool = false, _ body: (String) throws -> Value
+    )
         throws -> Value
     {
-        guard path == StandardStream.path else {
-            try TarReader.refuseArchive(at: path)
-            return try body(path)
-        }
+        guard path == StandardStream.path else { return try body(path) }
         let stream: StandardStream = try StandardStream.input()
         return try with(in: parent) { try body(try TarReader.unpack(stream, into: $0, salvages: salvages)) }
     }

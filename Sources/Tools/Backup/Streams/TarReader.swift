@@ -34,11 +34,14 @@ package struct TarReader {
     }
 
     /// Says how to read an archive that was named like a backup in one file.
-    package static func refuseArchive(at path: String) throws(ExitFailure) {
+    static func refuseArchive(at path: String) throws(ExitFailure) {
         guard let start = try? FileHandle(forReadingAtPath: path)?.read(upToCount: TarHeader.blockBytes) else { return }
-        guard TarHeader(Array(start)) == nil else { throw .usage("\(path) is a tar archive: write - in its place, and add < \(path)") }
+        guard TarHeader(Array(start)) == nil else {
+            throw .usage("\(path) is a tar archive: unpack it, or for restore, export and verify write - in its place, and add < \(path)")
+        }
         guard let name = compressor(of: Array(start)) else { return }
-        throw .usage("\(path) is compressed: write - in its place, and pipe it in with \(name) -dc")
+        throw .usage(
+            "\(path) is compressed: unpack it, or for restore, export and verify write - in its place, and pipe it in with \(name) -dc")
     }
 
     private init(stream: StandardStream, directory: String) {

@@ -119,12 +119,13 @@ package struct Replacement {
         case .votes: progress.report("\(node) votes", of: shard)
         case .hasForgotten: break
         case .comesIntoForce: progress.report("\(node) is being promoted to a voter", of: shard)
-        case .noLeader: progress.report("has no leader at the moment", of: shard)
+        case .noLeader: progress.report("waits for its leader's election", of: shard)
         case .noReport: progress.report("\(node) does not answer, or has yet to learn of this shard", of: shard)
         case .catchesUp(let applied, let chosen):
             let shortages: [String] = status.shortages(of: [shard])
-            let state: String =
-                shortages.isEmpty ? "catching up: \(applied) of \(chosen) slots" : "and " + shortages.joined(separator: "; ")
+            // A change of members fills thousands of slots, so their number says nothing of the data.
+            let progressText = applied == 0 ? "fetching the shard" : "catching up: \(100 * applied / max(chosen, applied)) % of the log"
+            let state = shortages.isEmpty ? progressText : "and " + shortages.joined(separator: "; ")
             progress.report("\(node) is a learner, \(state)", of: shard)
         case .needsReplica(let isWitness):
             do throws(QueryError) {

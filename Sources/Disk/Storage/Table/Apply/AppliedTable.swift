@@ -130,6 +130,13 @@ struct AppliedTable: ~Copyable {
         return backlog
     }
 
+    /// For a tool that replays the log.
+    mutating func use(_ watch: KeyWatch) throws(StorageError) {
+        rows.noteChanges(true)
+        recorder.watch = watch
+        do { try watch.begin(memory.machine, rows) } catch { throw StorageError(reading: error, path: path) }
+    }
+
     mutating func beginApplying(isAnswered: Bool, notesChanges: Bool) {
         rows.noteChanges(isAnswered && notesChanges)
         recorder.isAnswering = isAnswered
@@ -384,11 +391,13 @@ struct AppliedTable: ~Copyable {
         }
         do {
             let wasBusy: Bool = !memory.machine.deferred.isIdle
+            recorder.watch?.willApply(command, at: slot, stamp)
             let outcome = try memory.machine.apply(command, slot: slot.rawValue, stamp: stamp.rawValue, to: &rows) { [recorder] in
                 try recorder.record($0, &$1)
             }
             if case .removeExpired(let keys, true) = command.mutation { expiry.noteSkipped(among: keys, rows, memory.machine) }
             if wasBusy { expiry.mayHaveFreedKeys = true }
+            try recorder.watch?.didApply(command.mutation, outcome, memory.machine, &rows)
             if case .step = command.mutation { return .step }
             if command.mutation.bringsFlush { recorder.noteFlush(in: memory.state.owner.shardName, at: slot, outcome) }
             return AppliedCommand(
@@ -468,6 +477,8 @@ struct AppliedTable: ~Copyable {
 
     /// Returns true if the caller has to start the interval's timer.
     mutating func beginsInterval() -> Bool { memory.schedule.beginsInterval() }
+
+    mutating func lookForPause() { memory.schedule.lookForPause() }
 
     mutating func intervalsHavePassed(_ count: Int) { memory.schedule.intervalsHavePassed(count) }
 

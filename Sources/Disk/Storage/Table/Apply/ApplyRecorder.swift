@@ -21,15 +21,22 @@ final class ApplyRecorder {
     /// The refusals that no batch has taken yet.
     var refusals: [RefusalTable.Row] = []
 
+    /// Only tools set these two.
+    var watch: KeyWatch?
+    var onRefusal: ((Slot, RefusedCommands) -> Void)?
+
     init(node: NodeID) { self.node = node }
 
     func record(_ event: ApplyEvent, _ rows: inout OverlaidRows) throws {
         switch event {
         case .wrote(let mutation, let slot, let isLast):
+            try watch?.wrote(mutation, at: Slot(slot), isLast: isLast, &rows)
             let changes = rows.takeChanges(of: mutation, notified: notified[slot])
             notified[slot] = isLast ? nil : changes?.changes.last?.key ?? notified[slot]
             if let changes { late.append(AppliedCommand(changes)) }
-        case .refused(let refusal, let slot): refusals.append((Slot(slot), refusal))
+        case .refused(let refusal, let slot):
+            refusals.append((Slot(slot), refusal))
+            onRefusal?(Slot(slot), refusal)
         case .part(let id, let open): parts[id] = .some(open)
         case .finished(let id, let outcome): late.append(AppliedCommand(id, late: outcome))
         case .read(let read):

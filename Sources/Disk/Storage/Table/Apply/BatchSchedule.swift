@@ -18,6 +18,7 @@ struct BatchSchedule {
     private var entryCountAtInterval = 0
     /// Nothing was applied during the last interval.
     private var isQuiet = false
+    private var pauses = WritePauses()
     /// How much memory may hold before the first batch, in fiftieths. Nodes with neighbouring numbers are a third apart, so that no two
     /// replicas of a group write at the same time.
     private var share: Int
@@ -35,6 +36,8 @@ struct BatchSchedule {
     private static let pagedIntervalsMax: Int = 20
     /// A batch with at most this many entries is written at the next interval, even if more arrive.
     private static let smallBatchEntriesMax = 16
+    /// A start writes no more entries than these at a short pause. More would take the processors from the elections.
+    private static let startEntriesMax = 8192
     private static let fillingKeysMax: UInt64 = 32_768
     /// A table counts as large if its keys exceed this number of full batches.
     private static let largeTableBatches = 6
@@ -56,6 +59,7 @@ struct BatchSchedule {
 
     mutating func applied(byteCount: Int) {
         entryCount += 1
+        pauses.recordWrite()
         self.byteCount += byteCount
         budgetBytes = budget.share
     }
@@ -84,6 +88,9 @@ struct BatchSchedule {
     /// Enough intervals have passed for the next batch. A paged string is written whole, however little of it has changed. So the batch waits
     /// for further changes.
     func isDue(pagedBytes: Int, keyCount: UInt64, writtenKeyCount: UInt64) -> Bool {
+        if pauses.isPaused, pagedBytes < Self.pagedBytesOfInterval, startIntervals == 0 || entryCount <= Self.startEntriesMax {
+            return true
+        }
         let isEarly = isQuiet || entryCount <= Self.smallBatchEntriesMax || isFilling(from: writtenKeyCount, to: keyCount)
         return intervals >= (isEarly ? 1 : currentShare)
             && intervals >= min(pagedBytes / Self.pagedBytesOfInterval, Self.pagedIntervalsMax)
@@ -98,6 +105,7 @@ struct BatchSchedule {
     }
 
     mutating func batchTaken() {
+        pauses.recordBatch()
         share = Self.intervalsMax
         startIntervals = 0
         hasCommands = false
@@ -109,13 +117,17 @@ struct BatchSchedule {
 
     /// Returns true if the caller has to start the interval's timer.
     mutating func beginsInterval() -> Bool {
-        guard isDirty, hasCommands || limits.writesWithoutCommands, !isIntervalRunning else { return false }
+        guard !isIntervalRunning, isDirty && (hasCommands || limits.writesWithoutCommands) || pauses.needsIdleInterval else { return false }
+        pauses.beginInterval()
         isIntervalRunning = true
         entryCountAtInterval = entryCount
         return true
     }
 
+    mutating func lookForPause() { pauses.look() }
+
     mutating func intervalsHavePassed(_ count: Int) {
+        if limits.looksPerInterval > 1 { pauses.endInterval() }
         isIntervalRunning = false
         startIntervals = max(0, startIntervals - count)
         isQuiet = startIntervals == 0 && entryCount == entryCountAtInterval

@@ -135,6 +135,16 @@ struct OverlaidRows: Rows {
         return KeyChanges(changes, isFlushed: isFlushNoted, elements: notedElements, cause: KeyChanges.Cause(mutation))
     }
 
+    /// Like `takeChanges`, for one key. Nil if its row was not written or removed. Otherwise returns the changed elements of all keys.
+    mutating func takeElements(ifChanged key: Key) -> [ElementChange]? {
+        defer {
+            noted?.removeAll(keepingCapacity: true)
+            notedElements.removeAll(keepingCapacity: true)
+        }
+        let isChanged = exchange(&isFlushNoted, with: false) || noted?.contains { $0.key.isSame(as: key) } == true
+        return isChanged ? notedElements : nil
+    }
+
     /// Computes the checksums that were put off.
     mutating func completeHash() {
         for unhashed in memory.unhashed.removeAll() {

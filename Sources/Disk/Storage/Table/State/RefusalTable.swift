@@ -11,7 +11,15 @@ package struct RefusalTable {
 
     /// Up to this slot an entry may have been refused without a record.
     package let unknownUpTo: Slot
-    private let refusals: [Slot: RefusedCommands]
+    private var refusals: [Slot: RefusedCommands]
+
+    /// For a replay, which meets all refusals itself.
+    package init() {
+        unknownUpTo = .none
+        refusals = [:]
+    }
+
+    package mutating func add(_ refusal: RefusedCommands, at slot: Slot) { refusals[slot] = refusals[slot] ?? refusal }
 
     init(_ connection: borrowing Connection) throws(StorageError) {
         let unknown = try connection.integer(

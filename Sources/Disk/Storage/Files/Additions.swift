@@ -1,0 +1,26 @@
+import DecreeSQLite
+
+/// What a person adds to a file with `CREATE INDEX` or `ANALYZE`. An index would slow each write down, and a unique one would refuse
+/// some. Statistics get outdated, and then make SQLite scan a table.
+enum Additions {
+    /// Decree's own tables are those with triggers.
+    private static let query = """
+        SELECT format('%s "%w"', type, name) FROM sqlite_schema
+        WHERE type = 'table' AND name GLOB 'sqlite_stat*'
+            OR type = 'index' AND sql IS NOT NULL AND name NOT IN ('key_values_by_expiry', 'transaction_locks_by_id')
+                AND tbl_name IN (SELECT tbl_name FROM sqlite_schema WHERE type = 'trigger')
+        """
+
+    /// Returns whether it has dropped any. If a lock or a full disk prevents that, they stay until the next call.
+    @discardableResult
+    static func drop(_ connection: borrowing Connection) throws(StorageError) -> Bool {
+        let all = try connection.rows(query) { $0.text(0) }
+        do throws(StorageError) {
+            for addition in all { try connection.execute("DROP \(addition)") }
+            return !all.isEmpty
+        } catch {
+            guard StorageObstacle(error) != nil else { throw error }
+            return false
+        }
+    }
+}

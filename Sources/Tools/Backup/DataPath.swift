@@ -1,0 +1,116 @@
+import DecreeClient
+package import DecreeClusterFile
+import DecreeNodeDirectory
+import DecreeSQLite
+import DecreeSharding
+import DecreeStorage
+import Foundation
+
+/// What a path is that a person has given to a tool. All tools that read files ask here.
+package enum DataPath: Hashable {
+    /// A node's directory. Its node may run.
+    case node(String)
+    /// The directory of one replica, or one of the files in it: neither has all writes by itself.
+    case replica(String)
+    /// The directory of a plain backup, which may lack files.
+    case backup(String)
+    /// The directory of a continuous backup, or of one of its generations.
+    case followed(String)
+    /// A table that can be used by itself. `caveat` says what it may lack.
+    case file(String, caveat: String?)
+    /// A table whose last writes are in files that the tools can't match with it.
+    case tableWithoutLog(String)
+
+    package init(_ given: String) throws(ExitFailure) {
+        let path = given.count > 1 && given.hasSuffix("/") ? String(given.dropLast()) : given
+        self = try failing {
+            guard !path.isEmpty, try FileLookup.exists(path) else {
+                throw ExitFailure.configuration("\(given) is not there: name the directory of a node, or what decree backup has made")
+            }
+            return try FileLookup.exists(path + "/") ? Self.directory(path) : Self.file(path)
+        }
+    }
+
+    private static func directory(_ path: String) throws -> DataPath {
+        let names = try FileLookup.names(in: path)
+        if names.contains(where: { $0 == FollowManifest.name || FollowManifest.isGeneration($0) }) { return .followed(path) }
+        if names.contains(BackupManifest.name) { return .backup(path) }
+        if ReplicaPaths.isReplica(path) { return .replica(path) }
+        if names.contains(ClusterDescription.mapName) || RestoreMark.stands(in: path) { return .node(path) }
+        if (try? ReplicaPaths.all(in: path)) != nil { return .node(path) }
+        if names.contains(where: { $0.contains(".sqlite") }) { return .backup(path) }
+        // A person may have renamed a generation. Of any other folder, the tools say that it holds no replica.
+        return try FollowManifest.all(in: path).isEmpty ? .node(path) : .followed(path)
+    }
+
+    private static func file(_ given: String) throws -> DataPath {
+        // SQLite looks for the `-wal` beside the link's target.
+        let isLink = (try? FileManager.default.destinationOfSymbolicLink(atPath: given)) != nil
+        let path = isLink ? URL(fileURLWithPath: given).resolvingSymlinksInPath().path : given
+        let name = (path as NSString).lastPathComponent
+        let folder = parent(of: path)
+        let manifest = try? BackupManifest.read(folder)
+        let isFollowed = FileLookup.mayExist("\(folder)/\(FollowManifest.name)")
+        let isInReplica = manifest == nil && !isFollowed && ReplicaPaths.hasLedger(folder)
+        if isInReplica, isPart(name, ofReplica: folder) { return .replica(folder) }
+        try TarReader.refuseArchive(at: path)
+        let header = try FileHeader(path: path)
+        switch header.kind {
+        case .ledger: throw ExitFailure.usage("\(given) is a copy of a ledger, which only sqlite3 reads: name the directory of its node")
+        case .foreign: throw ExitFailure.inputOutput("\(given) is an SQLite file of another program: name a node's directory, or a backup")
+        case .unknown where !name.contains(".sqlite") && (manifest != nil || isFollowed || FileLookup.mayExist("\(folder)/LOCK")):
+            throw ExitFailure.usage("\(given) is only a part of \(folder): name that directory")
+        case .table, .unknown: break
+        }
+        let hasFrames = try StorageMedium.operatingSystem().fileSystem.byteCount(of: path + "-wal") ?? 0 > 0
+        if isFollowed || isInReplica || hasFrames || name.hasSuffix(".part") { return .tableWithoutLog(path) }
+        if let shards = manifest?.shards, shards.count > 1, shards.contains(where: { $0.file == name }) {
+            return .file(path, caveat: "\(given) has only one of the \(shards.count) shards of \(folder)")
+        }
+        let isOfNode = header.usesWAL || ReplicaPaths.hasLedger(parent(of: folder))
+        return .file(path, caveat: isOfNode ? "\(given) is a copy of a node's table, and may lack its last writes" : nil)
+    }
+
+    /// A former table, or one beside a damaged ledger, can only be read by itself.
+    private static func isPart(_ name: String, ofReplica folder: String) -> Bool {
+        guard name.hasPrefix("table") else { return name.hasPrefix("ledger.sqlite") }
+        guard let current = try? StoredReplica(directory: folder).tablePath else { return false }
+        return name == "table.sqlite" || "\(folder)/\(name)".hasPrefix(current)
+    }
+
+    private static func parent(of path: String) -> String {
+        if [".", ".."].contains((path as NSString).lastPathComponent) { return path + "/.." }
+        let parent = (path as NSString).deletingLastPathComponent
+        return parent.isEmpty ? "." : parent
+    }
+
+    /// The directory whose `LOCK` says whether the replica's node runs.
+    package static func node(ofReplica path: String) -> String {
+        let folder = parent(of: path)
+        return URL(fileURLWithPath: folder).standardized.lastPathComponent == ClusterDescription.mapName ? parent(of: folder) : folder
+    }
+
+    /// What a single table lacks.
+    package var warning: String? {
+        switch self {
+        case .file(_, let caveat): caveat
+        case .tableWithoutLog(let path): "\(path) lacks the writes that are still in its log"
+        case .node, .replica, .backup, .followed: nil
+        }
+    }
+
+    /// The replicas in a node's directory. It leaves out a person's copies of them, such as `shard1.bak`, and says so.
+    package static func replicas(ofNode path: String) throws(ExitFailure) -> [String] {
+        let held = HeldReplicas(in: path)
+        let all = try ReplicaPaths.all(in: path)
+        var taken = Set(all.map { ($0 as NSString).lastPathComponent })
+        return all.filter { directory in
+            let name = (directory as NSString).lastPathComponent
+            guard !held.contains(name) else { return true }
+            let shard = (try? StoredReplica(directory: directory).owner.shardName) ?? String(name.prefix { $0 != "." })
+            guard shard != name, !taken.insert(shard).inserted else { return true }
+            printWarning("\(directory) is left out: it is a second copy of \(shard)")
+            return false
+        }
+    }
+}

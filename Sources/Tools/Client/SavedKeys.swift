@@ -1,0 +1,30 @@
+package import DecreeRows
+
+/// Chooses keys as `KEYS` does, in one database or in all.
+package struct KeyFilter {
+    package let patterns: [Bytes]
+    package let database: Database?
+    private let globs: [Glob]
+
+    /// Without patterns, all names match.
+    package init(patterns: [Bytes], database: Database?) {
+        self.patterns = patterns
+        self.database = database
+        globs = patterns.map { Glob($0) }
+    }
+
+    package func matches(_ key: Key) -> Bool {
+        guard database == nil || database == Database(of: key) else { return false }
+        let name = Database.name(of: key)
+        return globs.isEmpty || globs.contains { $0.matches(name) }
+    }
+}
+
+/// The keys of a backup, as of one instant.
+package protocol SavedKeys {
+    var clusterName: String { get }
+    /// False if the key belongs to a shard that the backup lacks. The backup can't say then that the key did not exist.
+    func covers(_ key: Key) -> Bool
+    /// Keys that have expired may come.
+    func forEachKey(in filter: KeyFilter, _ body: (Key, any ReadableRows) throws -> Void) throws
+}

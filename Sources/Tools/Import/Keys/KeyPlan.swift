@@ -1,0 +1,39 @@
+import DecreeRows
+import DecreeSharding
+
+/// What `decree restore --keys` would change.
+package struct KeyPlan {
+    enum Action: String, CaseIterable {
+        case create, overwrite, delete, keep
+    }
+
+    private static let namesMax = 20
+
+    /// Has each matching key of the backup and of the cluster.
+    var actions: [Key: Action] = [:]
+    /// The backup's keys whose TTLs have run out since.
+    var expiredCount = 0
+    /// The cluster's keys in shards that the backup lacks.
+    var uncoveredCount = 0
+
+    package var isEmpty: Bool { actions.values.allSatisfy { $0 == .keep } }
+
+    func keys(to action: Action) -> [Key] { actions.compactMap { $1 == action ? $0 : nil } }
+
+    package var lines: [String] {
+        var lines: [String] = []
+        var counts: [String] = []
+        for action in Action.allCases {
+            let keys = keys(to: action)
+            counts.append("\(keys.count) to \(action)")
+            guard action != .keep else { continue }
+            lines += keys.sorted { $0.precedes($1) }.prefix(Self.namesMax).map { "\(action) \(Self.text(of: $0))" }
+            if keys.count > Self.namesMax { lines.append("\(action) \(keys.count - Self.namesMax) more") }
+        }
+        if expiredCount > 0 { lines.append("the TTL of \(counted(expiredCount, "key")) has run out since, which counts as absent") }
+        if uncoveredCount > 0 { lines.append("the backup lacks the shard of \(counted(uncoveredCount, "key")): nothing is deleted there") }
+        return lines + [actions.isEmpty ? "no key matches" : "keys: " + counts.joined(separator: ", ")]
+    }
+
+    static func text(of key: Key) -> String { ImportRequest.subject(key: Database.name(of: key), in: Database(of: key).number) }
+}

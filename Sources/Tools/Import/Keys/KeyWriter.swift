@@ -1,0 +1,125 @@
+import DecreeClient
+import DecreeClusterFile
+import DecreeHashing
+import DecreeRDB
+import DecreeRESP
+import DecreeRows
+import DecreeSharding
+
+/// Writes whole keys into a running cluster. Each changes at one instant, with its TTL, and all requests bear being sent twice.
+///
+/// A small value takes one transaction. A large one is built under another name in the key's shard, and then renamed.
+struct KeyWriter {
+    private static let draftName = "decree-restore:"
+    /// The draft of an interrupted run goes by itself.
+    private static let draftMilliseconds = 600_000
+    /// Bounds a transaction, and what is sent at once.
+    private static let sizeMax = (elements: 1000, bytes: 256 << 10)
+
+    private let target: ImportTarget
+    /// If false, a key that exists stays as it is.
+    private let replaces: Bool
+    private var waiting: [Database: [[Bytes]]] = [:]
+    private var waitingBytes = 0
+
+    init(_ target: ImportTarget, replaces: Bool) {
+        self.target = target
+        self.replaces = replaces
+    }
+
+    mutating func delete(_ key: Key) throws { if replaces { try add([Self.request("DEL", Database.name(of: key))], for: key) } }
+
+    mutating func write(_ value: SavedValue) throws {
+        var digest = ValueDigest()
+        try value.forEachPiece { digest.add($0) }
+        guard !digest.isEmpty else { return try delete(value.key) }
+        let isSmall = digest.elementCount <= Self.sizeMax.elements && digest.byteCount <= Self.sizeMax.bytes
+        guard isSmall || value.kind == .string else { return try target.retrying { _ in try writeLarge(value, digest) } }
+        let isDirect = replaces || value.kind == .string
+        let name = isDirect ? Database.name(of: value.key) : draft(of: value.key)
+        var requests: [[Bytes]] = []
+        try Self.forEachRequest(of: value, named: name, expiresAt: isDirect ? value.expiresAt : nil) { requests.append($0) }
+        guard value.kind != .string else { return try add([requests[0] + (replaces ? [] : [Bytes(word: "NX")])], for: value.key) }
+        try add(Self.transaction(requests + (isDirect ? [] : renaming(name, to: value))), for: value.key)
+    }
+
+    mutating func flush() throws {
+        waitingBytes = 0
+        for (database, requests) in exchange(&waiting, with: [:]) { try Self.check(try target.ask(requests, in: database)) }
+    }
+
+    private mutating func add(_ requests: [[Bytes]], for key: Key) throws {
+        waiting[Database(of: key), default: []] += requests
+        waitingBytes += requests.reduce(0) { $0 + Self.cost(of: $1) }
+        if waitingBytes >= Self.sizeMax.bytes { try flush() }
+    }
+
+    private func writeLarge(_ value: SavedValue, _ digest: ValueDigest) throws {
+        let draft = draft(of: value.key)
+        var requests: [[Bytes]] = []
+        var byteCount = 0
+        @discardableResult func send(_ requests: [[Bytes]]) throws -> [Reply] {
+            try Self.check(try target.attempt(requests, in: Database(of: value.key)))
+        }
+        func sendPart() throws {
+            byteCount = 0
+            try send(
+                Self.transaction(exchange(&requests, with: []) + [Self.request("PEXPIRE", draft, Bytes(word: Self.draftMilliseconds))]))
+        }
+        try Self.forEachRequest(of: value, named: draft, expiresAt: nil) { request in
+            requests.append(request)
+            byteCount += Self.cost(of: request)
+            if byteCount >= Self.sizeMax.bytes { try sendPart() }
+        }
+        try sendPart()
+        // A flush, another run, or a late request of an earlier attempt may have changed the draft.
+        let count = try send([Self.request("WATCH", draft), Self.request(Self.countCommand(of: value.kind), draft)])[1]
+        guard case .integer(digest.possibleCounts) = count,
+            case .array? = try send(Self.transaction(renaming(draft, to: value))).last
+        else { throw QueryError("another client has changed \(KeyText.quoted(draft))") }
+    }
+
+    /// The draft gets the TTL, so that a key which the rename leaves alone keeps its own.
+    private func renaming(_ draft: Bytes, to value: SavedValue) -> [[Bytes]] {
+        [
+            value.expiresAt.map { Self.request("PEXPIREAT", draft, Bytes(word: $0)) } ?? Self.request("PERSIST", draft),
+            Self.request(replaces ? "RENAME" : "RENAMENX", draft, Database.name(of: value.key)), Self.request("DEL", draft),
+        ]
+    }
+
+    /// Each run gives a key the same draft, and so deletes what an interrupted one has left.
+    private func draft(of key: Key) -> Bytes {
+        let names = target.keyInEachShard(named: Bytes(word: "\(Self.draftName)\(Checksum.of(key))"))
+        let shard = target.cluster.ordinal(owning: key)
+        return names.first { target.cluster.ordinal(owning: $0) == shard } ?? names[0]
+    }
+
+    private static func forEachRequest(of value: SavedValue, named name: Bytes, expiresAt: Int64?, _ body: ([Bytes]) throws -> Void) throws
+    {
+        try withoutActuallyEscaping(body) { body in
+            let requests = ValueRequests(key: name, expiresAt: expiresAt, times: HeldTimes(isHolding: false), send: body)
+            try requests.write(replaces: true, read: value.forEachPiece)
+        }
+    }
+
+    @discardableResult private static func check(_ replies: [Reply]) throws -> [Reply] {
+        guard let error = (replies + replies.flatMap(\.items)).lazy.compactMap(\.errorText).first else { return replies }
+        throw ExitFailure.unavailable("the cluster answers \(error). Some keys may be back already: run the command again to go on")
+    }
+
+    private static func countCommand(of kind: KeyKind) -> String {
+        switch kind {
+        case .string: "EXISTS"
+        case .hash: "HLEN"
+        case .set: "SCARD"
+        case .sortedSet: "ZCARD"
+        case .list: "LLEN"
+        case .stream: "XLEN"
+        }
+    }
+
+    /// Counts a word as at least 64 bytes, which bounds the number of commands and elements too.
+    private static func cost(of request: [Bytes]) -> Int { request.reduce(0) { $0 + max($1.count, 64) } }
+    private static func request(_ name: String, _ arguments: Bytes...) -> [Bytes] { [Bytes(word: name)] + arguments }
+    private static func transaction(_ requests: [[Bytes]]) -> [[Bytes]] { [request("MULTI")] + requests + [request("EXEC")] }
+}

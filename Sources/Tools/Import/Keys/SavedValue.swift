@@ -1,0 +1,84 @@
+import DecreeCommands
+import DecreeRDB
+import DecreeRows
+
+/// The value of one key of a backup. It is read piece by piece, and has only the fields that have not expired since.
+struct SavedValue {
+    let key: Key
+    let expiresAt: Int64?
+    let kind: KeyKind
+    private let content: RowContent
+    private let export: KeyExport
+    private let now: Int64
+
+    /// Nil if the key has expired by `now`, in milliseconds since 1970.
+    init?(_ key: Key, in rows: any ReadableRows, now: Int64) throws {
+        guard let row = try rows.found(at: key, reading: .max), row.expiresAt ?? .max > now else { return nil }
+        self.key = key
+        self.now = now
+        expiresAt = row.expiresAt.map(Int64.init(clamping:))
+        kind = KeyKind(row.content.kind)
+        content = row.content
+        export = KeyExport(rows)
+    }
+
+    func forEachPiece(_ body: (RDBPiece) throws -> Void) throws {
+        try export.forEachPiece(of: content) { piece in
+            guard case .hash(let fields) = piece else { return try body(piece) }
+            let alive = fields.filter { $0.expiresAt ?? .max > now }
+            if !alive.isEmpty { try body(.hash(alive)) }
+        }
+    }
+}
+
+/// Tells whether two values are the same, however they are cut into pieces. It holds only within one process.
+struct ValueDigest: Equatable {
+    private var sum = 0
+    private(set) var elementCount = 0
+    private(set) var byteCount = 0
+    private(set) var isEmpty = true
+    private var expiringCount = 0
+
+    /// How many elements the value may have later on.
+    var possibleCounts: ClosedRange<Int64> { Int64(elementCount - expiringCount)...Int64(elementCount) }
+
+    mutating func add(_ piece: RDBPiece) {
+        isEmpty = false
+        switch piece {
+        case .string(let value): add(.string, [value])
+        case .set(let members): for member in members { add(.set, [member]) }
+        case .list(let items): for item in items { add(.list, [item], number: Int64(elementCount)) }
+        case .sortedSet(let members): for member in members { add(.sortedSet, [member.name, member.score.text]) }
+        case .entries(let entries): for entry in entries { add(.stream, [entry.id.text] + entry.fields) }
+        case .hash(let fields):
+            for field in fields { add(.hash, [field.name, field.value], number: field.expiresAt ?? 0) }
+            expiringCount += fields.count { $0.expiresAt ?? 0 > 0 }
+        case .streamEnd(let end): add(end)
+        }
+    }
+
+    private mutating func add(_ kind: KeyKind, _ words: [Bytes], number: Int64 = 0) {
+        var hasher = Hasher()
+        hasher.combine(kind)
+        hasher.combine(number)
+        for word in words {
+            hasher.combine(word.count)
+            word.withUnsafeBytes { hasher.combine(bytes: $0) }
+            byteCount += word.count
+        }
+        sum &+= hasher.finalize()
+        elementCount += 1
+    }
+
+    /// Leaves out when the consumers were last seen, which a dump does not keep exactly.
+    private mutating func add(_ end: WholeStream) {
+        var hasher = Hasher()
+        hasher.combine([end.last, end.removed])
+        for group in end.groups {
+            hasher.combine([group.name] + group.consumers.map(\.name))
+            hasher.combine(group.last)
+            hasher.combine(group.consumers.map(\.pending))
+        }
+        sum &+= hasher.finalize()
+    }
+}

@@ -1,0 +1,91 @@
+import DecreeClient
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeSharding
+import Foundation
+
+/// A key's history as one JSON document, with a line for each change (docs/history.md, "JSON"). Fields are only ever added.
+struct HistoryJSON: HistoryFormat {
+    private struct Change: Encodable {
+        let time: String
+        let node: String?
+        let shard: String
+        let slot: UInt64
+        let cause: String
+        let commands: [String]
+        var type = "unknown"
+        var value: Text?
+        var expiresAt: String?
+        var count: UInt64?
+        var isWhole: Bool?
+        var added: [Item]?
+        var removed: [Item]?
+    }
+
+    private struct Item: Encodable {
+        var name: Text?
+        var value: Text?
+        var fields: [Text]?
+        var expiresAt: String?
+    }
+
+    /// A string, or for bytes that are not UTF-8 an object with `base64`.
+    private struct Text: Encodable {
+        let bytes: Bytes
+
+        init(_ bytes: Bytes) { self.bytes = bytes }
+
+        func encode(to encoder: any Encoder) throws {
+            var container = encoder.singleValueContainer()
+            guard let text = String(validating: bytes, as: UTF8.self) else {
+                return try container.encode(["base64": Data(bytes).base64EncodedString()])
+            }
+            try container.encode(text)
+        }
+    }
+
+    private static let beginning = "{\"changes\":["
+
+    private(set) var hasLines = false
+    private let encoder = JSONEncoder()
+
+    init() { encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes] }
+
+    mutating func text(of line: HistoryLine) throws -> String {
+        var change = Change(
+            time: TimeText.of(line.time), node: line.node, shard: line.shard, slot: line.slot.rawValue, cause: line.cause.rawValue,
+            commands: line.commands.flatMap { $0.split(separator: "\n").map(String.init) },
+            expiresAt: line.value?.expiresAt.map(TimeText.of))
+        switch line.value?.content {
+        case nil: break
+        case .absent: change.type = "none"
+        case .string(let bytes):
+            change.type = KeyKind.string.name
+            change.value = Text(bytes)
+        case .collection(let kind, let count, let all):
+            let changes = all.net
+            change.type = KeyKind(kind).name
+            change.count = count
+            change.isWhole = changes.isWhole
+            change.added = changes.added.map(Self.item)
+            change.removed = changes.removed.map(Self.item)
+        }
+        return (exchange(&hasLines, with: true) ? "," : Self.beginning) + "\n" + (try json(change))
+    }
+
+    func ending(notes: [String]) throws -> String { "\(hasLines ? "" : Self.beginning)\n],\"notes\":\(try json(notes))}\n" }
+
+    private func json(_ value: some Encodable) throws -> String {
+        PrintableText.json(String(decoding: try encoder.encode(value), as: UTF8.self))
+    }
+
+    private static func item(of element: ShownElement) -> Item {
+        switch element {
+        case .field(let name, let value), .scoredMember(let name, let value): Item(name: Text(name), value: Text(value))
+        case .fieldExpiry(let name, let time): Item(name: Text(name), expiresAt: TimeText.of(time))
+        case .member(let member): Item(value: Text(member))
+        case .entry(let id, let fields): Item(name: Text(id), fields: fields.map(Text.init))
+        }
+    }
+}

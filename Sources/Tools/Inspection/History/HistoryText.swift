@@ -1,0 +1,66 @@
+import DecreeClient
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeSharding
+
+/// A key's history for people: a line for each change, in which long values are cut.
+struct HistoryText: HistoryFormat {
+    private static let elementsMax = 8
+    private static let commandLengthMax = 200
+
+    private let key: Key
+    private(set) var hasLines = false
+
+    init(_ key: Key) { self.key = key }
+
+    mutating func text(of line: HistoryLine) -> String {
+        hasLines = true
+        let commands = line.commands.prefix(Self.commandLengthMax).flatMap { $0.utf8.split(separator: UInt8(ascii: "\n")) }.joined(
+            separator: "; ".utf8)
+        let shown = Bytes(commands.prefix(Self.commandLengthMax))
+        let cause =
+            switch line.cause {
+            case .command: String(decoding: shown, as: UTF8.self) + (shown.count == Self.commandLengthMax ? "…" : "")
+            case .expired: "(expired)"
+            case .moved: "(moved to this shard)"
+            case .snapshot: "(in a snapshot)"
+            }
+        let place = "\(TimeText.of(line.time))  \(line.node ?? "-")  \(line.shard):\(line.slot)"
+        return PrintableText.line("\(place)  \(cause)  ->  \(line.value.map(Self.text) ?? "?")") + "\n"
+    }
+
+    func ending(notes: [String]) -> String {
+        let nothing = "no change of \(KeyText.quoted(Database.name(of: key))) in database \(Database(of: key).number)"
+        return ((hasLines ? [] : [nothing]) + notes).map { PrintableText.line($0) + "\n" }.joined()
+    }
+
+    private static func text(of value: KeyValue) -> String {
+        let expiry = value.expiresAt.map { ", expires \(TimeText.of($0))" } ?? ""
+        switch value.content {
+        case .absent: return "(nil)"
+        case .string(let bytes): return KeyText.quoted(bytes) + expiry
+        case .collection(let kind, let count, let all):
+            let changes = all.net
+            let elements = texts(of: changes.removed, sign: "-") + texts(of: changes.added, sign: changes.isWhole ? "" : "+")
+            return "\(KeyKind(kind).name) of \(count)\(expiry)" + (elements.isEmpty ? "" : ": " + elements.joined(separator: " "))
+        }
+    }
+
+    private static func texts(of elements: [ShownElement], sign: String) -> [String] {
+        let rest = elements.count > elementsMax ? ["(\(elements.count - elementsMax) more)"] : []
+        return (elements.prefix(elementsMax).map(text) + rest).map { sign + $0 }
+    }
+
+    private static func text(of element: ShownElement) -> String {
+        switch element {
+        case .field(let name, let value): "\(KeyText.quoted(name))=\(KeyText.quoted(value))"
+        case .fieldExpiry(let name, let time): "(\(KeyText.quoted(name)) expires \(TimeText.of(time)))"
+        case .member(let member): KeyText.quoted(member)
+        case .scoredMember(let member, let score): "\(KeyText.quoted(member))=\(String(decoding: score, as: UTF8.self))"
+        case .entry(let id, let fields):
+            "\(String(decoding: id, as: UTF8.self))(\(fields.prefix(elementsMax).map(KeyText.quoted).joined(separator: " "))"
+                + (fields.count > elementsMax ? " …)" : ")")
+        }
+    }
+}

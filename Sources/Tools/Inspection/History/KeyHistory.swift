@@ -1,0 +1,130 @@
+import DecreeBackup
+import DecreeClient
+package import DecreeClusterFile
+import DecreePaxos
+package import DecreeRows
+import DecreeSQLite
+import DecreeShardState
+import DecreeSharding
+import DecreeStorage
+
+/// `decree history`: follows a key through the shards that have had it, in a node's logs or in those of a continuous backup.
+package struct KeyHistory {
+    private let key: Key
+    private let output: HistoryOutput
+    private let scratch: SQLScratch
+    private let replay: ScratchReplay
+
+    package static func print(of key: Key, from path: String, asJSON: Bool) throws(ExitFailure) {
+        StandardOutput.reserveForData()
+        let kind = try DataPath(path)
+        try failing {
+            try ScratchDirectory.with { directory in
+                let scratch = SQLScratch(in: directory)
+                let output = HistoryOutput(asJSON ? HistoryJSON() : HistoryText(key))
+                let history = KeyHistory(key: key, output: output, scratch: scratch, replay: try ScratchReplay(scratch))
+                switch kind {
+                case .followed(let directory): try history.list(FollowedLogs(in: directory))
+                case .node, .replica: try history.list(SQLSource(path, scratch))
+                case .backup, .file, .tableWithoutLog:
+                    throw ExitFailure.configuration("\(path) has no log: name the directory of a node, or of decree backup --follow")
+                }
+                try output.finish()
+            }
+        }
+    }
+
+    /// The shards that have had the key, in that order. Nil without a cluster file.
+    private func holders(in cluster: ClusterDescription?) -> [String]? {
+        guard let history = cluster?.history else { return nil }
+        return (history.stretches.first { $0.keys.contains(key) }?.holders ?? []).compactMap { history[$0]?.name }
+    }
+
+    private func list(_ logs: FollowedLogs) throws {
+        for (index, generation) in logs.generations.enumerated() {
+            let isContinued = logs.generations.dropFirst(index + 1).first?.isContinuation == true
+            for shard in holders(in: generation.cluster) ?? generation.stretches.map(\.shard) {
+                guard let stretch = generation.stretches.first(where: { $0.shard == shard }) else { continue }
+                try stretch.copySnapshot(replay.table)
+                try ReplayedChanges(of: key, in: shard, repeatedUpTo: stretch.repeatedUpTo, generation.cluster?.nodeNames ?? [:], output)
+                    .list(stretch.log, in: replay, committing: isContinued ? nil : [:])
+            }
+        }
+        output.notes += logs.warnings + [logs.reach]
+    }
+
+    private func list(_ source: SQLSource) throws {
+        let present = try source.shards().withKeys.map(\.name)
+        let way = holders(in: source.cluster) ?? present
+        let own = way.filter(present.contains)
+        guard !own.isEmpty else {
+            throw ExitFailure.configuration("\(source.path) has no table of this key's shard: ask another node, or a continuous backup")
+        }
+        let tables = try SQLTables(source, scratch: scratch, staysOpen: false).all(only: own, isPartial: true, key: Database.name(of: key))
+        for shard in way {
+            guard let table = tables.first(where: { $0.table.name == shard })?.table, let replica = table.replica else {
+                output.notes.append("this node lacks \(shard), and so the key's changes there: ask another node, or a continuous backup")
+                continue
+            }
+            try list(replica, table)
+            output.notes += try table.warnings()
+        }
+        if !tables.contains(where: { $0.table.progress.transfers.serves(key) }) {
+            output.notes.append("THE KEY IS IN ANOTHER SHARD NOW, whose changes are not listed")
+        }
+    }
+
+    private func list(_ replica: StoredReplica, _ table: CurrentTable) throws {
+        let (log, firstStamp) = try copyLog(of: replica, through: table.loggedUpTo)
+        let names = try replica.nodeNames()
+        let base = try copyOldestTable(of: replica, continuedBy: log)
+        var listed = ListedChanges(of: key, in: table)
+        let areAllKnown = try base == log.start || listed.list(log, through: base ?? log.last, names, to: output)
+        if base != nil {
+            try ReplayedChanges(of: key, in: table.name, repeatedUpTo: nil, names, output).list(log, in: replay, committing: table.commits)
+        }
+        if !areAllKnown {
+            output.notes.append("? is a value that only an older table could tell; that command may also have changed nothing")
+        }
+        let reach = log.start == .none ? "its beginning" : "\(TimeText.of((firstStamp ?? table.progress.stamp).rawValue)) only"
+        output.notes.append("the log of \(table.name) reaches back to \(reach); decree backup --follow keeps what a node drops")
+    }
+
+    /// A running node compacts its log meanwhile. If that overtakes the copy, the copy begins again.
+    private func copyLog(of replica: StoredReplica, through end: Slot) throws -> (BackupLog, firstStamp: Stamp?) {
+        let path = try scratch.path()
+        var log = BackupLog(path: path, after: end, medium: ScratchReplay.medium)
+        var firstStamp: Stamp?
+        try replica.log.forEachPage { (page) throws(StorageError) in
+            let entries = page.filter { $0.slot <= end }
+            if let first = entries.first, first.slot != log.last.next {
+                log = BackupLog(path: path, after: first.slot.previous, medium: ScratchReplay.medium)
+                firstStamp = first.entry.stamp
+            }
+            try log.append(entries)
+        }
+        guard log.last == end else {
+            throw ExitFailure.unavailable("\(replica.directory) compacts its log faster than it is read: ask again")
+        }
+        return (log, firstStamp)
+    }
+
+    /// Returns its slot, or nil if the node has no such table.
+    private func copyOldestTable(of replica: StoredReplica, continuedBy log: BackupLog) throws -> Slot? {
+        guard log.start > .none else {
+            try replay.table.makeEmpty(for: replica.owner)
+            return log.start
+        }
+        for (slot, path) in StoredReplica.snapshots(in: replica.directory) where log.start <= slot && slot <= log.last {
+            do throws(StorageError) {
+                try replay.table.copy(from: path)
+                try replay.table.check()
+                return slot
+            } catch {
+                // The node may have deleted it just now.
+                output.notes.append("\(path) is left out: \(error.cause)")
+            }
+        }
+        return nil
+    }
+}

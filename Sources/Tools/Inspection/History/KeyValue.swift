@@ -1,0 +1,95 @@
+import DecreeCommands
+import DecreeRows
+
+/// What a key holds after a change.
+struct KeyValue {
+    enum Content {
+        case absent
+        case string(Bytes)
+        case collection(Collection.Kind, count: UInt64, ElementChanges)
+    }
+
+    var content = Content.absent
+    /// In milliseconds since 1970.
+    var expiresAt: UInt64?
+
+    var isAbsent: Bool { if case .absent = content { true } else { false } }
+
+    /// The result of this change and of a later one.
+    func followed(by later: KeyValue) -> KeyValue {
+        guard case .collection(_, _, let first) = content, case .collection(let kind, let count, let second) = later.content,
+            !second.isWhole
+        else { return later }
+        let both = ElementChanges(added: first.added + second.added, removed: first.removed + second.removed, isWhole: first.isWhole)
+        return KeyValue(content: .collection(kind, count: count, both), expiresAt: later.expiresAt)
+    }
+}
+
+/// An element that gets another value or score is removed and added.
+struct ElementChanges {
+    var added: [ShownElement] = []
+    var removed: [ShownElement] = []
+    /// The collection is a new one, and `added` has all of it.
+    var isWhole = false
+
+    /// Leaves out what is both added and removed. A list does that to the elements that it moves aside.
+    var net: ElementChanges {
+        guard !added.isEmpty, !removed.isEmpty else { return self }
+        return ElementChanges(added: Self.subtract(removed, from: added), removed: Self.subtract(added, from: removed), isWhole: isWhole)
+    }
+
+    private static func subtract(_ others: [ShownElement], from all: [ShownElement]) -> [ShownElement] {
+        var counts = Dictionary(others.map { ($0, 1) }, uniquingKeysWith: +)
+        return all.filter { element in
+            counts[element]? -= 1
+            return counts[element] ?? -1 < 0
+        }
+    }
+}
+
+/// Reads a key after each of its changes. It keeps a copy of a collection's elements, since the table no longer has the removed ones.
+struct ValueTracker {
+    private static let pageCount = 256
+
+    private let key: Key
+    private var collectionID: UInt64?
+    /// By their subkeys.
+    private var elements: [Bytes: Bytes] = [:]
+
+    init(_ key: Key) { self.key = key }
+
+    /// Without `changed`, all elements are compared.
+    mutating func read(from rows: any ReadableRows, changed: [ElementChange]?) throws -> KeyValue {
+        let row = try rows.found(at: key, reading: .max)
+        guard case .collection(let collection)? = row?.content else {
+            self = ValueTracker(key)
+            return try row.map { KeyValue(content: .string(try $0.string().bytes), expiresAt: $0.expiresAt) } ?? KeyValue()
+        }
+        var changes = ElementChanges(isWhole: exchange(&collectionID, with: collection.id) != collection.id)
+        if changes.isWhole { elements = [:] }
+        for (subkey, value) in try candidates(of: collection, changes.isWhole ? nil : changed, rows) {
+            let former = exchange(&elements[subkey], with: value)
+            guard former != value else { continue }
+            if let former { changes.removed.append(ShownElement(Element(subkey: subkey, value: former), of: collection.kind)) }
+            if let value { changes.added.append(ShownElement(Element(subkey: subkey, value: value), of: collection.kind)) }
+        }
+        return KeyValue(content: .collection(collection.kind, count: collection.count, changes), expiresAt: row?.expiresAt)
+    }
+
+    /// The elements that may have changed, with their present values.
+    private func candidates(of collection: Collection, _ changed: [ElementChange]?, _ rows: any ReadableRows) throws -> [(Bytes, Bytes?)] {
+        var range = ShownElement.range(of: collection.kind)
+        if let changed {
+            return try changed.filter {
+                $0.collection == collection.id && !$0.subkey.precedes(range.lower) && $0.subkey.precedes(range.upper)
+            }
+            .map { ($0.subkey, try rows.element(at: $0.subkey, of: collection.id)) }
+        }
+        var all: [(Bytes, Bytes?)] = []
+        while case let page = try rows.elements(in: range, of: collection.id, limit: Self.pageCount), let last = page.last {
+            all += page.map { ($0.subkey, $0.value) }
+            range = range.following(last.subkey)
+        }
+        return all + Set(elements.keys).subtracting(all.lazy.map(\.0)).sorted { $0.precedes($1) }.map { ($0, nil) }
+    }
+}

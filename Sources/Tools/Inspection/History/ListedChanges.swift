@@ -1,0 +1,120 @@
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
+import DecreeStorage
+
+/// Finds a key's changes in a part of a node's log that no table precedes. The commands are known, but a value only where they alone
+/// decide it: from a `SET`, a `DEL` or a flush on, and until a command that depends on the time or on another key.
+struct ListedChanges {
+    private typealias Item = (write: LoggedWrites.Write, isCertain: Bool)
+
+    /// Each write compares all elements.
+    private static let elementsMax: UInt64 = 1000
+
+    private let key: Key
+    private let table: CurrentTable
+    /// Has only the key. Nil while its value is not known.
+    private var rows: MemoryRows?
+    private var tracker: ValueTracker
+
+    init(of key: Key, in table: CurrentTable) {
+        self.key = key
+        self.table = table
+        tracker = ValueTracker(key)
+    }
+
+    /// Returns whether all values are known.
+    mutating func list(_ log: BackupLog, through end: Slot, _ nodeNames: [NodeID: String], to output: HistoryOutput) throws -> Bool {
+        var areAllKnown = true
+        for (write, isCertain) in try items(in: log, through: end) {
+            // A known value has no TTL.
+            if case .removeExpired = write.mutation, rows != nil { continue }
+            var line = HistoryLine(write.mutation, of: key, in: table.name, from: write.origin, nodeNames)
+            if write.isDoubtful { line.commands.append("# unless WATCH has aborted it") }
+            if isCertain, case .write(let erased) = write.mutation { line.value = try value(after: erased, at: line.slot) }
+            if line.value == nil {
+                rows = nil
+                tracker = ValueTracker(key)
+                areAllKnown = false
+            }
+            try output.add(line)
+        }
+        return areAllKnown
+    }
+
+    private func items(in log: BackupLog, through end: Slot) throws -> [Item] {
+        var writes = LoggedWrites(key: Database.name(of: key), try table.progress.refusals())
+        let (arrival, lastServed) = try stay(in: log, writes.refusals)
+        var items: [Item] = []
+        func add(_ all: [LoggedWrites.Write]) {
+            let own = all.filter {
+                concernsKey($0.mutation) && $0.origin.slot > arrival?.origin.slot ?? .none && $0.origin.slot <= lastServed
+            }
+            guard let first = own.first else { return }
+            // The writes behind a lock have waited for this transaction, unless it had to wait itself.
+            let count = items.reversed().prefix { $0.write.origin.slot > first.lockedAt ?? Slot(.max) }.count
+            let waiting = items.suffix(count).map { ($0.write, false) }
+            items.removeLast(count)
+            items += own.map { ($0, count == 0 && $0.origin.slot > writes.refusals.unknownUpTo) } + waiting
+        }
+        try log.forEachPage(through: end) { entries in for entry in entries { add(writes.writes(of: entry)) } }
+        if end == log.last { for id in table.commits.keys { add(writes.commit(id)) } }
+        guard let arrival, arrival.origin.slot <= end else { return items }
+        return [(arrival, false)] + items
+    }
+
+    private func concernsKey(_ mutation: Mutation) -> Bool {
+        if case .write(let write) = mutation { write.operation.writes(key) } else { mutation.keys.all.contains(key) }
+    }
+
+    /// When the key came into the shard, if the log has that, and until when the shard served it. Other flushes have not met it.
+    private func stay(in log: BackupLog, _ refusals: RefusalTable) throws -> (arrival: LoggedWrites.Write?, last: Slot) {
+        let transfers = table.progress.transfers
+        let links = transfers.all.filter { !$0.isFirstRange && $0.keys.contains(key) }.map(\.link)
+        var stay: (arrival: LoggedWrites.Write?, last: Slot) = (nil, transfers.serves(key) ? Slot(.max) : .none)
+        try log.forEachPage(through: links.isEmpty ? .none : log.last) { entries in
+            for row in entries where refusals[row.slot] == nil {
+                guard case .command(let bytes) = row.entry.content, SessionCommand.isTransfer(bytes),
+                    case .transfer(let command)? = try? SessionCommand(bytes: bytes).mutation, links.contains(command.link)
+                else { continue }
+                if case .handOver = command.step { stay.last = max(stay.last, row.slot) }
+                guard case .open = command.step, stay.arrival == nil else { continue }
+                let origin = KeyWatch.Origin(slot: row.slot, stamp: row.entry.stamp, session: .none)
+                stay.arrival = LoggedWrites.Write(origin: origin, mutation: .transfer(command))
+            }
+        }
+        return stay
+    }
+
+    private mutating func value(after write: AnyWrite, at slot: Slot) throws -> KeyValue? {
+        let operation = write.operation
+        if Self.replacesKeys(operation) {
+            rows = MemoryRows()
+        } else if operation.routedKeys.all != [key] || operation.hasKeyPatterns || operation.redisCommand.lines == nil {
+            return nil
+        }
+        guard var own = rows.take() else { return nil }
+        _ = try Interpreter().perform(write, slot: slot.rawValue, on: &own)
+        let row = try own.found(at: key, reading: 0)
+        guard row?.expiresAt == nil else { return nil }
+        if case .collection(let collection)? = row?.content {
+            let dependsOnTime = collection.kind == .stream || collection.kind == .hash && !collection.details.isEmpty
+            // Which members a pop takes from a set depends on the release that has made the set.
+            let isDrawn = operation.redisCommand.requests.first?.first == Bytes("SPOP".utf8)
+            guard !dependsOnTime, !isDrawn, collection.count <= Self.elementsMax else { return nil }
+        }
+        rows = own
+        return try tracker.read(from: own, changed: nil)
+    }
+
+    /// Whether the result is the same, whatever its keys have held.
+    private static func replacesKeys(_ operation: any WriteOperation) -> Bool {
+        switch operation {
+        case let set as SetString: set.condition == .always && set.timeToLive != .unchanged
+        case let set as SetStrings: !set.onlyIfAbsent
+        default: operation is DeleteKeys || operation is GetAndDelete || operation.isFlush
+        }
+    }
+}

@@ -1,0 +1,58 @@
+import DecreeBackup
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+import DecreeStorage
+
+/// Finds a key's changes in one shard by a replay of its log, on a table that the log continues.
+final class ReplayedChanges {
+    private let key: Key
+    private let shard: String
+    private let nodeNames: [NodeID: String]
+    private let output: HistoryOutput
+    /// The changes up to here have been listed already.
+    private let repeatedUpTo: Slot?
+    private var tracker: ValueTracker
+    private var expiresAt: UInt64?
+
+    init(of key: Key, in shard: String, repeatedUpTo: Slot?, _ nodeNames: [NodeID: String], _ output: HistoryOutput) {
+        self.key = key
+        self.shard = shard
+        self.repeatedUpTo = repeatedUpTo
+        self.nodeNames = nodeNames
+        self.output = output
+        tracker = ValueTracker(key)
+    }
+
+    /// With `commits`, this is the end of the past: long commands are finished, and those transactions across shards are committed.
+    func list(_ log: BackupLog, in replay: ScratchReplay, committing commits: [TransactionID: [PreparedSlot]]?) throws {
+        let (slot, stamp, _) = try replay.table.position()
+        var first = repeatedUpTo == nil ? HistoryLine(shard: shard, slot: slot, time: stamp.rawValue, cause: .snapshot) : nil
+        // A shard that will get the key from another one begins empty, which says nothing of the key.
+        if slot == .none, output.hasBegun { first = nil }
+        var observer = BackupTable.Observer()
+        observer.watch = KeyWatch(key) { [self] change, rows in
+            let value = try tracker.read(from: rows, changed: change?.elements)
+            defer { expiresAt = value.expiresAt }
+            first?.value = value
+            let line = first.take()
+            if let change { try add(change, value) } else if let line { try output.add(line) }
+        }
+        try replay.run(log, through: log.last, of: shard, observer)
+        guard let commits, try StoredTable(path: replay.table.path).mayChange(key) else { return }
+        try replay.table.finish(committing: commits, observer)
+        guard try StoredTable(path: replay.table.path).mayChange(key) else { return }
+        output.notes.append("a transaction across shards holds the key where the log of \(shard) ends: its change is not listed")
+    }
+
+    private func add(_ change: KeyWatch.Change, _ value: KeyValue) throws {
+        guard change.appliedAt > repeatedUpTo ?? .none else { return }
+        var line = HistoryLine(change.mutation, of: key, in: shard, from: change.origin, nodeNames)
+        line.value = value
+        // The key was gone from its time on, whichever entry removes the row. A reset of the clock moves that time.
+        if let expiresAt, expiresAt <= change.time, value.expiresAt ?? .max > change.time {
+            try output.add(HistoryLine(shard: shard, slot: line.slot, time: min(expiresAt, line.time), cause: .expired, value: KeyValue()))
+        }
+        try output.add(line)
+    }
+}

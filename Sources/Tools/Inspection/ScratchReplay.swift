@@ -1,0 +1,39 @@
+import DecreeClient
+import DecreePaxos
+import DecreeSQLite
+import DecreeShardState
+import DecreeStorage
+
+/// Applies logs to a temporary table, to learn what their entries have done. It shows its progress.
+final class ScratchReplay {
+    /// Writes to a temporary file are not paced, and its caches are small.
+    static let medium: StorageMedium = {
+        var limits = StorageLimits()
+        limits.cachedBytesMax = 4 << 20
+        limits.unwrittenBytesMax = 12 << 20
+        limits.batchPageBytes = 40 << 20
+        return StorageMedium(vfs: LayeredVFS.plain, fileSystem: StorageMedium.operatingSystem().fileSystem, limits: limits)
+    }()
+
+    /// The caller makes it the table that the next log continues.
+    let table: BackupTable
+    private var progress = PeriodicLine()
+
+    init(_ scratch: SQLScratch) throws { table = BackupTable(path: try scratch.path(), medium: Self.medium) }
+
+    func run(_ log: BackupLog, through end: Slot, of shard: String, _ observer: BackupTable.Observer) throws {
+        var observer = observer
+        observer.onProgress = { [self] slot in
+            progress.print("\(shard): has replayed \(log.start.distance(to: slot)) of \(log.start.distance(to: end)) entries")
+        }
+        try table.rollForward(log, through: end, observer)
+    }
+
+    func refusals(in log: BackupLog, through end: Slot, of shard: String) throws -> RefusalTable {
+        var refusals = RefusalTable()
+        var observer = BackupTable.Observer()
+        observer.onRefusal = { refusals.add($1, at: $0) }
+        try run(log, through: end, of: shard, observer)
+        return refusals
+    }
+}

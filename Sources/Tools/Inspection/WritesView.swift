@@ -1,0 +1,110 @@
+import DecreeBackup
+import DecreeClient
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeSQLite
+import DecreeShardState
+import DecreeSharding
+import DecreeStorage
+
+/// Fills the view `writes` of `decree sql`, and says on standard error what it lacks.
+final class WritesView {
+    private static let wordBytesMax = 1_000
+    private static let wordsMax = 200
+    private static let commandBytesMax = 4_000
+
+    let path: String
+    private let file: WritesFile
+    private let key: Key?
+    private let scratch: SQLScratch
+    private var hasFlush = false
+
+    /// With `key`, it leaves out the commands that do not name that key.
+    init(key: Key?, _ scratch: SQLScratch) throws {
+        path = try scratch.path()
+        file = try WritesFile(path: path)
+        self.key = key
+        self.scratch = scratch
+    }
+
+    /// Adds the writes that a node's tables have.
+    func add(_ tables: [CurrentTable]) throws {
+        var starts: [(shard: String, stamp: Stamp)] = []
+        for case (let table, let replica?) in zip(tables, tables.map(\.replica)) {
+            var writes = LoggedWrites(key: key, try table.progress.refusals())
+            let names = try replica.nodeNames()
+            var first: SlottedEntry?
+            try replica.log.forEachPage { (entries) throws(StorageError) in
+                first = first ?? entries.first
+                try add(entries.filter { $0.slot <= table.loggedUpTo }.flatMap { writes.writes(of: $0) }, of: table.name, names)
+            }
+            try add(table.commits.keys.flatMap { writes.commit($0) }, of: table.name, names)
+            if first?.slot != Slot(1), table.loggedUpTo > .none { starts.append((table.name, first?.entry.stamp ?? table.progress.stamp)) }
+        }
+        if let (shard, stamp) = starts.max(by: { $0.stamp < $1.stamp }) {
+            printWarning(
+                "writes reaches back only to \(TimeText.of(stamp.rawValue)) in \(shard): decree backup --follow keeps a longer log")
+        }
+        if tables.allSatisfy({ $0.replica == nil }) { printWarning("writes is empty: a plain backup has no log, unlike one with --follow") }
+        warnOfFlushes()
+    }
+
+    /// Adds the writes of a continuous backup, up to the instant that `rewind` has reached. Only a replay shows which were refused.
+    func add(_ logs: FollowedLogs, upTo rewind: Rewind, only: [String]) throws {
+        (logs.warnings + [logs.reach]).forEach(printWarning)
+        let replay = try ScratchReplay(scratch)
+        let shards = Set(logs.generations.flatMap { $0.stretches.map(\.shard) }).filter { only.isEmpty || only.contains($0) }
+        for shard in shards.sorted() {
+            var writes = LoggedWrites(key: key, RefusalTable())
+            let own = logs.generations.flatMap { all in
+                all.stretches.filter { $0.shard == shard }.map { ($0, all.cluster?.nodeNames ?? [:]) }
+            }
+            // Slots from before a gap may be those of another cluster.
+            let firstToCut = own.lastIndex { $0.0.repeatedUpTo == nil } ?? 0
+            for (index, (stretch, names)) in own.enumerated() {
+                let end = min(stretch.log.last, Slot(index < firstToCut ? .max : rewind.cut[shard] ?? .max))
+                try stretch.copySnapshot(replay.table)
+                writes.refusals = try replay.refusals(in: stretch.log, through: end, of: shard)
+                try stretch.log.forEachPage(after: stretch.repeatedUpTo ?? .none, through: end) { (entries) throws(StorageError) in
+                    try add(entries.flatMap { writes.writes(of: $0) }, of: shard, names)
+                }
+            }
+            try add((rewind.added[shard] ?? []).flatMap { writes.writes(of: $0) }, of: shard, own.last?.1 ?? [:])
+        }
+        warnOfFlushes()
+    }
+
+    private func warnOfFlushes() {
+        if hasFlush { printWarning("in writes, a flush names only the keys that its log has written: decree history knows all") }
+    }
+
+    private func add(_ writes: [LoggedWrites.Write], of shard: String, _ names: [NodeID: String]) throws(StorageError) {
+        try file.add(writes.map { row(of: $0, node: names[NodeID(rawValue: $0.origin.session.node)]) }, of: shard)
+    }
+
+    private func row(of write: LoggedWrites.Write, node: String?) -> WritesFile.Row {
+        func named(_ keys: [Key]) -> WritesFile.Row.Keys { .named(keys.map { (Database(of: $0).number, Database.name(of: $0)) }) }
+        guard case .write(let erased) = write.mutation else {
+            return WritesFile.Row(
+                write.origin, node: nil, keys: named(write.mutation.keys.all), command: "expired", redisCommand: "# expired")
+        }
+        let operation = erased.operation
+        let text = operation.text(Quoting(countMax: Self.wordsMax, Self.word)).utf8.prefix(Self.commandBytesMax)
+        let flush = operation.isFlush ? operation as? Flush : nil
+        hasFlush = hasFlush || flush != nil
+        return WritesFile.Row(
+            write.origin, node: node, keys: flush.map { .flushed(database: $0.database?.number) } ?? named(operation.writtenKeys),
+            command: String(decoding: text, as: UTF8.self),
+            redisCommand: operation.redisText + (write.isDoubtful ? "\n# unless WATCH has aborted it" : ""))
+    }
+
+    private static func word(_ bytes: Bytes) -> String {
+        let name = Database.name(of: bytes)
+        return "'\(String(decoding: name.prefix(wordBytesMax), as: UTF8.self))\(name.count > wordBytesMax ? "…" : "")'"
+    }
+}
+
+extension ClusterDescription {
+    var nodeNames: [NodeID: String] { Dictionary(nodes.map { ($0.id, $0.name) }) { $1 } }
+}

@@ -1,0 +1,195 @@
+import DecreeFuzzing
+import DecreeProcesses
+import DecreeRESP
+import DecreeRESPWriter
+import Foundation
+import Testing
+
+private let whole = "  low: { keys: \"*\" }"
+private let split = "  low: { keys: \"..n\" }\n  high: { keys: \"n..\", from: low }"
+
+extension Cluster {
+    fileprivate func follow(_ options: String...) throws -> ChildProcess {
+        let words = [DecreeExecutable.path, "backup", "--follow", "--endpoint", "\(nodes[0].client)", "--out", followed] + options
+        let follower = try ChildProcess(words, standardError: followed + ".log")
+        reachedInstant()
+        return follower
+    }
+
+    /// Returns an instant that the backup reaches, behind all writes so far and before any further one.
+    @discardableResult fileprivate func reachedInstant() -> String {
+        let now = Date().timeIntervalSince1970 + 0.002
+        expect(Deadline(60).wait { followedUntil(followed) > now + 0.002 }, "the follower does not keep up")
+        return "\(now)"
+    }
+
+    fileprivate func history(of key: String, in path: String, _ options: String = "") throws -> PrintedHistory {
+        try script("mkdir -p scratch; decree history \(key) --from \(path) --json \(options) > history.json", says: "")
+        return try JSONDecoder().decode(PrintedHistory.self, from: Data(contentsOf: URL(fileURLWithPath: directory + "/history.json")))
+    }
+
+    @discardableResult fileprivate func restoreKeys(_ options: String..., from path: String? = nil) throws -> String {
+        try decree(["restore", "--from", path ?? followed, "--endpoint", "\(nodes[0].client)", "--keys"] + options)
+    }
+}
+
+extension ClusterTests {
+    @Suite("shows a key's past")
+    struct KeysPast {
+        @Test(.timeLimit(.minutes(10))) func thePastOfRandomCommandsIsWhatClientsHaveRead() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
+                try cluster.startAll()
+                cluster.insist("DBSIZE")
+                let follower = try cluster.follow()
+                defer { follower.killAndWait() }
+                var past = RandomPast(seed: TestSeeds.first, try RESPClient(cluster.nodes[0].client, seconds: 60))
+                var instants: [(time: String, keys: [String: KeyState])] = []
+                for round in 0..<4 {
+                    if round == 1 { try cluster.apply(shards: split) }
+                    if round == 2 { try past.send("FLUSHALL") }
+                    try past.run(count: 60)
+                    instants.append((cluster.reachedInstant(), try past.read()))
+                }
+                for key in RandomPast.keys {
+                    for path in ["followed", "dc1"] {
+                        var history = try cluster.history(of: key, in: path)
+                        cluster.expect(
+                            RandomPast.changes(among: history.states) == past.changes(of: key), "another past of \(key) in \(path)")
+                        cluster.expect(history.changes.allSatisfy { ($0.cause == "command") == ($0.node == "dc1") }, "a node is wrong")
+                        history.changes.removeAll { $0.type == "none" }
+                        cluster.expect(RandomPast.changes(among: history.states) != past.changes(of: key), "an omission is not found")
+                    }
+                }
+                for (time, keys) in instants {
+                    let rows = try cluster.succeed("sql", "--until", time, cluster.followed, KeyState.query)
+                    cluster.expect(KeyState.all(inRows: rows) == keys, "sql --until \(time) has other keys")
+                    let before = try past.read()
+                    try cluster.restoreKeys("*", "--until", time)
+                    cluster.expect(try past.read() == before, "keys have changed without --yes")
+                    try cluster.restoreKeys("?[12]", "--until", time, "--yes")
+                    let expected = keys.filter { !$0.key.hasSuffix("3") }.merging(before.filter { $0.key.hasSuffix("3") }) { $1 }
+                    cluster.expect(try past.read() == expected, "restore --until \(time) gives other keys")
+                    cluster.expect(cluster.insist("DBSIZE") == .integer(Int64(expected.count)), "a draft is left")
+                    let again = try cluster.restoreKeys("?[12]", "--until", time)
+                    cluster.expect(again.contains("0 to create, 0 to overwrite, 0 to delete"), again)
+                }
+            }
+        }
+
+        /// A restored node's log begins behind a table that it no longer has, as a compacted one does.
+        @Test(.timeLimit(.minutes(10))) func withoutAnOlderTableNoValueIsMadeUp() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
+                try cluster.startAll()
+                cluster.insist("MSET", "a1", "100", "n1", "100")
+                try cluster.script("decree backup --endpoint \(cluster.nodes[0].client) --out saved", says: "")
+                cluster.kill(cluster.nodes)
+                try cluster.script("rm -r dc1; decree restore --from saved --node dc1 --data dc1", says: "")
+                try cluster.startAll()
+                cluster.insist("DBSIZE")
+                var past = RandomPast(seed: TestSeeds.first, try RESPClient(cluster.nodes[0].client, seconds: 60))
+                for line in ["INCR a1", "SET a1 1", "INCR a1"] { try past.send(line) }
+                try past.run(count: 100)
+                try cluster.apply(shards: split)
+                try past.send("FLUSHALL")
+                try past.run(count: 100)
+                cluster.expect(
+                    try cluster.history(of: "a1", in: "dc1").changes.prefix(3).map(\.value) == [nil, "1", "2"], "a1 begins wrong")
+                for key in RandomPast.keys {
+                    let history = try cluster.history(of: key, in: "dc1")
+                    var rest = past.changes(of: key).makeIterator()
+                    let isTrue = RandomPast.changes(among: history.states).allSatisfy { state in
+                        while let next = rest.next() { if next == state { return true } }
+                        return false
+                    }
+                    cluster.expect(isTrue && history.changes.count >= past.changes(of: key).count - 1, "another past of \(key)")
+                    cluster.expect(history.notes.contains { $0.contains("Z only; decree backup --follow") }, "\(history.notes)")
+                }
+            }
+        }
+
+        @Test(.timeLimit(.minutes(5))) func theEntryOfALongFlushAcrossShardsUndoesIt() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: \"..n\" }\n  high: { keys: \"n..\" }")) { cluster in
+                try cluster.startAll()
+                cluster.insist("EVAL", "for i = 1, 3000 do redis.call('SET', 'a' .. i, i) end", "1", "a1")
+                cluster.insist("COPY", "a3000", "a3000", "DB", "1")
+                let follower = try cluster.follow()
+                defer { follower.killAndWait() }
+                cluster.insist("HSET", "a30000", "f", "v")
+                cluster.insist("SET", "a3000", "refused", "NX")
+                cluster.insist("FLUSHDB")
+                cluster.insist("MSET", "a300", "newer", "a300x", "later")
+                cluster.reachedInstant()
+                let changes = try cluster.history(of: "a3000", in: "followed").changes
+                guard changes.map(\.commands) == [[], ["SELECT 0", "FLUSHDB"]] else { return cluster.fail("\(changes)") }
+                cluster.expect(try cluster.history(of: "a3000", in: "followed", "--database 1").changes.count == 1, "the other database")
+                let writes = "SELECT group_concat(key, ' ') FROM writes WHERE key GLOB 'a3000*'"
+                try cluster.script("decree sql followed \"\(writes)\"", says: "\na30000 a30000\n")
+                let entry = "\(changes[1].shard):\(changes[1].slot)"
+                try cluster.script("decree sql followed --before \(entry) \"\(writes)\"", says: "\na30000\n")
+                try cluster.script(
+                    "decree export --from followed --before \(entry) --keys 'a300?' --database 0 --out some.rdb", says: "has 1 key ")
+                try cluster.restoreKeys("a300*", "--before", entry, "--only-missing", "--yes")
+                let values = cluster.insist("MGET", "a3000", "a300", "a300x", "a1").items + [cluster.insist("HGET", "a30000", "f")]
+                cluster.expect(values.map(\.text) == ["3000", "newer", "later", nil, "v"], "\(values)")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(3))) func theFileOfOneShardDeletesNoKeyOfAnother() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: \"..n\" }\n  high: { keys: \"n..\" }")) { cluster in
+                try cluster.startAll()
+                cluster.insist("MSET", "a", "1", "n", "1")
+                try cluster.script("decree backup --endpoint \(cluster.nodes[0].client) --out saved", says: "")
+                cluster.insist("MSET", "a", "2", "b", "2")
+                try cluster.restoreKeys("*", "--yes", from: cluster.directory + "/saved/low.sqlite")
+                cluster.expect(cluster.insist("MGET", "a", "b", "n").items.map(\.text) == ["1", nil, "1"], "other values")
+            }
+        }
+
+        /// A tool either has both keys once, or fails, or says what it lacks.
+        @Test(.timeLimit(.minutes(5))) func eachToolKnowsEachKindOfPath() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
+                try cluster.startAll()
+                cluster.insist("SET", "a", "1")
+                let follower = try cluster.follow()
+                cluster.insist("SET", "b", "2")
+                cluster.reachedInstant()
+                follower.killAndWait()
+                try cluster.script(
+                    "for out in plain one.sqlite; do decree backup --endpoint \(cluster.nodes[0].client) --out $out; done", says: "")
+                cluster.kill(cluster.nodes)
+                try cluster.script(
+                    """
+                    mkdir scratch; cp -rL dc1 copied; cp -r dc1/low copied/low.bak; cp -r dc1/low copied/low-old; tar cf plain.tar plain
+                    cp dc1/low/ledger.sqlite mine.sqlite; sqlite3 other.sqlite 'CREATE TABLE t (x)'; cp -r plain indexed; cp -r followed analyzed
+                    sqlite3 indexed/low.sqlite "CREATE UNIQUE INDEX own ON key_values (CAST(value AS TEXT) ->> '$'); VACUUM"
+                    sqlite3 analyzed/2*/low.sqlite ANALYZE; sqlite3 -readonly copied/low/table.sqlite 'SELECT count(*) FROM strings'
+                    """, says: "2")
+                let tools = [
+                    ("sql $path \"SELECT count(*) || ' keys' FROM strings\"", "2 keys"), ("history b --from $path", "SET b 2"),
+                    ("verify $path", ": sound"), ("inspect $path", "promise"), ("export --from $path --out out", "has 2 keys"),
+                    ("restore --from $path --config cluster.yaml --node dc1 --data out; decree inspect out | grep keys", " 2\n"),
+                ]
+                let kinds: [(paths: [String], codes: [Int32])] = [
+                    (["dc1", "dc1/", "copied"], [0, 0, 0, 0, 0, 0]),
+                    (["dc1/low", "dc1/low/table.sqlite", "dc1/low/ledger.sqlite", "copied/low/table.sqlite"], [0, 0, 0, 0, 78, 78]),
+                    (["plain", "one.sqlite", "indexed"], [0, 78, 0, 74, 0, 0]),
+                    (["followed", "followed/2*", "analyzed"], [0, 0, 0, 74, 0, 0]),
+                    (["plain.tar", "mine.sqlite", "plain/backup.json"], [64, 64, 64, 64, 64, 64]),
+                    (["other.sqlite"], [74, 74, 74, 74, 74, 74]), (["absent"], [78, 78, 74, 74, 78, 78]),
+                ]
+                for (paths, codes) in kinds {
+                    for (path, (tool, code)) in paths.flatMap({ path in zip(tools, codes).map { (path, $0) } }) {
+                        try cluster.script("rm -rf out; path=\(path); decree \(tool.0)", endsWith: code, says: code == 0 ? tool.1 : path.replacing("*", with: ""))
+                    }
+                }
+                try cluster.script("decree sql followed/2*/low.sqlite 'SELECT 1'", says: "lacks the writes")
+                try cluster.script("decree export --from followed/2*/low.sqlite --out out", endsWith: 78, says: "lacks the writes")
+                try cluster.script(
+                    "sqlite3 indexed/low.sqlite 'DROP TRIGGER key_values_delete; DELETE FROM key_values'; decree verify indexed",
+                    endsWith: 74, says: "DAMAGED")
+                try cluster.script("decree sql dc1 \"SELECT key || shard FROM log_entries WHERE key = 'b'\"", says: "blow")
+                try cluster.script("decree histroy b", endsWith: 64, says: "did you mean decree history?")
+            }
+        }
+    }
+}
