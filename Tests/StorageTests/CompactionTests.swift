@@ -99,7 +99,8 @@ import Testing
         let value = String(repeating: "x", count: 10_000)
         replica.ledger.commit(
             LedgerWrite(number: 1, entries: [opening] + (2...40).map { set($0, "a", value) }, chosenUpTo: Slot(35)))
-        replica.ledger.compact(upTo: Slot(2), durableUpTo: Slot(30))
+        // The schema and the rows that are not durable have to fit into the limit.
+        replica.ledger.compact(upTo: Slot(2), durableUpTo: Slot(32))
         for _ in 1...20 { replicas.executor.runDelayed() }
         let used = try #require(
             Int(
@@ -107,7 +108,7 @@ import Testing
                     replicas.ledgerPath, "SELECT (p.page_count - f.freelist_count) * 4096 FROM pragma_page_count p, pragma_freelist_count f"
                 )))
         #expect(used <= 200_000 && used > 100_000)
-        #expect(try shell(replicas.ledgerPath, "SELECT compacted_up_to BETWEEN 20 AND 30 FROM acceptor") == "1")
+        #expect(try shell(replicas.ledgerPath, "SELECT compacted_up_to BETWEEN 22 AND 32 FROM acceptor") == "1")
     }
 
     @Test func aPeerLearnsThatItsRowsAreGone() throws {

@@ -87,6 +87,7 @@ FROM log_payloads CROSS JOIN json_each((
 )) AS writes
 WHERE kind = 1;
 
+DROP VIEW IF EXISTS log_reach;
 CREATE VIEW log_reach AS
 SELECT
     compacted_up_to + 1 AS first_slot,

@@ -110,6 +110,7 @@ BEGIN SELECT RAISE(ABORT, 'this would bypass Paxos: write with redis-cli'); END;
 
 -- A row for each prefix of each key. Keys are stored as blobs, so GLOB can't use their index. As in found_keys, SQLite puts the text
 -- of `prefix = '…'` into the range below. That range ends behind 64 bytes 0xFF, which no text has.
+DROP VIEW IF EXISTS key_prefixes;
 CREATE VIEW key_prefixes AS
 SELECT
     prefix,

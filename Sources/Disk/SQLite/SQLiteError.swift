@@ -41,6 +41,9 @@ struct SQLiteError: CustomStringConvertible {
         self.init(code: isLackOfRoom && takesRoom ? SQLITE_FULL : code, message: message)
     }
 
+    /// A person's own view or index fails like this if it needs a newer SQLite, or a function that only the shell has.
+    var mayBeOfAddition: Bool { ["malformed database schema", "unknown function", "no such collation"].contains(where: message.hasPrefix) }
+
     /// SQLite retries a file that it can't create for reading only, and so loses the cause.
     var mayBeFailedCreation: Bool { code & 0xFF == SQLITE_CANTOPEN || code & 0xFF == SQLITE_READONLY }
 

@@ -33,10 +33,10 @@ package enum DataPath: Hashable {
 
     private static func directory(_ path: String) throws -> DataPath {
         let names = try FileLookup.names(in: path)
+        if names.contains(ClusterDescription.mapName) || RestoreMark.stands(in: path) { return .node(path) }
         if names.contains(where: { $0 == FollowManifest.name || FollowManifest.isGeneration($0) }) { return .followed(path) }
         if names.contains(BackupManifest.name) { return .backup(path) }
         if ReplicaPaths.isReplica(path) { return .replica(path) }
-        if names.contains(ClusterDescription.mapName) || RestoreMark.stands(in: path) { return .node(path) }
         if (try? ReplicaPaths.all(in: path)) != nil { return .node(path) }
         if names.contains(where: { $0.contains(".sqlite") }) { return .backup(path) }
         // A person may have renamed a generation. Of any other folder, the tools say that it holds no replica.
@@ -67,8 +67,7 @@ package enum DataPath: Hashable {
         if let shards = manifest?.shards, shards.count > 1, shards.contains(where: { $0.file == name }) {
             return .file(path, caveat: "\(given) has only one of the \(shards.count) shards of \(folder)")
         }
-        let isOfNode = header.usesWAL || ReplicaPaths.hasLedger(parent(of: folder))
-        return .file(path, caveat: isOfNode ? "\(given) is a copy of a node's table, and may lack its last writes" : nil)
+        return .file(path, caveat: header.usesWAL ? "\(given) is a copy of a node's table, and may lack its last writes" : nil)
     }
 
     /// A former table, or one beside a damaged ledger, can only be read by itself.

@@ -100,19 +100,29 @@ final class ImportTarget {
     /// For requests that bear being sent twice.
     func ask(_ requests: [[Bytes]], in database: Database) throws -> [Reply] { try retrying { _ in try attempt(requests, in: database) } }
 
-    /// For a request that no marker guards. A silent node could carry it out later, after writes at another node, so its answer is awaited.
-    func askWithoutLeaving(_ words: [Bytes], in database: Database) throws -> Reply {
-        try retrying { _ in
-            let client: NodeClient = try client(0)
-            client.send(Self.bytes(of: [words], in: database))
-            do { return try replies(1, from: client, seconds: max(waitSeconds, replySeconds))[0] } catch let error as QueryError
-                where error.kind == .silence
-            {
-                throw ExitFailure.unavailable(
-                    "\(address) has got \(words[0].uppercasedText), and does not answer. It could still carry that out: restart or stop that node, and then run the command again"
-                )
-            }
+    /// For requests that no marker guards. A silent node could carry them out later, after writes at another node, so its answer is awaited.
+    func attemptWithoutLeaving(_ requests: [[Bytes]], in database: Database) throws -> [Reply] {
+        let client: NodeClient = try client(0)
+        client.send(Self.bytes(of: requests, in: database))
+        do { return try replies(requests.count, from: client, seconds: max(waitSeconds, replySeconds)) } catch let error as QueryError
+            where error.kind == .silence
+        {
+            throw ExitFailure.unavailable(
+                "\(address) has got \(requests[0][0].uppercasedText), and does not answer. It could still carry that out: restart or stop that node, and then run the command again"
+            )
         }
+    }
+
+    func askWithoutLeaving(_ words: [Bytes], in database: Database) throws -> Reply {
+        try retrying { _ in try attemptWithoutLeaving([words], in: database)[0] }
+    }
+
+    /// In milliseconds since 1970. This machine's clock may be wrong, and must not make a key count as expired.
+    func time() throws -> Int64 {
+        let reply = try ask([[Bytes(word: "TIME")]], in: .first)[0]
+        let parts = reply.items.compactMap { $0.text.flatMap { UInt32($0) } }
+        guard parts.count == 2 else { throw ExitFailure.unavailable("TIME is answered with \(reply)") }
+        return Int64(parts[0]) * 1000 + Int64(parts[1]) / 1000
     }
 
     /// Calls `body` again after a `QueryError`, with new connections and the current shards. `body` is told whether it has failed before.

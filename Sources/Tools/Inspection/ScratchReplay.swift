@@ -9,9 +9,9 @@ final class ScratchReplay {
     /// Writes to a temporary file are not paced, and its caches are small.
     static let medium: StorageMedium = {
         var limits = StorageLimits()
-        limits.cachedBytesMax = 4 << 20
+        limits.cachedBytesMax = 28 << 20
         limits.unwrittenBytesMax = 12 << 20
-        limits.batchPageBytes = 40 << 20
+        limits.batchPageBytes = 24 << 20
         return StorageMedium(vfs: LayeredVFS.plain, fileSystem: StorageMedium.operatingSystem().fileSystem, limits: limits)
     }()
 

@@ -28,6 +28,27 @@ extension Cluster {
         return try JSONDecoder().decode(PrintedHistory.self, from: Data(contentsOf: URL(fileURLWithPath: directory + "/history.json")))
     }
 
+    /// Saves and deletes all keys. Returns their restore once it has written something.
+    fileprivate func beginRestore(_ options: [String] = []) throws -> ChildProcess {
+        let endpoint = ["--endpoint", "\(nodes[0].client)"]
+        try decree(["backup", "--out", directory + "/saved"] + endpoint)
+        insist("FLUSHALL")
+        let words = [DecreeExecutable.path, "restore", "--from", directory + "/saved", "--keys", "*", "--yes"] + endpoint + options
+        let restore = try ChildProcess(words, standardError: directory + "/restore.log")
+        expect(Deadline(60).wait(pollMilliseconds: 1) { insist("DBSIZE") != .integer(0) }, "the restore writes nothing")
+        return restore
+    }
+
+    /// Runs `body` while such a restore is paused.
+    fileprivate func duringRestore(_ options: String..., body: () -> Void) throws {
+        let restore = try beginRestore(options)
+        defer { restore.killAndWait() }
+        restore.signal(SIGSTOP)
+        body()
+        restore.signal(SIGCONT)
+        expect(restore.wait(seconds: 120) == .exited(0), "the restore fails: see restore.log")
+    }
+
     @discardableResult fileprivate func restoreKeys(_ options: String..., from path: String? = nil) throws -> String {
         try decree(["restore", "--from", path ?? followed, "--endpoint", "\(nodes[0].client)", "--keys"] + options)
     }
@@ -63,6 +84,8 @@ extension ClusterTests {
                 for (time, keys) in instants {
                     let rows = try cluster.succeed("sql", "--until", time, cluster.followed, KeyState.query)
                     cluster.expect(KeyState.all(inRows: rows) == keys, "sql --until \(time) has other keys")
+                    let own = try cluster.succeed("sql", "--until", time, cluster.data(of: cluster.nodes[0]), KeyState.query)
+                    cluster.expect(KeyState.all(inRows: own) == keys, "the running node has other keys at \(time): \(own.prefix(300))")
                     let before = try past.read()
                     try cluster.restoreKeys("*", "--until", time)
                     cluster.expect(try past.read() == before, "keys have changed without --yes")
@@ -145,6 +168,50 @@ extension ClusterTests {
             }
         }
 
+        @Test(.timeLimit(.minutes(3))) func aDraftThatIsFlushedIsBuiltAgain() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
+                try cluster.startAll()
+                for part in 1...10 {
+                    cluster.insist(
+                        "EVAL", "for i = 1, 500 do redis.call('HSETEX', KEYS[1], 'EX', 9999, 'FIELDS', 1, i .. '.\(part)', 1) end", "1", "h"
+                    )
+                }
+                try cluster.duringRestore { cluster.insist("FLUSHALL") }
+                cluster.expect([0, 5000].map(Reply.integer).contains(cluster.insist("HLEN", "h")), "the hash is back in part")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(3))) func keysThatExpireMeanwhileEndNoRestore() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
+                try cluster.startAll()
+                for part in 0..<4 {
+                    cluster.insist(
+                        "EVAL", "for i = \(part), 2000, 4 do redis.call('SADD', i, 1) redis.call('PEXPIRE', i, 8000 - 3 * i) end", "0")
+                }
+                cluster.insist("SADD", "last", "1")
+                try cluster.duringRestore("--only-missing") {
+                    _ = Deadline(60).wait { [.integer(0), .integer(1)].contains(cluster.insist("DBSIZE")) }
+                }
+                cluster.expect(cluster.insist("SCARD", "last") == .integer(1), "the last key is not back")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(4))) func aRestoreDoesNotLeaveASilentNode() async throws {
+            let shard = "  low: { keys: \"*\", leader: dc2 }"
+            try await withCluster(try Cluster(shards: shard, settings: "request-timeout: 2s")) { cluster in
+                try cluster.startAll()
+                for part in 0..<40 { cluster.insist("EVAL", "for i = \(part), 20000, 40 do redis.call('SET', i, 'old') end", "0") }
+                let restore = try cluster.beginRestore()
+                defer { restore.killAndWait() }
+                cluster.pause(cluster.nodes[0])
+                let isDone = cluster.insist("EXISTS", "19999", at: 1) == .integer(1)
+                // Any other request is given up after 14 s.
+                cluster.expect(isDone || restore.wait(seconds: 20) == nil, "it has ended while its writes wait at the silent node")
+                cluster.resume(cluster.nodes[0])
+                cluster.expect(restore.wait(seconds: 120) == .exited(0), "it does not go on")
+            }
+        }
+
         /// A tool either has both keys once, or fails, or says what it lacks.
         @Test(.timeLimit(.minutes(5))) func eachToolKnowsEachKindOfPath() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
@@ -179,7 +246,9 @@ extension ClusterTests {
                 ]
                 for (paths, codes) in kinds {
                     for (path, (tool, code)) in paths.flatMap({ path in zip(tools, codes).map { (path, $0) } }) {
-                        try cluster.script("rm -rf out; path=\(path); decree \(tool.0)", endsWith: code, says: code == 0 ? tool.1 : path.replacing("*", with: ""))
+                        try cluster.script(
+                            "rm -rf out; path=\(path); decree \(tool.0)", endsWith: code,
+                            says: code == 0 ? tool.1 : path.replacing("*", with: ""))
                     }
                 }
                 try cluster.script("decree sql followed/2*/low.sqlite 'SELECT 1'", says: "lacks the writes")

@@ -1,20 +1,30 @@
 import DecreePaxos
-import DecreeSQLite
+package import DecreeSQLite
 
 /// Identifies the rows of a backup's table. An index, a view, `ANALYZE` or `VACUUM` changes the file's hash, and none of its rows.
 package struct TableSeal: Codable, Hashable, Sendable {
     /// The table's slot and the hash of its rows.
     private let rows: String
-    /// SQLite raises this number with each such change.
-    private let schema: Int64
+    /// The counter in SQLite's header, which each commit raises. Damage hardly does.
+    private let commits: Int
 
     init(_ connection: borrowing Connection) throws(StorageError) {
         rows = try TableState.read(connection).map { "\($0.appliedUpTo) \(hexadecimal($0.rowsHash))" } ?? ""
-        schema = try connection.integer("PRAGMA schema_version") ?? 0
+        commits = try Self.commitCount(connection)
     }
 
-    /// Whether the file says that only its schema has changed since. It takes `BackupTable.check` to prove that.
-    package func isKept(byEdited table: BackupTable) -> Bool {
-        (try? table.seal()).map { $0.rows == rows && $0.schema > schema } ?? false
+    private static func commitCount(_ connection: borrowing Connection) throws(StorageError) -> Int {
+        try connection.readFile(at: 24, count: 4).reduce(0) { $0 << 8 | Int($1) }
+    }
+
+    /// Whether SQLite has written the file since.
+    package func isEdited(_ path: String) -> Bool { (try? Self.commitCount(Database.connect(path, .immutable, vfs: nil))) ?? 0 > commits }
+
+    /// Reads all rows, and throws if they are damaged. False if they are those of another table.
+    package func hasSameRows(_ path: String) throws(StorageError) -> Bool {
+        _ = try SnapshotContents(path: path, vfs: nil)
+        let connection = try Database.connect(path, .immutable, vfs: nil)
+        try TableCheck.requirePageSize(connection)
+        return try TableSeal(connection).rows == rows
     }
 }

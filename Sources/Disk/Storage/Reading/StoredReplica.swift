@@ -112,6 +112,17 @@ package struct StoredReplica: Sendable {
         return !open.isEmpty && open.allSatisfy { $0.voterCount - voters.count(where: $0.isVoter) < $0.quorum }
     }
 
+    /// Copies what it takes to go back in the log into a new replica's directory. The node may run.
+    package func copyPast(to folder: String) throws(StorageError) {
+        try FileSystem().makeDirectory(ReplicaDirectory.snapshotsPath(folder))
+        let tables = compactedUpTo == .none ? [] : Self.snapshots(in: directory).map(\.path) + [tablePath]
+        // The ledger comes last, so that it has all that the tables have applied.
+        for path in tables + [ledgerPath] where try FileLookup.exists(path) {
+            let connection = try Database.connect(path, .readOnly, busyTimeout: Int32(Database.busyReadingMilliseconds), vfs: nil)
+            try connection.prepare("VACUUM INTO ?1").run(with: folder + path.dropFirst(directory.count))
+        }
+    }
+
     /// The files of the snapshots in a replica's directory, ascending.
     package static func snapshots(in directory: String) -> [(slot: Slot, path: String)] {
         let folder = ReplicaDirectory.snapshotsPath(directory)

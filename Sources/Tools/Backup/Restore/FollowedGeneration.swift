@@ -59,7 +59,7 @@ package struct FollowedGeneration {
                 "THE CLUSTER HAS BEGUN AGAIN after \(TimeText.of(former.manifest.until)), empty or restored, and this restores the later one: "
                     + "for the keys of the earlier one, use --from \(former.directory)")
         }
-        found.notes =
+        found.notes +=
             notes + unlisted.filter(FollowManifest.isCutShort).map { "\($0) is left out: its \(FollowManifest.name) is cut short" }
         return found
     }
@@ -67,13 +67,16 @@ package struct FollowedGeneration {
     private static func choose(_ point: RestorePoint, among all: [FollowedGeneration], in path: String) throws -> FollowedGeneration {
         let reaching: [FollowedGeneration] = try all.filter { try $0.reaches(point) }
         let flushing: [FollowedGeneration] = try reaching.filter { try $0.entry(at: point)?.row.entry.flush != nil }
-        if case let candidates = flushing.isEmpty ? reaching : flushing, let newest = candidates.last {
+        if case let candidates = flushing.isEmpty ? reaching : flushing, var newest = candidates.last {
             // A restored cluster uses the same slots again.
             if let other = try candidates.first(where: {
                 try $0.entry(at: point)?.row.entry.stamp != newest.entry(at: point)?.row.entry.stamp
             }) {
                 throw ExitFailure.configuration(
                     "\(other.directory) and \(newest.directory) have different entries at that slot: name one of them")
+            }
+            for other in reaching where !candidates.contains(where: { $0.directory == other.directory }) {
+                newest.notes.append("THIS IS THE FLUSH in \(newest.directory): for the other entry at that slot, name \(other.directory)")
             }
             return newest
         }

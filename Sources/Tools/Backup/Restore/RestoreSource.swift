@@ -17,7 +17,7 @@ package struct RestoreSource {
         case nodes([String])
     }
 
-    private let kind: Kind
+    private var kind: Kind
     private let point: RestorePoint
     /// Whether damaged files are read as far as they go.
     let salvages: Bool
@@ -58,12 +58,15 @@ package struct RestoreSource {
 
     /// Brings the source's own shards to the point. `directory` exists, and gets the tables that have to be changed.
     package func tables(in directory: String, report: (String) -> Void) throws -> PastTables {
+        var source = self
         var map: ParsedFile?
-        if case .nodes(let paths) = kind {
+        if case .nodes(var paths) = kind {
+            if point != .end { paths = try paths.enumerated().map { try StoppedNodes.stopped($1, copyingTo: "\(directory)/node.\($0)") } }
+            source.kind = .nodes(paths)
             map = try StoppedNodes.mapFile(of: paths)
             if map == nil { _ = try ReplicaPaths.all(in: paths[0]) }
         }
-        return try prepareTables(in: directory, for: (map ?? clusterFile(nil).file).cluster, report: report)
+        return try source.prepareTables(in: directory, for: (map ?? clusterFile(nil).file).cluster, report: report)
     }
 
     /// The cluster file at `path`, or else the source's own.

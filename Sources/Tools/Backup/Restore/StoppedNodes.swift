@@ -138,6 +138,24 @@ struct StoppedNodes {
         try replicas.filter { try ends[$0.name].map($0.lacksMajority) ?? false }.map(\.name)
     }
 
+    /// `path` itself if its node is stopped. Otherwise it makes a copy at `folder`, which is like the directory after a crash.
+    static func stopped(_ path: String, copyingTo folder: String) throws -> String {
+        do throws(StorageError) {
+            try NodeLock(reading: path).release()
+            return path
+        } catch {
+            guard error.kind == .inUse else { throw error }
+        }
+        try OutputFile.makeDirectories("\(folder)/\(ClusterDescription.mapName)")
+        for directory in try DataPath.replicas(ofNode: path) {
+            let replica = try StoredReplica(directory: directory)
+            try OutputFile.makeDirectories("\(folder)/\(replica.owner.shardName)")
+            try replica.copyPast(to: "\(folder)/\(replica.owner.shardName)")
+        }
+        try StorageMedium.operatingSystem().fileSystem.copy(MapCopy.path(path), to: MapCopy.path(folder))
+        return folder
+    }
+
     /// The newest map of `paths`, with `tls` and the users of a node's `own` file. The rest of that file may be much older.
     static func presentFile(_ own: ParsedFile, among paths: [String]) throws -> ParsedFile {
         guard let map = try newestMap(of: paths), map.epoch > ClusterMap.firstEpoch else { return own }

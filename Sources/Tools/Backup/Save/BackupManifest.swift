@@ -54,8 +54,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
     static func check(_ path: String, bytes: UInt64?, hash: String?, _ seal: TableSeal?, listedIn list: String) throws(ExitFailure) {
         let found = try measure(path)
         if found.byteCount == bytes, found.hash == hash.flatMap({ UInt64($0, radix: 16) }) { return }
-        let table = BackupTable(path: path, medium: .operatingSystem())
-        if seal?.isKept(byEdited: table) == true { return try failing { try table.check() } }
+        if let seal, seal.isEdited(path), try failing({ try seal.hasSameRows(path) }) { return }
         throw .inputOutput(
             "\(path) is not the file that was backed up: its size or its hash differs from \(list); take another copy or backup"
                 + (seal == nil ? ". If it has only got an index or a view, decree restore --salvage reads it" : ""))

@@ -27,7 +27,7 @@ package struct KeyRestore {
     /// Changes nothing. Throws if the cluster would refuse a key.
     package func plan(from saved: some SavedKeys) throws -> KeyPlan {
         printNow("compares a backup of cluster \(saved.clusterName) with cluster \(target.cluster.name) at \(target.access.endpoint)")
-        let now = try clusterTime()
+        let now = try target.time()
         let limits = ImportLimits(target, isMerging: true)
         var plan = KeyPlan()
         var progress = PeriodicLine()
@@ -49,7 +49,7 @@ package struct KeyRestore {
     }
 
     package func carryOut(_ plan: KeyPlan, from saved: some SavedKeys) throws {
-        let now = try clusterTime()
+        let now = try target.time()
         var writer = KeyWriter(target, replaces: !isOnlyMissing)
         var progress = PeriodicLine()
         var count = 0
@@ -63,14 +63,6 @@ package struct KeyRestore {
         for key in later { try writer.delete(key) }
         try writer.flush()
         printNow("has put back \(counted(count, "key")), and deleted \(later.count)")
-    }
-
-    /// This machine's clock may be wrong, and must not make a key count as expired.
-    private func clusterTime() throws -> Int64 {
-        let reply = try target.ask([[Bytes(word: "TIME")]], in: .first)[0]
-        let parts = reply.items.compactMap { $0.text.flatMap { UInt32($0) } }
-        guard parts.count == 2 else { throw ExitFailure.unavailable("TIME is answered with \(reply)") }
-        return Int64(parts[0]) * 1000 + Int64(parts[1]) / 1000
     }
 
     private static func check(_ value: SavedValue, _ limits: ImportLimits) throws -> ValueDigest {

@@ -1,6 +1,5 @@
 import DecreeClient
 import DecreeClusterFile
-import DecreeHashing
 import DecreeRDB
 import DecreeRESP
 import DecreeRows
@@ -19,6 +18,10 @@ struct KeyWriter {
     private let target: ImportTarget
     /// If false, a key that exists stays as it is.
     private let replaces: Bool
+    /// No other run writes into this one's drafts.
+    private let run = UInt64.random(in: 1 << 63 ... .max)
+    /// The databases in which the drafts of other runs have been deleted.
+    private var cleaned: Set<Database> = []
     private var waiting: [Database: [[Bytes]]] = [:]
     private var waitingBytes = 0
 
@@ -30,11 +33,13 @@ struct KeyWriter {
     mutating func delete(_ key: Key) throws { if replaces { try add([Self.request("DEL", Database.name(of: key))], for: key) } }
 
     mutating func write(_ value: SavedValue) throws {
-        var digest = ValueDigest()
-        try value.forEachPiece { digest.add($0) }
+        let digest = try value.digest()
         guard !digest.isEmpty else { return try delete(value.key) }
         let isSmall = digest.elementCount <= Self.sizeMax.elements && digest.byteCount <= Self.sizeMax.bytes
-        guard isSmall || value.kind == .string else { return try target.retrying { _ in try writeLarge(value, digest) } }
+        guard isSmall || value.kind == .string else {
+            try deleteFormerDrafts(in: Database(of: value.key))
+            return try target.retrying { _ in try writeLarge(value, digest) }
+        }
         let isDirect = replaces || value.kind == .string
         let name = isDirect ? Database.name(of: value.key) : draft(of: value.key)
         var requests: [[Bytes]] = []
@@ -45,7 +50,18 @@ struct KeyWriter {
 
     mutating func flush() throws {
         waitingBytes = 0
-        for (database, requests) in exchange(&waiting, with: [:]) { try Self.check(try target.ask(requests, in: database)) }
+        for (database, requests) in exchange(&waiting, with: [:]) {
+            try Self.check(try target.retrying { _ in try target.attemptWithoutLeaving(requests, in: database) })
+        }
+    }
+
+    /// An interrupted run may have left one. A run that still builds its draft notices the loss, and begins that key again.
+    private mutating func deleteFormerDrafts(in database: Database) throws {
+        guard cleaned.insert(database).inserted else { return }
+        let pattern = "*" + Self.draftName + String(repeating: "[0-9a-f]", count: 16)
+        try target.forEachPageOfKeys(in: database, pattern: Bytes(word: pattern)) { [target] names in
+            if !names.isEmpty { try Self.check(try target.ask(names.map { Self.request("DEL", $0) }, in: database)) }
+        }
     }
 
     private mutating func add(_ requests: [[Bytes]], for key: Key) throws {
@@ -59,7 +75,7 @@ struct KeyWriter {
         var requests: [[Bytes]] = []
         var byteCount = 0
         @discardableResult func send(_ requests: [[Bytes]]) throws -> [Reply] {
-            try Self.check(try target.attempt(requests, in: Database(of: value.key)))
+            try Self.check(try target.attemptWithoutLeaving(requests, in: Database(of: value.key)))
         }
         func sendPart() throws {
             byteCount = 0
@@ -72,24 +88,29 @@ struct KeyWriter {
             if byteCount >= Self.sizeMax.bytes { try sendPart() }
         }
         try sendPart()
-        // A flush, another run, or a late request of an earlier attempt may have changed the draft.
-        let count = try send([Self.request("WATCH", draft), Self.request(Self.countCommand(of: value.kind), draft)])[1]
-        guard case .integer(digest.possibleCounts) = count,
-            case .array? = try send(Self.transaction(renaming(draft, to: value))).last
-        else { throw QueryError("another client has changed \(KeyText.quoted(draft))") }
+        // A flush or another run may delete the draft. Only the fields that have expired may be missing.
+        func requireWhole(_ count: Reply?) throws {
+            guard count != .integer(Int64(digest.elementCount)) else { return }
+            if case .integer(let count)? = count, count < digest.elementCount, try count >= value.digest(at: target.time()).elementCount {
+                return
+            }
+            throw QueryError("another client has changed \(KeyText.quoted(draft))")
+        }
+        let counting = Self.request(Self.countCommand(of: value.kind), draft)
+        try requireWhole(try send([counting]).last)
+        try requireWhole(try send(Self.transaction([counting] + renaming(draft, to: value))).last?.items.first)
     }
 
-    /// The draft gets the TTL, so that a key which the rename leaves alone keeps its own.
+    /// The draft gets the TTL, so that a key which the rename leaves alone keeps its own. If that TTL has just run out, the rename fails.
     private func renaming(_ draft: Bytes, to value: SavedValue) -> [[Bytes]] {
-        [
-            value.expiresAt.map { Self.request("PEXPIREAT", draft, Bytes(word: $0)) } ?? Self.request("PERSIST", draft),
-            Self.request(replaces ? "RENAME" : "RENAMENX", draft, Database.name(of: value.key)), Self.request("DEL", draft),
-        ]
+        let name = Database.name(of: value.key)
+        let expiry = value.expiresAt.map { Self.request("PEXPIREAT", draft, Bytes(word: $0)) } ?? Self.request("PERSIST", draft)
+        guard replaces else { return [expiry, Self.request("RENAMENX", draft, name), Self.request("DEL", draft)] }
+        return [expiry, Self.request("DEL", name), Self.request("RENAME", draft, name)]
     }
 
-    /// Each run gives a key the same draft, and so deletes what an interrupted one has left.
     private func draft(of key: Key) -> Bytes {
-        let names = target.keyInEachShard(named: Bytes(word: "\(Self.draftName)\(Checksum.of(key))"))
+        let names = target.keyInEachShard(named: Bytes(word: Self.draftName + String(run, radix: 16)))
         let shard = target.cluster.ordinal(owning: key)
         return names.first { target.cluster.ordinal(owning: $0) == shard } ?? names[0]
     }
@@ -103,7 +124,9 @@ struct KeyWriter {
     }
 
     @discardableResult private static func check(_ replies: [Reply]) throws -> [Reply] {
-        guard let error = (replies + replies.flatMap(\.items)).lazy.compactMap(\.errorText).first else { return replies }
+        let errors = (replies + replies.flatMap(\.items)).lazy.compactMap(\.errorText)
+        // That is the answer to the rename of a value that has expired.
+        guard let error = errors.first(where: { $0 != "ERR no such key" }) else { return replies }
         throw ExitFailure.unavailable("the cluster answers \(error). Some keys may be back already: run the command again to go on")
     }
 

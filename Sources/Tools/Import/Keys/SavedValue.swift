@@ -9,7 +9,7 @@ struct SavedValue {
     let kind: KeyKind
     private let content: RowContent
     private let export: KeyExport
-    private let now: Int64
+    private var now: Int64
 
     /// Nil if the key has expired by `now`, in milliseconds since 1970.
     init?(_ key: Key, in rows: any ReadableRows, now: Int64) throws {
@@ -20,6 +20,15 @@ struct SavedValue {
         kind = KeyKind(row.content.kind)
         content = row.content
         export = KeyExport(rows)
+    }
+
+    /// As of `time`, or else as of the time at which the value was found.
+    func digest(at time: Int64? = nil) throws -> ValueDigest {
+        var value = self
+        value.now = time ?? now
+        var digest = ValueDigest()
+        try value.forEachPiece { digest.add($0) }
+        return digest
     }
 
     func forEachPiece(_ body: (RDBPiece) throws -> Void) throws {
@@ -37,10 +46,6 @@ struct ValueDigest: Equatable {
     private(set) var elementCount = 0
     private(set) var byteCount = 0
     private(set) var isEmpty = true
-    private var expiringCount = 0
-
-    /// How many elements the value may have later on.
-    var possibleCounts: ClosedRange<Int64> { Int64(elementCount - expiringCount)...Int64(elementCount) }
 
     mutating func add(_ piece: RDBPiece) {
         isEmpty = false
@@ -48,11 +53,10 @@ struct ValueDigest: Equatable {
         case .string(let value): add(.string, [value])
         case .set(let members): for member in members { add(.set, [member]) }
         case .list(let items): for item in items { add(.list, [item], number: Int64(elementCount)) }
-        case .sortedSet(let members): for member in members { add(.sortedSet, [member.name, member.score.text]) }
+        // Adding 0 turns -0 into 0, as a dump does.
+        case .sortedSet(let members): for member in members { add(.sortedSet, [member.name, Score(member.score.number + 0).text]) }
         case .entries(let entries): for entry in entries { add(.stream, [entry.id.text] + entry.fields) }
-        case .hash(let fields):
-            for field in fields { add(.hash, [field.name, field.value], number: field.expiresAt ?? 0) }
-            expiringCount += fields.count { $0.expiresAt ?? 0 > 0 }
+        case .hash(let fields): for field in fields { add(.hash, [field.name, field.value], number: field.expiresAt ?? 0) }
         case .streamEnd(let end): add(end)
         }
     }

@@ -47,7 +47,7 @@ package struct KeyHistory {
                 guard let stretch = generation.stretches.first(where: { $0.shard == shard }) else { continue }
                 try stretch.copySnapshot(replay.table)
                 try ReplayedChanges(of: key, in: shard, repeatedUpTo: stretch.repeatedUpTo, generation.cluster?.nodeNames ?? [:], output)
-                    .list(stretch.log, in: replay, committing: isContinued ? nil : [:])
+                    .list(stretch.log, in: replay, snapshotTime: generation.times.lowerBound, committing: isContinued ? nil : [:])
             }
         }
         output.notes += logs.warnings + [logs.reach]

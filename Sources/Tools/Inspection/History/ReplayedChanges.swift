@@ -25,9 +25,13 @@ final class ReplayedChanges {
     }
 
     /// With `commits`, this is the end of the past: long commands are finished, and those transactions across shards are committed.
-    func list(_ log: BackupLog, in replay: ScratchReplay, committing commits: [TransactionID: [PreparedSlot]]?) throws {
+    func list(_ log: BackupLog, in replay: ScratchReplay, snapshotTime: UInt64? = nil, committing commits: [TransactionID: [PreparedSlot]]?)
+        throws
+    {
         let (slot, stamp, _) = try replay.table.position()
-        var first = repeatedUpTo == nil ? HistoryLine(shard: shard, slot: slot, time: stamp.rawValue, cause: .snapshot) : nil
+        // Behind a gap, the table of a restored cluster may have a stamp from before it.
+        let time = (output.hasBegun ? snapshotTime : nil) ?? stamp.rawValue
+        var first = repeatedUpTo == nil ? HistoryLine(shard: shard, slot: slot, time: time, cause: .snapshot) : nil
         // A shard that will get the key from another one begins empty, which says nothing of the key.
         if slot == .none, output.hasBegun { first = nil }
         var observer = BackupTable.Observer()

@@ -119,7 +119,7 @@ package struct Replacement {
         case .votes: progress.report("\(node) votes", of: shard)
         case .hasForgotten: break
         case .comesIntoForce: progress.report("\(node) is being promoted to a voter", of: shard)
-        case .noLeader: progress.report("waits for its leader's election", of: shard)
+        case .noLeader: progress.report("has no leader at the moment, so this waits for an election", of: shard)
         case .noReport: progress.report("\(node) does not answer, or has yet to learn of this shard", of: shard)
         case .catchesUp(let applied, let chosen):
             let shortages: [String] = status.shortages(of: [shard])

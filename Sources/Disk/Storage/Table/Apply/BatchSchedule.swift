@@ -14,8 +14,6 @@ struct BatchSchedule {
     /// How many intervals have passed since the first change that no batch has taken.
     private var intervals = 0
     private var isIntervalRunning = false
-    /// What `entryCount` was when the interval began.
-    private var entryCountAtInterval = 0
     /// Nothing was applied during the last interval.
     private var isQuiet = false
     private var pauses = WritePauses()
@@ -120,7 +118,6 @@ struct BatchSchedule {
         guard !isIntervalRunning, isDirty && (hasCommands || limits.writesWithoutCommands) || pauses.needsIdleInterval else { return false }
         pauses.beginInterval()
         isIntervalRunning = true
-        entryCountAtInterval = entryCount
         return true
     }
 
@@ -130,7 +127,7 @@ struct BatchSchedule {
         if limits.looksPerInterval > 1 { pauses.endInterval() }
         isIntervalRunning = false
         startIntervals = max(0, startIntervals - count)
-        isQuiet = startIntervals == 0 && entryCount == entryCountAtInterval
+        isQuiet = startIntervals == 0 && !pauses.hasWriteInInterval
         if isDirty { intervals += count }
     }
 

@@ -6,7 +6,7 @@ struct WritePauses {
     private(set) var isPaused = false
     private var batchCount = 0
     private var hasWriteSinceLook = false
-    private var hasWriteInInterval = false
+    private(set) var hasWriteInInterval = false
 
     var needsIdleInterval: Bool { batchCount > 0 }
 

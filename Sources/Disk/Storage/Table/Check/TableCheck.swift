@@ -34,6 +34,14 @@ enum TableCheck {
         return problems + (try MachineTables.problems(in: connection)) + (try changedDefinitions(connection))
     }
 
+    /// Another page size is no damage, but the sums need this one.
+    static func requirePageSize(_ connection: borrowing Connection) throws(StorageError) {
+        guard try connection.integer("PRAGMA page_size") != Int64(DatabaseKind.pageBytes) else { return }
+        let remedy = "PRAGMA journal_mode = DELETE; PRAGMA page_size = \(DatabaseKind.pageBytes); VACUUM"
+        throw StorageError(
+            .other, "\(connection.path) has been given another page size: run '\(remedy)' on it with sqlite3, and start again")
+    }
+
     /// Damage keeps the length of a text. A view that a person has replaced hardly does, and is no damage.
     private static func changedDefinitions(_ connection: borrowing Connection) throws(StorageError) -> [String] {
         guard try connection.integer("PRAGMA user_version") == Int64(DatabaseKind.table.migrations.count) else { return [] }

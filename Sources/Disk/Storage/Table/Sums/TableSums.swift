@@ -81,10 +81,7 @@ struct TableSums {
             if let problem = try TableCheck.problems(of: connection).first {
                 throw StorageError(.damaged, "\(path) is damaged: \(problem)")
             }
-            guard try connection.integer("PRAGMA page_size") == Int64(Self.pageBytes) else {
-                let remedy = "PRAGMA journal_mode = DELETE; PRAGMA page_size = \(Self.pageBytes); VACUUM"
-                throw StorageError(.other, "\(path) has been given another page size: run '\(remedy)' on it with sqlite3, and start again")
-            }
+            try TableCheck.requirePageSize(connection)
             let cause = reason ?? "its -sums is missing or damaged"
             if !isUpgrade { noticed("\(path): \(cause), but the table is sound: all rows were checked, and it gets new sums") }
         }
