@@ -83,10 +83,20 @@ import Testing
         let names = "SELECT group_concat(name) FROM sqlite_schema"
         let before = try files.map { try shell($0.0, names) + ",mine" }
         for (path, table) in files {
-            _ = try shell(path, "CREATE INDEX \"a\"\"b\" ON \(table) (kind ->> '$'); ANALYZE; CREATE VIEW mine AS SELECT 1")
+            _ = try shell(path, "CREATE INDEX \"a\"\"b\" ON \(table) (kind ->> '$' COLLATE uint); ANALYZE; CREATE VIEW mine AS SELECT 1")
         }
         try replicas.open().close()
         #expect(try files.map { try shell($0.0, names) } == before)
+    }
+
+    @Test func anIndexThatOnlyTheShellKnowsEndsNoLedger() throws {
+        let recorder = Recorder()
+        let replica = try replicas.open(recorder)
+        defer { replica.close() }
+        _ = try shell(replicas.ledgerPath, "CREATE INDEX mine ON log_rows (sha3(payload))")
+        replica.ledger.commit(LedgerWrite(number: 1, entries: [opening]))
+        replicas.executor.runDelayed()
+        #expect(recorder.seen.receipts == [1] && recorder.seen.failures.isEmpty)
     }
 
     @Test func aPrefixUsesTheIndex() throws {

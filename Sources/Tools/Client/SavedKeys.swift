@@ -13,6 +13,9 @@ package struct KeyFilter {
         globs = patterns.map { Glob($0) }
     }
 
+    /// Whether each pattern is the name of one key.
+    package var isLiteral: Bool { !globs.isEmpty && globs.map(\.literalPrefix) == patterns }
+
     package func matches(_ key: Key) -> Bool {
         guard database == nil || database == Database(of: key) else { return false }
         let name = Database.name(of: key)

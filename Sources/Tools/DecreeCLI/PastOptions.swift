@@ -50,7 +50,16 @@ struct KeyOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Only the keys of this database. By default those of all.", valueName: "number"))
     var database: Database?
 
+    func validate() throws {
+        if keys.contains(where: \.hasLostBytes) { throw ValidationError("--keys takes only UTF-8: write ? for each other byte") }
+    }
+
     var filter: KeyFilter { KeyFilter(patterns: keys.map { Bytes($0.utf8) }, database: database) }
+}
+
+extension String {
+    /// Swift puts this character into an argument for each byte that is not UTF-8. It would name another key.
+    var hasLostBytes: Bool { unicodeScalars.contains("\u{FFFD}") }
 }
 
 extension Database: ExpressibleByArgument {

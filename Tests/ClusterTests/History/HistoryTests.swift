@@ -165,6 +165,28 @@ extension ClusterTests {
                 cluster.insist("MSET", "a", "2", "b", "2")
                 try cluster.restoreKeys("*", "--yes", from: cluster.directory + "/saved/low.sqlite")
                 cluster.expect(cluster.insist("MGET", "a", "b", "n").items.map(\.text) == ["1", nil, "1"], "other values")
+                cluster.insist("SET", "c", "later")
+                cluster.expect(try cluster.restoreKeys("c", from: cluster.directory + "/saved").contains("delete 'c'"), "a single name")
+                try cluster.script("decree restore --from saved --keys $(printf 'c\\377')", endsWith: 64, says: "UTF-8")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(5))) func goingBackGivesTheValueAboveUnlessALineHasWaited() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: \"..n\" }\n  high: { keys: \"n..\" }")) { cluster in
+                try cluster.startAll()
+                cluster.insist("MSET", "a", "0", "n", "0")
+                let both = ["EVAL", "redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[2])", "2", "a", "n"]
+                let clients = try [both, both, ["INCR", "a"]].map { words in
+                    let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+                    return Worker("increments") { for _ in 0..<8 { _ = try? client.ask(words) } }
+                }
+                for client in clients { client.join() }
+                let changes = try cluster.history(of: "a", in: "dc1").changes
+                cluster.expect(changes.last?.value == cluster.insist("GET", "a").text, "the history ends with another value")
+                for (former, change) in zip(changes, changes.dropFirst()) where !change.hasWaited {
+                    let query = "SELECT 'it was ' || value FROM strings WHERE key = 'a'"
+                    try cluster.script("decree sql --before low:\(change.slot) dc1 \"\(query)\"", says: "it was \(former.value ?? "")\n")
+                }
             }
         }
 
@@ -204,9 +226,9 @@ extension ClusterTests {
                 let restore = try cluster.beginRestore()
                 defer { restore.killAndWait() }
                 cluster.pause(cluster.nodes[0])
-                let isDone = cluster.insist("EXISTS", "19999", at: 1) == .integer(1)
-                // Any other request is given up after 14 s.
-                cluster.expect(isDone || restore.wait(seconds: 20) == nil, "it has ended while its writes wait at the silent node")
+                // Any other request is sent again after 14 s.
+                _ = restore.wait(seconds: 17)
+                try cluster.script("grep 'tries again.*\(cluster.nodes[0].client)' restore.log", endsWith: 1, says: "")
                 cluster.resume(cluster.nodes[0])
                 cluster.expect(restore.wait(seconds: 120) == .exited(0), "it does not go on")
             }

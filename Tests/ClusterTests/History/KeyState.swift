@@ -58,6 +58,7 @@ struct PrintedHistory: Decodable {
         let shard: String
         let slot: Int
         let cause: String
+        let hasWaited: Bool
         let commands: [String]
         let type: String
         let value: String?

@@ -100,11 +100,20 @@ package struct KeyRestore {
     }
 
     private func addLaterKeys(than saved: some SavedKeys, _ plan: inout KeyPlan) throws {
-        for database in try filter.database.map({ [$0] }) ?? target.sizes().map(\.database) {
-            try target.forEachPageOfKeys(in: database, pattern: filter.patterns.count == 1 ? filter.patterns[0] : nil) { names in
-                for key in names.map(database.stored) where filter.matches(key) && plan.actions[key] == nil {
-                    plan.actions[key] = saved.covers(key) ? .delete : .keep
-                    if !saved.covers(key) { plan.uncoveredCount += 1 }
+        func add(_ names: [Bytes], in database: Database) {
+            for key in names.map(database.stored) where filter.matches(key) && plan.actions[key] == nil {
+                plan.actions[key] = saved.covers(key) ? .delete : .keep
+                if !saved.covers(key) { plan.uncoveredCount += 1 }
+            }
+        }
+        for database in filter.database.map({ [$0] }) ?? Database.all {
+            // A scan needs all shards, and reads all their keys.
+            if filter.isLiteral {
+                let replies = try target.ask(filter.patterns.map { [Bytes(word: "EXISTS"), $0] }, in: database)
+                add(zip(filter.patterns, replies).filter { $1 == .integer(1) }.map(\.0), in: database)
+            } else {
+                try target.forEachPageOfKeys(in: database, pattern: filter.patterns.count == 1 ? filter.patterns[0] : nil) {
+                    add($0, in: database)
                 }
             }
         }

@@ -13,6 +13,7 @@ struct HistoryJSON: HistoryFormat {
         let shard: String
         let slot: UInt64
         let cause: String
+        let hasWaited: Bool
         let commands: [String]
         var type = "unknown"
         var value: Text?
@@ -55,6 +56,7 @@ struct HistoryJSON: HistoryFormat {
     mutating func text(of line: HistoryLine) throws -> String {
         var change = Change(
             time: TimeText.of(line.time), node: line.node, shard: line.shard, slot: line.slot.rawValue, cause: line.cause.rawValue,
+            hasWaited: line.hasWaited,
             commands: line.commands.flatMap { $0.split(separator: "\n").map(String.init) },
             expiresAt: line.value?.expiresAt.map(TimeText.of))
         switch line.value?.content {

@@ -26,6 +26,10 @@ struct HistoryLine {
     var commands: [String] = []
     /// Nil if it can't be known.
     var value: KeyValue?
+    /// The entry that has carried the command out, where that is known.
+    var appliedAt: Slot?
+    /// The command was in the log already while an earlier change took effect. Going back to before its entry may undo that one too.
+    var hasWaited = false
 }
 
 extension HistoryLine {

@@ -6,6 +6,8 @@ import Foundation
 /// Prints a key's changes as they are found. It joins the writes of one entry, and leaves out those that find no key and leave none.
 final class HistoryOutput {
     private static let bufferBytes = 32 << 10
+    private static let waitNote =
+        "--before an entry that has waited may also undo some changes above it: look with decree sql --before first"
 
     /// Sentences on how far the history reaches, and on what it lacks.
     var notes: [String] = []
@@ -15,6 +17,8 @@ final class HistoryOutput {
     private var open: HistoryLine?
     /// Whether the key is known not to have existed before `open`.
     private var wasAbsent = false
+    /// Where the last command before `open` has taken effect.
+    private var lastEffect: (shard: String, slot: Slot)?
 
     init(_ format: any HistoryFormat) { self.format = format }
 
@@ -26,6 +30,7 @@ final class HistoryOutput {
             return open = line
         }
         joined.commands += line.commands
+        joined.appliedAt = line.appliedAt
         joined.value = line.value.map { joined.value?.followed(by: $0) ?? $0 }
         open = joined
     }
@@ -37,9 +42,16 @@ final class HistoryOutput {
     }
 
     private func close() throws {
-        guard let line = open.take() else { return }
+        guard var line = open.take() else { return }
+        if line.cause == .snapshot || line.shard != lastEffect?.shard { lastEffect = nil }
         let isAbsent = line.value?.isAbsent == true
         if exchange(&wasAbsent, with: isAbsent) || line.cause == .snapshot && !format.hasLines, isAbsent { return }
+        if line.cause == .command {
+            let last = lastEffect?.slot ?? .none
+            line.hasWaited = line.slot <= last
+            lastEffect = (line.shard, max(last, line.appliedAt ?? line.slot))
+        }
+        if line.hasWaited, !notes.contains(Self.waitNote) { notes.insert(Self.waitNote, at: 0) }
         buffer += try format.text(of: line).utf8
         if buffer.count >= Self.bufferBytes { try flush() }
     }

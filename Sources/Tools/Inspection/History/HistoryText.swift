@@ -27,7 +27,8 @@ struct HistoryText: HistoryFormat {
             case .snapshot: "(in a snapshot)"
             }
         let place = "\(TimeText.of(line.time))  \(line.node ?? "-")  \(line.shard):\(line.slot)"
-        return PrintableText.line("\(place)  \(cause)  ->  \(line.value.map(Self.text) ?? "?")") + "\n"
+        return PrintableText.line("\(place)  \(line.hasWaited ? "(has waited) " : "")\(cause)  ->  \(line.value.map(Self.text) ?? "?")")
+            + "\n"
     }
 
     func ending(notes: [String]) -> String {

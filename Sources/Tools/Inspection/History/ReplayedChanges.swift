@@ -53,6 +53,7 @@ final class ReplayedChanges {
         guard change.appliedAt > repeatedUpTo ?? .none else { return }
         var line = HistoryLine(change.mutation, of: key, in: shard, from: change.origin, nodeNames)
         line.value = value
+        line.appliedAt = change.appliedAt
         // The key was gone from its time on, whichever entry removes the row. A reset of the clock moves that time.
         if let expiresAt, expiresAt <= change.time, value.expiresAt ?? .max > change.time {
             try output.add(HistoryLine(shard: shard, slot: line.slot, time: min(expiresAt, line.time), cause: .expired, value: KeyValue()))

@@ -70,6 +70,13 @@ struct TableSums {
         // A damaged table stays as it is, for a salvage.
         try connection.skipCheckpointAtClosing()
         let version = try version(connection, isSuspect: reason != nil)
+        var frames = log.frames
+        // A person's index may need a collation or a function that only their shell has. The check would take that for damage.
+        if try Additions.drop(connection) {
+            var longer = WriteAheadLog()
+            _ = try files.renew(path + "-wal") { longer.read($0) }
+            frames = longer.frames
+        }
         let pageCount = Int(try connection.integer("PRAGMA page_count") ?? 0)
         let isUpgrade = reason == nil && version < Schema.pageSumsVersion
         let isChecked = !isUpgrade || log.losesCommits || pageCount * Self.pageBytes <= medium.limits.upgradeCheckBytesMax
@@ -86,7 +93,7 @@ struct TableSums {
             if !isUpgrade { noticed("\(path): \(cause), but the table is sound: all rows were checked, and it gets new sums") }
         }
         // While another program keeps the log's index, SQLite goes by that.
-        let frames = Array(log.frames.prefix(max(0, try connection.checkpoint(.passive).frames)))
+        frames = Array(frames.prefix(max(0, try connection.checkpoint(.passive).frames)))
         return try store(isChecked ? try compute().stored : [], pageCount, frames, isVerified: isChecked)
     }
 
