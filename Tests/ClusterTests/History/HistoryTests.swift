@@ -176,9 +176,12 @@ extension ClusterTests {
                 try cluster.startAll()
                 cluster.insist("MSET", "a", "0", "n", "0")
                 let both = ["EVAL", "redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[2])", "2", "a", "n"]
-                let clients = try [both, both, ["INCR", "a"]].map { words in
-                    let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
-                    return Worker("increments") { for _ in 0..<8 { _ = try? client.ask(words) } }
+                let address = cluster.nodes[0].client
+                let clients = [both, both, ["INCR", "a"]].map { words in
+                    Worker("increments") {
+                        let client = try? RESPClient(address, seconds: 60)
+                        for _ in 0..<8 { _ = try? client?.ask(words) }
+                    }
                 }
                 for client in clients { client.join() }
                 let changes = try cluster.history(of: "a", in: "dc1").changes
