@@ -74,11 +74,13 @@ extension ClusterTests {
                 }
                 // The openings back off, so the last ones leave time for a peer's events.
                 for round in 1...6 {
-                    try cluster.script("echo doubted > \(Self.table(cluster, 2))-suspect", says: "")
-                    _ = Deadline(60).wait(pollMilliseconds: 5) {
+                    let mark = try Self.table(cluster, 2) + "-suspect"
+                    try cluster.script("echo doubted > \(mark)", says: "")
+                    let isChecked = Deadline(60).wait(pollMilliseconds: 5) {
                         write()
-                        return cluster.logText(of: node).components(separatedBy: "the table is sound").count > round
+                        return !FileManager.default.fileExists(atPath: mark)
                     }
+                    cluster.expect(isChecked, "check \(round) does not end")
                 }
                 cluster.waitUntilServing()
                 let last = count
