@@ -13,7 +13,9 @@ extension Cluster {
     @discardableResult func succeed(_ words: String...) throws -> String { try decree(words) }
 
     /// Sends the command again while it is refused.
-    @discardableResult func insist(_ words: String..., at node: Int = 0) -> Reply {
+    @discardableResult func insist(_ words: String..., at node: Int = 0) -> Reply { insist(words, at: node) }
+
+    @discardableResult func insist(_ words: [String], at node: Int = 0) -> Reply {
         var reply = Reply.error("UNAVAILABLE no answer")
         _ = Deadline(30).wait {
             reply = (try? RESPClient.ask(nodes[node].client, words, seconds: 70)) ?? reply

@@ -197,9 +197,7 @@ extension ClusterTests {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()
                 for part in 1...10 {
-                    cluster.insist(
-                        "EVAL", "for i = 1, 500 do redis.call('HSETEX', KEYS[1], 'EX', 9999, 'FIELDS', 1, i .. '.\(part)', 1) end", "1", "h"
-                    )
+                    cluster.insist(["HSETEX", "h", "EX", "9999", "FIELDS", "500"] + (1...500).flatMap { ["\($0).\(part)", "1"] })
                 }
                 try cluster.duringRestore { cluster.insist("FLUSHALL") }
                 cluster.expect([0, 5000].map(Reply.integer).contains(cluster.insist("HLEN", "h")), "the hash is back in part")
@@ -256,6 +254,11 @@ extension ClusterTests {
                     sqlite3 indexed/low.sqlite "CREATE UNIQUE INDEX own ON key_values (CAST(value AS TEXT) ->> '$'); VACUUM"
                     sqlite3 analyzed/2*/low.sqlite ANALYZE; sqlite3 -readonly copied/low/table.sqlite 'SELECT count(*) FROM strings'
                     """, says: "2")
+                for change in ["DROP INDEX key_values_by_expiry", "ALTER TABLE key_values ADD COLUMN note"] {
+                    try cluster.script(
+                        "rm -rf altered; cp -r plain altered; sqlite3 altered/low.sqlite '\(change)'; decree verify altered", endsWith: 74,
+                        says: "is not the file that was backed up")
+                }
                 let tools = [
                     ("sql $path \"SELECT count(*) || ' keys' FROM strings\"", "2 keys"), ("history b --from $path", "SET b 2"),
                     ("verify $path", ": sound"), ("inspect $path", "promise"), ("export --from $path --out out", "has 2 keys"),
