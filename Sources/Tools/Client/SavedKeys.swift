@@ -26,7 +26,7 @@ package struct KeyFilter {
 /// The keys of a backup, as of one instant.
 package protocol SavedKeys {
     var clusterName: String { get }
-    /// False if the key belongs to a shard that the backup lacks. The backup can't say then that the key did not exist.
+    /// False if the backup lacks the key's shard, or may lack its last writes. The backup can't say then that the key did not exist.
     func covers(_ key: Key) -> Bool
     /// Keys that have expired may come.
     func forEachKey(in filter: KeyFilter, _ body: (Key, any ReadableRows) throws -> Void) throws

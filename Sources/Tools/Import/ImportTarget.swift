@@ -80,11 +80,12 @@ final class ImportTarget {
     /// The replies to what `bytes` has made of so many requests. Throws if one of them is a passing error.
     func replies(_ count: Int, from client: NodeClient, seconds: Int? = nil) throws -> [Reply] {
         let all: [Reply] = try (0...count).map { _ in try client.reply(by: .now() + .seconds(seconds ?? replySeconds)) }
-        for case .error(let text) in all {
-            let error = QueryError(reply: text)
+        let errors = all.compactMap(\.errorText).map(QueryError.init(reply:))
+        if let error = errors.first(where: { $0.code == .indeterminate }) { throw error }
+        for error in errors {
             if Self.passingErrors.contains(error.code) { throw error }
             if error.code == .noperm || error.code == .noauth {
-                throw ExitFailure.configuration("\(text): this command needs a user that may do everything")
+                throw ExitFailure.configuration("\(error): this command needs a user that may do everything")
             }
         }
         return Array(all.dropFirst())
@@ -100,16 +101,18 @@ final class ImportTarget {
     /// For requests that bear being sent twice.
     func ask(_ requests: [[Bytes]], in database: Database) throws -> [Reply] { try retrying { _ in try attempt(requests, in: database) } }
 
-    /// For requests that no marker guards. A silent node could carry them out later, after writes at another node, so its answer is awaited.
+    /// For requests that no marker guards. Unless the node says what has become of them, it could carry them out later, after writes
+    /// at another node.
     func attemptWithoutLeaving(_ requests: [[Bytes]], in database: Database) throws -> [Reply] {
         let client: NodeClient = try client(0)
         client.send(Self.bytes(of: requests, in: database))
         do { return try replies(requests.count, from: client, seconds: max(waitSeconds, replySeconds)) } catch let error as QueryError
-            where error.kind == .silence
+            where !error.isAnswer || error.code == .indeterminate
         {
+            let problem = error.kind == .silence ? "does not answer" : "the outcome is unknown (\(error))"
             throw ExitFailure.unavailable(
-                "\(address) has got \(requests[0][0].uppercasedText), and does not answer. It could still carry that out: restart or stop that node, and then run the command again"
-            )
+                "\(address) has got \(requests[0][0].uppercasedText), and \(problem). It could still carry that out: "
+                    + "restart or stop that node, and then run the command again")
         }
     }
 

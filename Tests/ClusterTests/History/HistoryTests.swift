@@ -201,6 +201,10 @@ extension ClusterTests {
                 }
                 try cluster.duringRestore { cluster.insist("FLUSHALL") }
                 cluster.expect([0, 5000].map(Reply.integer).contains(cluster.insist("HLEN", "h")), "the hash is back in part")
+                // If the draft were lost just before its rename, a DEL beside that rename would lose the key.
+                cluster.insist("SET", "h", "live")
+                try cluster.restoreKeys("h", "--yes", from: cluster.directory + "/saved")
+                try cluster.script("mkdir scratch; decree history h --from dc1 | grep -v 'DEL h'", says: "RENAME")
             }
         }
 
@@ -219,7 +223,7 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(4))) func aRestoreDoesNotLeaveASilentNode() async throws {
+        @Test(.timeLimit(.minutes(4)), arguments: [false, true]) func aRestoreDoesNotLeaveASilentNode(disconnects: Bool) async throws {
             let shard = "  low: { keys: \"*\", leader: dc2 }"
             try await withCluster(try Cluster(shards: shard, settings: "request-timeout: 2s")) { cluster in
                 try cluster.startAll()
@@ -228,10 +232,25 @@ extension ClusterTests {
                 defer { restore.killAndWait() }
                 cluster.pause(cluster.nodes[0])
                 // Any other request is sent again after 14 s.
-                _ = restore.wait(seconds: 17)
-                try cluster.script("grep 'tries again.*\(cluster.nodes[0].client)' restore.log", endsWith: 1, says: "")
-                cluster.resume(cluster.nodes[0])
-                cluster.expect(restore.wait(seconds: 120) == .exited(0), "it does not go on")
+                _ = restore.wait(seconds: disconnects ? 1 : 17)
+                if disconnects { cluster.kill([cluster.nodes[0]]) } else { cluster.resume(cluster.nodes[0]) }
+                if restore.wait(seconds: 120) == .exited(0) {
+                    cluster.expect(cluster.insist("DBSIZE", at: 1) == .integer(20001), "keys are missing")
+                } else {
+                    try cluster.script("grep 'could still carry' restore.log", says: disconnects ? "unknown" : "INDETERMINATE")
+                }
+                try cluster.script("grep -E 'tries again.*(\(cluster.nodes[0].client)|INDETERMINATE)' restore.log", endsWith: 1, says: "")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(3))) func aNodeThatIsBehindDeletesNoKey() async throws {
+            try await withCluster(try Cluster(shards: whole)) { cluster in
+                try cluster.startAll()
+                cluster.insist("SET", "a", "1", at: 2)
+                _ = cluster.terminate(cluster.nodes[2])
+                cluster.insist("SET", "b", "2")
+                try cluster.restoreKeys("b", "--yes", from: cluster.directory + "/dc3")
+                cluster.expect(cluster.insist("GET", "b").text == "2", "the key is gone")
             }
         }
 

@@ -23,6 +23,8 @@ package struct PastTables {
 package struct PastKeys: SavedKeys {
     package let clusterName: String
     private let tables: [(path: String, ranges: [KeyBounds])]
+    /// The keys of the shards that lack no acknowledged write.
+    private let complete: [KeyBounds]
     private let scratch: String
 
     /// `paths` are what `--from` has named. The files that it takes lie in `parent`, or else in a temporary directory, until `body` returns.
@@ -41,10 +43,11 @@ package struct PastKeys: SavedKeys {
         let holders = try past.keys ?? KeyHolders(past.paths.mapValues { try StoredTable(path: $0).transfers })
         clusterName = past.clusterName
         tables = past.paths.sorted { $0.key < $1.key }.map { ($1, holders.ranges[$0] ?? []) }
+        complete = past.paths.keys.filter { !past.incomplete.contains($0) }.flatMap { holders.ranges[$0] ?? [] }
         self.scratch = scratch
     }
 
-    package func covers(_ key: Key) -> Bool { tables.contains { $0.ranges.contains { $0.contains(key) } } }
+    package func covers(_ key: Key) -> Bool { complete.contains { $0.contains(key) } }
 
     package func forEachKey(in filter: KeyFilter, _ body: (Key, any ReadableRows) throws -> Void) throws {
         try forEachKey(in: filter, libraries: { _ in }, body)

@@ -13,7 +13,7 @@ package struct KeyPlan {
     var actions: [Key: Action] = [:]
     /// The backup's keys whose TTLs have run out since.
     var expiredCount = 0
-    /// The cluster's keys in shards that the backup lacks.
+    /// The cluster's keys that the backup neither has nor covers.
     var uncoveredCount = 0
 
     package var isEmpty: Bool { actions.values.allSatisfy { $0 == .keep } }
@@ -31,7 +31,9 @@ package struct KeyPlan {
             if keys.count > Self.namesMax { lines.append("\(action) \(keys.count - Self.namesMax) more") }
         }
         if expiredCount > 0 { lines.append("the TTL of \(counted(expiredCount, "key")) has run out since, which counts as absent") }
-        if uncoveredCount > 0 { lines.append("the backup lacks the shard of \(counted(uncoveredCount, "key")): nothing is deleted there") }
+        if uncoveredCount > 0 {
+            lines.append("does not delete \(counted(uncoveredCount, "key")), since the backup lacks a shard or may lack its last writes")
+        }
         return lines + [actions.isEmpty ? "no key matches" : "keys: " + counts.joined(separator: ", ")]
     }
 

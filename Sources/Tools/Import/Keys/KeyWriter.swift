@@ -98,7 +98,10 @@ struct KeyWriter {
         }
         let counting = Self.request(Self.countCommand(of: value.kind), draft)
         try requireWhole(try send([counting]).last)
-        try requireWhole(try send(Self.transaction([counting] + renaming(draft, to: value))).last?.items.first)
+        let replies = try send(Self.transaction([counting] + renaming(draft, to: value))).last?.items ?? []
+        try requireWhole(replies.first)
+        // Only now is it known that the rename has failed because the value has expired, and not because the draft was lost.
+        if replaces, replies.last?.errorText != nil { try send([Self.request("DEL", Database.name(of: value.key))]) }
     }
 
     /// The draft gets the TTL, so that a key which the rename leaves alone keeps its own. If that TTL has just run out, the rename fails.
@@ -106,7 +109,7 @@ struct KeyWriter {
         let name = Database.name(of: value.key)
         let expiry = value.expiresAt.map { Self.request("PEXPIREAT", draft, Bytes(word: $0)) } ?? Self.request("PERSIST", draft)
         guard replaces else { return [expiry, Self.request("RENAMENX", draft, name), Self.request("DEL", draft)] }
-        return [expiry, Self.request("DEL", name), Self.request("RENAME", draft, name)]
+        return [expiry, Self.request("RENAME", draft, name)]
     }
 
     private func draft(of key: Key) -> Bytes {
