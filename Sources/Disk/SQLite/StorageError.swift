@@ -69,8 +69,8 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         case .full: self.init(.full, "\(path): no room on the disk; make room and start again")
         case .damaged:
             let advice = path.hasSuffix("ledger.sqlite") ? "; " + Self.mustNotVote(path) : ""
-            let doubt = error.mayBeOfAddition ? " (if somebody has added a view or an index, first drop it with the same sqlite3)" : ""
-            self.init(.damaged, "\(path) is damaged: \(error)\(doubt)\(advice)")
+            let hint = error.mayBeOfAddition ? " (if somebody has added a view or an index, first drop it with the same sqlite3)" : ""
+            self.init(.damaged, "\(path) is damaged: \(error)\(hint)\(advice)")
         // The failed connection has deleted the companion files that it could make, so a few inodes may be free again.
         case .inputOutput where error.mayBeFailedCreation && Self.lacksInodes(beside: path):
             self.init(.full, "\(path): the disk has no room for more files (inodes); delete other files there and try again")

@@ -5,6 +5,7 @@ import DecreeSQLite
 enum Additions {
     /// Decree's own tables are those with triggers.
     private static let ownTables = "(SELECT tbl_name FROM sqlite_schema WHERE type = 'trigger')"
+    /// A migration that adds an index must name it here, or each node drops it.
     private static let ownIndexes = "('key_values_by_expiry', 'transaction_locks_by_id')"
     private static let query = """
         SELECT format('%s "%w"', type, name) FROM sqlite_schema

@@ -69,7 +69,8 @@ package protocol StorageFileSystem: Sendable {
     func sync(_ path: String) throws(StorageError)
     /// Replaces the file at `other`, if there is one. Durable after `syncDirectory` of the directory of `other`.
     func rename(_ path: String, to other: String) throws(StorageError)
-    /// Makes `path` a symbolic link to the database `target`, and the same for its `-wal`. The links are not durable. A file with contents at `path` is renamed.
+    /// Makes `path` a symbolic link to the database `target`, and the same for its `-wal`. The links are not durable.
+    /// A file with contents at `path` is renamed.
     func link(_ path: String, to target: String) throws(StorageError)
     /// Does nothing if there is no such file.
     func delete(_ path: String) throws(StorageError)
