@@ -36,7 +36,9 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     private var wakesAt = Instant.distantFuture
 
     var now = Instant(nanoseconds: 1_000_000_000)
-    var stamp: Stamp { Stamp(rawValue: UInt64(now.nanoseconds / 1_000_000)) }
+    /// How far the wall clock is ahead of `now`.
+    var wallClockLead = TimeSpan.zero
+    var stamp: Stamp { Stamp(rawValue: UInt64((now + wallClockLead).nanoseconds / 1_000_000)) }
     /// Each number is another one, and stands for the same election timeout.
     func random() -> UInt64 {
         randomCount += 1
@@ -46,12 +48,15 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     /// - Parameter awaiting: If not `.none`, the ledger is complete up to this slot, but the table is lost.
     init(
         nodes: Int = 1, awaiting: Slot = .none, limits: ShardLimits = ShardLimits(), supportedLevel: FeatureLevel = .newest,
-        reads: ReadMode = .lease, firstRange: KeyRange? = nil, elections: ElectionLimiter = ElectionLimiter()
+        reads: ReadMode = .lease, firstRange: KeyRange? = nil, elections: ElectionLimiter = ElectionLimiter(), isWitness: Bool = false
     ) throws {
-        let own = ReplicaIdentity(node: NodeID(rawValue: 1), incarnation: Incarnation(rawValue: 11), boot: Boot(rawValue: 1))
+        let incarnation = Incarnation(random: 11, isWitness: isWitness)
+        let own = ReplicaIdentity(node: NodeID(rawValue: 1), incarnation: incarnation, boot: Boot(rawValue: 1))
         let shard = ShardDescription(id: ShardID(name: "shard1"), name: "shard1", keys: try KeyRange(text: "*"), preferredLeader: nil)
-        let members = (1...UInt16(nodes)).map { Configuration.Member(node: NodeID(rawValue: $0), incarnation: Incarnation(rawValue: 11)) }
-        let isNew = awaiting == .none
+        let members = (1...UInt16(nodes)).map {
+            Configuration.Member(node: NodeID(rawValue: $0), incarnation: $0 == 1 ? incarnation : Incarnation(rawValue: 11))
+        }
+        let isNew = awaiting == .none && !isWitness
         let recovered = LedgerState(
             identity: own, promise: .zero, recordedChosenUpTo: awaiting, appliedUpTo: .none,
             membership: isNew ? Membership(stage: .bootstrapping, genesis: []) : Membership(stage: .bootstrapped, genesis: members),
@@ -247,7 +252,11 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         }
     }
 
+    /// While this is not nil, it collects the searches for expired keys, and the test answers them.
+    var heldSearches: [(time: UInt64, fromStart: Bool)]?
+
     func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool) {
+        guard heldSearches?.append((time: time, fromStart: fromStart)) == nil else { return }
         pending.append { [unowned self] in server.completed(.expiry(TableExpiry(time: rows.time, next: nil, expired: []))) }
     }
     func check(_ missing: MissingRows) {}

@@ -121,6 +121,16 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(shard.sent.map(\.message).contains(.answer(token: 3, .integer(Int64(FeatureLevel.newest.rawValue)))))
     }
 
+    @Test func aWitnessLeavesLocalReadsToTheLeader() throws {
+        let shard = try LoneShard(nodes: 3, isWitness: true)
+        try #require(shard.server.report.role == .follower, "a replica that is no member forwards them anyway")
+        #expect(shard.server.forwardsLocalReads, "the simulator judges the staleness of a read by this")
+        shard.server.execute(.query(.get(key: [1])), isLocal: true) { _ in }
+        shard.run(for: .milliseconds(10))
+        #expect(shard.queries.isEmpty, "its table has no rows")
+        #expect(shard.server.load.queries == 1, "the node's client has the read")
+    }
+
     @Test func aCommandFindsTheLeader() throws {
         let node = try RemoteNode()
         var replies: [ServiceReply] = []

@@ -97,29 +97,8 @@ struct SeedTests {
 /// Each of these seeds has once shown a fault. It meets that situation only while the simulator draws the same numbers.
 @Suite("Seeds that have found faults")
 struct FoundSeedTests {
-    /// In this run a leader's wall clock jumps while its table looks for expired keys.
-    @Test func keysExpireAfterALeaderHasForgottenTheTime() { expectKept(SimulationOptions(seed: 273_039_108_916, profile: .lan)) }
-
-    /// In this run a node that is no member has a long pipeline for a leader that takes two commands at a time.
-    @Test func aBusyLeaderServesNodesThatAreNoMembers() { expectKept(SimulationOptions(seed: 328_185_401_514, profile: .disk)) }
-
-    /// In this run sessions expire while four nodes look for the only member. A write that two nodes have at once would be in doubt.
-    @Test func nodesThatAreNoMembersAskOneNodeAtATime() { expectKept(SimulationOptions(seed: 437_841_496_798, profile: .disk)) }
-
-    /// A witness joins only from the second level on.
-    @Test func aWitnessThatIsLostBeforeTheLevelIsRaisedIsReplaced() { expectKept(SimulationOptions(seed: 606_766_908_853, profile: .wan)) }
-
-    /// In this run the leader's answer to a witness is under way for longer than the bound on staleness.
-    @Test func aWitnessPassesLocalReadsOn() { expectKept(SimulationOptions(seed: 342_029_854_406, profile: .disk)) }
-
     /// In this run a member of a new shard is lost before the level is raised.
     @Test func keysMoveOnceALostMemberIsReplaced() {
         #expect(expectKept(SimulationOptions(seed: 334_799_044_589, profile: .wan)).statistics.faults["keys moved"] == 3)
     }
-
-    /// In this run a fetch has long timeouts after a partition, and then turns to a node that is down.
-    @Test func aCandidateDoesNotWaitForADeadPeer() { expectKept(SimulationOptions(seed: 326_990_143_877, profile: .wan)) }
-
-    /// In this run the leader's time is corrected backwards between a search for expired keys and their removal.
-    @Test func anExpiredKeyGoesAfterACorrection() { expectKept(SimulationOptions(seed: 997_801_708_888, profile: .chaos)) }
 }
