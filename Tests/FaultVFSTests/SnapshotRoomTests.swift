@@ -161,6 +161,19 @@ struct SnapshotRoomTests {
         #expect(reports.seen.offers.map { $0?.slot } == [nil, Slot(4)])
     }
 
+    @Test func aCopyThatEndsWhileItsReplicaClosesLeavesNoClaim() throws {
+        let (first, second) = (try filled("a"), try filled("b"))
+        defer { second.close() }
+        try tableExecutor.hold {
+            make(first)
+            first.close()
+        }
+        try #require(machine.disk.byteCount(of: "/node/a/snapshots/making.sqlite") > 360_000, "the copy has taken its last step")
+        try #require(reports.seen.offers.isEmpty, "the snapshot store had closed by then")
+        setFree(2 * Self.reserve + 700_000)
+        #expect(make(second) != nil)
+    }
+
     @Test func aCopyIsAbandonedWhenRoomShrinks() throws {
         let replica = try filled()
         defer { replica.close() }

@@ -2,6 +2,7 @@ import DecreeReplica
 import DecreeRows
 import DecreeSQLite
 import DecreeShardState
+import Synchronization
 
 /// The part of a table's writer in snapshots. It copies the file, and replaces it with another one.
 extension TableWriter {
@@ -31,6 +32,7 @@ extension TableWriter {
     private func claimSpace(forCopyAt path: String, _ file: inout TableFile) throws(StorageError) -> DiskShortage? {
         let byteCount = UInt64(try file.pageCount() * DatabaseKind.pageBytes)
         let written: UInt64 = try medium.fileSystem.byteCount(of: path) ?? 0
+        claimedPath.withLock { $0 = path }
         guard let shortage = snapshotSpace.claim(path, byteCount: byteCount, written: written) else { return nil }
         file.backup = nil
         try medium.fileSystem.delete(path)

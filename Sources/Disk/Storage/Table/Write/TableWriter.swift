@@ -13,6 +13,8 @@ final class TableWriter: Sendable {
     let file: GuardedFile<TableFile>
     let share: CacheShare?
     let snapshotSpace: SnapshotSpace
+    /// The path for which a copy has last claimed space. The claim outlasts the copy's last step, and a failure of the file.
+    let claimedPath = Mutex<String?>(nil)
     private let nodeDirectory: String
     /// Called when the file of an idle table has been closed.
     private let hasClosed: @Sendable (TableState) -> Void
@@ -238,8 +240,9 @@ final class TableWriter: Sendable {
     func close() {
         file.beginClosing()
         executor.enqueue { [self] in
+            // The snapshot store may have closed before the copy's last claim.
+            if let path = claimedPath.withLock({ $0.take() }) { snapshotSpace.release(path) }
             _ = file.perform { (file) throws(StorageError) in
-                if let path = file.backup?.path { snapshotSpace.release(path) }
                 file.backup = nil
                 while let batch = file.waiting.first, try file.write(batch) == nil { file.waiting.removeFirst() }
             }
