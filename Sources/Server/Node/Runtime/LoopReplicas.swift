@@ -135,7 +135,7 @@ extension LoopReplicas: HostPort {
 
     func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
     {
-        parts.storage.removeReplica(ofShard: ordinal, keepsFiles: keepsFiles, completion: endServer(ordinal, completion))
+        parts.storage.removeReplica(ofShard: ordinal, of: groups, keepsFiles: keepsFiles, completion: endServer(ordinal, completion))
     }
 
     func closeReplica(_ ordinal: Int, of groups: NodeGroups, because reason: String, completion: @escaping () -> Void) {

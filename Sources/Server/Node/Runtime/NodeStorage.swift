@@ -43,6 +43,9 @@ final class NodeStorage: Sendable {
 
         var folders: ReplicaFolders { ReplicaFolders(in: directory) }
 
+        /// The number of shards of which the map gives this node a replica.
+        func assignedCount(in cluster: ClusterDescription) -> Int { cluster.shards.count { $0.nodes?.contains(node.id) ?? true } }
+
         /// Opens a replica at a start. Nil if it is damaged, and has been set aside.
         func openAtStart(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues) throws(StorageError) -> Replica? {
             let shard = groups.all[ordinal]
@@ -76,7 +79,7 @@ final class NodeStorage: Sendable {
             limits.snapshotsMax = cluster.settings.snapshotsMax
             limits.keepFree(UInt64(cluster.settings.diskReserveBytes))
             limits.fit(cacheBudget)
-            let replicaCount = cluster.shards.count { $0.nodes?.contains(node.id) ?? true }
+            let replicaCount = assignedCount(in: cluster)
             limits.fit(replicaCount: replicaCount)
             writeBudget.divide(among: replicaCount)
             limits.fit(writeBudget)
@@ -307,10 +310,16 @@ final class NodeStorage: Sendable {
     func canSetAside(_ shard: ShardDescription) -> Bool { opener.folders.canSetAside(shard) }
 
     /// Closes a replica, and deletes its files or sets them aside. Calls `completion` on another thread.
-    func removeReplica(ofShard ordinal: Int, keepsFiles: Bool, completion: @escaping @Sendable (Result<Void, StorageError>) -> Void) {
+    func removeReplica(
+        ofShard ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping @Sendable (Result<Void, StorageError>) -> Void
+    ) {
         changes.async { [self] in
             guard let replica = replicas.withLock({ $0.removeValue(forKey: ordinal) }) else { return completion(.success(())) }
             replica.close()
+            // Replicas that the map has moved away need their shares until they are removed too.
+            let remaining: [Replica] = replicas.withLock { Array($0.values) }
+            let openCount: Int = remaining.count { !$0.shard.isMap }
+            writeBudget.divide(among: max(openCount, opener.assignedCount(in: groups.cluster)))
             let result = Result { () throws(StorageError) in
                 guard keepsFiles else { return try opener.folders.delete(replica.shard) }
                 let path = try opener.folders.setAside(replica.shard)
