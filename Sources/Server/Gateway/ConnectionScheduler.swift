@@ -11,8 +11,9 @@ final class ConnectionScheduler {
     private var lastReader: ObjectIdentifier?
     private var yielded: [ClientHandler] = []
     private var throttled: [ClientHandler] = []
-    /// The connections that `CLIENT PAUSE` holds up.
-    private var paused: [ClientHandler] = []
+    /// The connections that `CLIENT PAUSE` holds up, by their clients' ids. They resume in the order of their positions.
+    private var paused: [UInt64: (position: Int, handler: ClientHandler)] = [:]
+    private var lastPausePosition: Int = 0
     private var waitingForMemory: [UInt64: ClientHandler] = [:]
 
     init(eventLoop: any EventLoop, clock: CommandClock, throttleTime: TimeAmount) {
@@ -59,14 +60,24 @@ final class ConnectionScheduler {
         }
     }
 
-    func pause(_ handler: ClientHandler) { paused.append(handler) }
+    func pause(_ handler: ClientHandler) {
+        guard let client = handler.client, paused[client.id] == nil else { return }
+        lastPausePosition += 1
+        paused[client.id] = (position: lastPausePosition, handler: handler)
+    }
 
     /// A connection that is still paused comes back by itself.
-    func resumePaused() { for handler in exchange(&paused, with: []) { handler.scheduleProcessing() } }
+    func resumePaused() {
+        let resumed = exchange(&paused, with: [:]).values.sorted { $0.position < $1.position }
+        for entry in resumed { entry.handler.scheduleProcessing() }
+    }
 
     func waitForMemory(_ handler: ClientHandler) { if let client = handler.client { waitingForMemory[client.id] = handler } }
 
     func memoryFreed() { for handler in exchange(&waitingForMemory, with: [:]).values { handler.scheduleProcessing() } }
 
-    func remove(_ client: UInt64) { waitingForMemory[client] = nil }
+    func remove(_ client: UInt64) {
+        waitingForMemory[client] = nil
+        paused[client] = nil
+    }
 }
