@@ -24,6 +24,16 @@ import Testing
         other.channel.embeddedEventLoop.advanceTime(by: .milliseconds(100))
     }
 
+    @Test(arguments: [true, false]) func aTransactionMakesOnlyAnOpenConnectionAMonitor(staysOpen: Bool) throws {
+        leaving.service.answersAtOnce = false
+        try leaving.send(lines("MULTI;SET a 1;MONITOR;EXEC"))
+        try #require(leaving.service.waitingCount == 1)
+        if !staysOpen { disconnect() }
+        leaving.service.answer()
+        leaving.channel.embeddedEventLoop.run()
+        #expect(other.gateway.hasMonitors == staysOpen)
+    }
+
     private func disconnect() {
         leaving.channel.close(promise: nil)
         leaving.channel.embeddedEventLoop.run()

@@ -24,7 +24,7 @@ package final class Gateway: LoopMember {
     package let limits: GatewayLimits
     /// Copies of what is shared, which commands read without a lock.
     private(set) var options: SharedGateway.Options
-    private(set) var hasMonitors = false
+    package private(set) var hasMonitors = false
     /// The node can't serve, and as a Sentinel it names another one.
     private(set) var namesOtherNode: Bool = false
     /// Whether reads may be paused or refused. Asking `options` would copy them.

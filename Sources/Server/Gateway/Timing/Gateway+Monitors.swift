@@ -5,6 +5,8 @@ import Synchronization
 /// `MONITOR`: shows each command of this node's clients as it comes.
 extension Gateway {
     func startMonitoring(_ client: ClientState) {
+        // A transaction with `MONITOR` may be answered after its connection has closed.
+        guard handlers[client.id] != nil else { return }
         shared.clients.withLock { _ = $0.monitors.insert(client.id) }
         sharedStateChanged()
     }
