@@ -93,11 +93,27 @@ groups:
           action: "If that node runs, open the peer port between them, for UDP and TCP."
 
       - alert: DecreeManyElections
-        expr: max by (shard) (delta(decree_shard_ballot_round[15m])) > 5
+        expr: max by (shard) (delta(decree_shard_ballot_round[15m])) > 5 or max by (shard) (decree_shard_leader_unsettled) == 1
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.shard }} elects leaders again and again"
           action: "The nodes' logs say why leaders step down: a slow disk or a lossy link, as a rule."
+
+      - alert: DecreeWritesSlowed
+        expr: max by (shard, follower) (avg_over_time(decree_shard_writes_slowed[10m])) > 0.2
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Writes of {{ $labels.shard }} are slowed, so that {{ $labels.follower }} catches up"
+          action: "The link to that node, or its machine, is too slow for the load."
+
+      - alert: DecreeLongTimeouts
+        expr: max by (instance) (decree_shard_timeout_factor) > 1
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} is late with its work, so a failover takes longer"
+          action: "Give it more processor time or fewer shards, and look whether its disk or network stalls."
 
       - alert: DecreeSlowDisk
         expr: >

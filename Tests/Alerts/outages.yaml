@@ -24,6 +24,19 @@ tests:
           - { labels: '{alertname="DecreeNodeDown", instance="a"}', value: 1 }
           - { labels: '{alertname="DecreeSlowDisk", instance="b"}', value: 1 }
 
+  - name: a leader keeps changing, and slows writes
+    interval: 1m
+    input_series:
+      - { series: 'up{job="decree", instance="a"}', values: 1 1 1 1 1 }
+      - { series: 'decree_shard_leader_unsettled{instance="a", shard="s"}', values: 0 0 0 1 1 }
+      - { series: 'decree_shard_writes_slowed{instance="a", shard="s", follower="c"}', values: 0 1 0 1 1 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - { labels: '{alertname="DecreeManyElections"}', value: 1 }
+          - { labels: '{alertname="DecreeWritesSlowed"}', value: 1 }
+
   - name: two disks of three hang
     interval: 1m
     input_series:

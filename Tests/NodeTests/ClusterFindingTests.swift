@@ -182,6 +182,25 @@ import Testing
                 == "failure: shard1 can't write: its majority needs the hung disk of dc2 or dc3.")
     }
 
+    @Test func leadershipThatDoesNotSettleIsNamed() throws {
+        let leader = status("dc1", role: "leader", more: #""slowsWritesFor": "dc3", "recentElections": 7, "handoverDelaySeconds": 30,"#)
+        #expect(
+            try findings([leader, status("dc2", role: "follower", more: #""timeoutFactor": 4,"#), status("dc3", role: "follower")]) == [
+                "warning: Writes of shard1 are slowed, so that dc3 catches up.",
+                "warning: The leader of shard1 keeps changing: 7 elections in two minutes.",
+                "passing: The preferred leader of shard1 has not kept its leadership, and waits 30 s.",
+                "passing: Work was late on dc2, so a failover takes up to 4 election timeouts.",
+            ])
+    }
+
+    @Test func aBootstrapThatHasLostItsMajorityHasOneFinding() throws {
+        let reports = zip(["dc1", "dc2", "dc3"], ["unborn", "stranger", "stranger"]).map { status($0, role: $1, leader: nil) }
+        #expect(
+            try findings(reports) == [
+                "failure: shard1 can't begin: the first replicas on dc2 and dc3 are lost, and the others are no majority."
+            ])
+    }
+
     @Test func readyIsWhoReachesTheLeaderAndIsCurrent() throws {
         let fresh = #""stalenessMilliseconds": 100,"#
         #expect(try missing(status("dc1", role: "leader")) == [])

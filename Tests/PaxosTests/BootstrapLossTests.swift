@@ -38,6 +38,7 @@ import Testing
         var fixture = try waiting(thenLosing: n1, n2)
         try live(&fixture, fourthAnswers: true)
         #expect(!first.contains { fixture[$0].isBootstrapped })
+        #expect(fixture.notices.count { $0 == .cannotBootstrap(.lostMembers([n1, n2])) } == 1)
     }
 
     /// The explorer begins with a bootstrapped group. Here one node swaps two directories at random, while messages get lost and delayed.

@@ -11,8 +11,8 @@ extension Fixture {
         return fixture
     }
 
-    fileprivate mutating func nodeHeartbeat() throws -> NodeHeartbeat {
-        let heartbeats = leases[n1]?.tick(at: now).messages.compactMap { sent -> NodeHeartbeat? in
+    fileprivate mutating func nodeHeartbeat(backoff: Int64 = 1) throws -> NodeHeartbeat {
+        let heartbeats = leases[n1]?.tick(at: now, backoff: backoff).messages.compactMap { sent -> NodeHeartbeat? in
             if case .heartbeat(let heartbeat) = sent.message, sent.to == n2 { heartbeat } else { nil }
         }
         return try #require(heartbeats?.first)
@@ -91,6 +91,36 @@ struct QuiescenceTests {
         var leases = try #require(fixture.leases[n1])
         let output = leases.tick(at: fixture.now + fixture.settings.lease)
         #expect(output.messages.isEmpty && output.wake == [9])
+    }
+
+    @Test func aNodeThatHasBackedOffKeepsItsGroupsQuiescentThroughALapse() throws {
+        var fixture = try Fixture.quiescent()
+        fixture.pass(.milliseconds(50))
+        fixture.carryOut(fixture.leases[n1]?.tick(at: fixture.now, backoff: 4), at: n1)
+        fixture.pass(fixture.settings.lease * 2)
+        #expect(!fixture.updated(n1).leaseHolds(at: fixture.now))
+        #expect(fixture.leases[n2]?.tick(at: fixture.now).wake == [], "a follower waits for as long as it was asked to")
+        fixture.carryOut(fixture.leases[n1]?.tick(at: fixture.now, backoff: 4), at: n1)
+        #expect(fixture[n1].status.isQuiescent)
+        #expect(fixture.updated(n1).leaseHolds(at: fixture.now))
+    }
+
+    /// Each reply takes longer than a lease.
+    @Test func aProbeFromAfterALapseIsAnsweredOnlyOnceALaterLeaseCoversIt() throws {
+        var fixture = try Fixture.quiescent()
+        var answered: [ProcessTime?] = []
+        var probes: [ProcessTime] = []
+        fixture.pass(.milliseconds(50))
+        for _ in 0..<3 {
+            let heartbeat = try fixture.nodeHeartbeat(backoff: 8)
+            answered.append(heartbeat.answeredProbe)
+            fixture.pass(.milliseconds(400))
+            let probe = ProcessTime(process: 77, instant: fixture.now)
+            probes.append(probe)
+            _ = fixture.deliver(
+                .reply(NodeHeartbeatReply(sentAt: heartbeat.sentAt, groups: heartbeat.groups, probe: probe)), from: n2, to: n1)
+        }
+        #expect(Array(answered.dropFirst()) == [nil, probes[0]])
     }
 
     @Test func ticketsAndProbesOfOtherProcessesDoNotCount() throws {

@@ -111,7 +111,7 @@ import Testing
 
     @Test func witnessesNeverBecomeAQuorum() throws {
         let refused = try bootstrap(witnesses: [n2, n3])
-        #expect(!refused[n1].isBootstrapped && refused.notices.contains(.tooManyWitnesses))
+        #expect(!refused[n1].isBootstrapped && refused.notices.contains(.cannotBootstrap(.tooManyWitnesses)))
         var (fixture, leader, other) = try makeGroup()
         #expect(fixture.step(leader, .membersWanted([n3])).notices == [.membersWanted([n3], .tooManyWitnesses)])
         fixture.wipe(other, incarnation: Incarnation(random: 2, isWitness: true).rawValue)

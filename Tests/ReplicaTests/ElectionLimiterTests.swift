@@ -9,13 +9,13 @@ import Testing
     private func at(_ milliseconds: Int64) -> Instant { .zero + .milliseconds(milliseconds) }
 
     @Test func fewStandAtOnce() {
+        var places: [SharedCount.Place] = []
         for _ in 0..<2 {
             #expect(limiter.mayStand(for: nil, since: .zero, at: at(1)))
-            limiter.changed(from: false, to: true)
+            places.append(limiter.candidates.takePlace())
         }
-        limiter.changed(from: true, to: true)
         #expect(!limiter.mayStand(for: nil, since: .zero, at: at(1)))
-        limiter.changed(from: true, to: false)
+        places.removeLast()
         #expect(limiter.mayStand(for: nil, since: .zero, at: at(1)))
     }
 
@@ -46,7 +46,8 @@ import Testing
 
     @Test func candidatesThatCannotWinLeaveRoomForANewGroup() throws {
         let limiter = ElectionLimiter()
-        for _ in 0..<31 { limiter.changed(from: false, to: true) }
+        let places = (0..<31).map { _ in limiter.candidates.takePlace() }
+        defer { withExtendedLifetime(places) {} }
         let shard = try LoneShard(elections: limiter)
         shard.run()
         #expect(shard.server.report.role == .leader)

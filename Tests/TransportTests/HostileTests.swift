@@ -48,6 +48,19 @@ import Testing
         ]
     }
 
+    /// The node's peer is down, so echoes are the only frames that it sends.
+    @Test func bytesThatArriveWithoutAProbeAreEchoed() async throws {
+        let description = try await loopbackCluster()
+        let node = try await RunningNode(description, id(1), on: MultiThreadedEventLoopGroup.singleton.next())
+        let peer = FrameCodec(cluster: description, node: id(2))
+        let stream = try await Stranger.connect(to: description.nodes[0].peer)
+        await stream.write(peer.frame(to: id(1), .probe(number: 7, hello: peer.hello, padding: 0)))
+        try await eventually("the probe is echoed") { try await node.on { $0.counters.framesSent } == 1 }
+        await stream.write(try #require(peer.frame(to: id(1)).getSlice(at: 0, length: 3)))
+        try await eventually("the echo is repeated") { try await node.on { $0.counters.framesSent } == 2 }
+        try await node.stop()
+    }
+
     /// The connection is accepted before the transport stops, and opened after that, when nothing would handle it any more.
     @Test func aConnectionThatComesWithTheStopIsClosed() async throws {
         let description = try await loopbackCluster()

@@ -4,13 +4,14 @@ package import DecreePaxos
 /// their elections together, all of them would time out.
 package final class ElectionLimiter {
     private let candidatesMax: Int
-    private var candidateCount = 0
+    private let awakeLeadersMax: Int
+    package let candidates = SharedCount()
     /// The leaders that send heartbeats of their own.
-    fileprivate var awakeLeaderCount: Int = 0
+    fileprivate let awakeLeaders = SharedCount()
     /// The groups that this node leads from their first election until they are quiescent.
-    fileprivate var foundingCount: Int = 0
+    fileprivate let founders = SharedCount()
     /// The replicas whose ledgers lack their chosen index.
-    fileprivate(set) var owingLedgerCount: Int = 0
+    let owingLedgers = SharedCount()
     /// When each other node was last elected by any group.
     private var electedAt: [NodeID: Instant] = [:]
 
@@ -27,7 +28,10 @@ package final class ElectionLimiter {
     private var nextHandoverAt = Instant.zero
     private static let handoverInterval = TimeSpan.milliseconds(10)
 
-    package init(candidatesMax: Int = 32) { self.candidatesMax = candidatesMax }
+    package init(candidatesMax: Int = 32, awakeLeadersMax: Int = 64) {
+        self.candidatesMax = candidatesMax
+        self.awakeLeadersMax = awakeLeadersMax
+    }
 
     /// This node has opened its files within `span`. Nodes that start together need about as long, and not much longer.
     package func started(within span: TimeSpan, at now: Instant) { othersStartUntil = now + span / 2 }
@@ -36,36 +40,37 @@ package final class ElectionLimiter {
 
     /// The group has had no leader since `since`, and prefers the peer `preferred`. If this node won, it would soon have to hand over.
     package func mayStand(for preferred: NodeID?, since: Instant, at now: Instant) -> Bool {
-        guard candidateCount < candidatesMax else { return false }
+        guard candidates.value < candidatesMax else { return false }
         guard let preferred, now - since < Self.waitMax else { return true }
         return now >= othersStartUntil && electedAt[preferred].map { now - $0 >= Self.nextElectionWithin } ?? true
     }
 
     /// A new group has work to do after its election. If that of hundreds piled up, heartbeats would come late, and elections be repeated.
     /// Candidates alone keep no new group back, since they may belong to groups without a majority.
-    fileprivate var hasRoomForNewGroup: Bool { foundingCount == 0 || foundingCount + candidateCount < Self.foundingMax }
+    fileprivate var hasRoomForNewGroup: Bool { founders.value == 0 || founders.value + candidates.value < Self.foundingMax }
 
-    /// The heartbeats of so many groups take a good part of a processor. Once they come late, no group becomes quiescent any more.
-    package var isCrowded: Bool { awakeLeaderCount > 64 }
+    /// The heartbeats of so many groups take a good part of a processor. A node that has backed off has less of one.
+    func isCrowded(backoff: Int64) -> Bool { awakeLeaders.value * Int(backoff) > awakeLeadersMax }
 
     package func mayHandOver(at now: Instant) -> Bool { now >= nextHandoverAt }
 
-    package func handsOver(at now: Instant) { nextHandoverAt = now + Self.handoverInterval }
-
-    package func changed(from wasCandidate: Bool, to isCandidate: Bool) {
-        guard wasCandidate != isCandidate else { return }
-        candidateCount += isCandidate ? 1 : -1
-    }
+    package func handsOver(at now: Instant, backoff: Int64 = 1) { nextHandoverAt = now + Self.handoverInterval * backoff }
 }
 
 /// One replica's use of its node's `ElectionLimiter`.
 struct ElectionGate {
+    private struct Places {
+        var candidate: SharedCount.Place?
+        var awakeLeader: SharedCount.Place?
+        var owingLedger: SharedCount.Place?
+        /// A group that has writes never becomes quiescent, so its founding has a deadline.
+        var founder: (place: SharedCount.Place, endsAt: Instant)?
+    }
+
     let limiter: ElectionLimiter
     /// When the group last had a leader, or this replica started.
     private var lastLedAt: Instant
-    /// Set while the group counts as being founded. One that has writes never becomes quiescent.
-    private var foundingEndsAt: Instant?
-    private var owedCount = 0
+    private var places = Places()
 
     private static let foundingTimeMax: TimeSpan = .milliseconds(1000)
 
@@ -80,28 +85,18 @@ struct ElectionGate {
     }
 
     mutating func changed(from old: GroupStatus, to new: GroupStatus, _ clocks: any TimingPort) {
-        limiter.changed(from: old.isCandidate, to: new.isCandidate)
-        limiter.awakeLeaderCount += (new.leads != nil && !new.isQuiescent ? 1 : 0) - (old.leads != nil && !old.isQuiescent ? 1 : 0)
-        note(owedCount: new.owesChosenIndex ? 1 : 0)
-        if let end = foundingEndsAt, new.leads == nil || new.isQuiescent || clocks.now >= end { endFounding() }
+        limiter.candidates.update(&places.candidate, isCounted: new.isCandidate)
+        limiter.awakeLeaders.update(&places.awakeLeader, isCounted: new.leads != nil && !new.isQuiescent)
+        limiter.owingLedgers.update(&places.owingLedger, isCounted: new.owesChosenIndex)
+        if let end = places.founder?.endsAt, new.leads == nil || new.isQuiescent || clocks.now >= end { places.founder = nil }
         if old.leads == nil, new.leads != nil, old.chosenUpTo == .none {
-            foundingEndsAt = clocks.now + Self.foundingTimeMax
-            limiter.foundingCount += 1
+            places.founder = (limiter.founders.takePlace(), clocks.now + Self.foundingTimeMax)
         }
         guard let leader = new.leader else { return }
         lastLedAt = clocks.now
         if leader != old.leader { limiter.elected(leader, at: lastLedAt) }
     }
 
-    /// `status` is the replica's last.
-    mutating func remove(_ status: GroupStatus) {
-        limiter.changed(from: status.isCandidate, to: false)
-        if status.leads != nil, !status.isQuiescent { limiter.awakeLeaderCount -= 1 }
-        endFounding()
-        note(owedCount: 0)
-    }
-
-    private mutating func note(owedCount count: Int) { limiter.owingLedgerCount += count - exchange(&owedCount, with: count) }
-
-    private mutating func endFounding() { if foundingEndsAt.take() != nil { limiter.foundingCount -= 1 } }
+    /// Completions may keep a closed replica in memory for a while.
+    mutating func close() { places = Places() }
 }

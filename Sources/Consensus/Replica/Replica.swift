@@ -24,7 +24,7 @@ final class Replica {
     let table: any TablePort
     private let network: any NetworkPort
     let timing: any TimingPort
-    private let leases: SharedLeases
+    let leases: SharedLeases
     let readLease: ReadLease
     private(set) var horizon = ReadHorizon()
     private var mayHaveHadHolders: Bool
@@ -33,6 +33,7 @@ final class Replica {
     /// The number of machine pauses that the group has been told of.
     private var pauseCount: Int = 0
     private var elections: ElectionGate
+    private(set) var recentElections = RecentElections()
     /// A closed replica sends, writes and grants nothing. Another one may have its files already.
     private(set) var isClosed = false
 
@@ -82,7 +83,7 @@ final class Replica {
     /// Gives up the lease, and this replica's part in what the node's replicas share.
     func close() {
         if status.isQuiescent { leases.remove(&group) }
-        elections.remove(status)
+        elections.close()
         isClosed = true
         readLease.publish(nil)
     }
@@ -104,11 +105,19 @@ final class Replica {
     func received(_ envelope: Envelope) {
         switch envelope.message {
         case .heartbeat: watchClocks()
-        case .heartbeatReply(let message): pacing.recordRoundTrip(timing.now - message.sentAt, to: envelope.from.node)
+        case .heartbeatReply(let message): record(roundTrip: timing.now - message.sentAt, to: envelope.from.node)
         default: break
         }
         expiry.readClock(of: envelope, isLeader: status.leads != nil)
         step(.received(envelope))
+    }
+
+    private var isCrowded: Bool { elections.limiter.isCrowded(backoff: leases.backoff) }
+
+    /// Where many leaders get their replies too late for a lease, their own heartbeats may be the load that delays them.
+    private func record(roundTrip: TimeSpan, to node: NodeID) {
+        pacing.recordRoundTrip(roundTrip, to: node)
+        if isCrowded, status.isReadable, !readStatus.leaseHolds(at: timing.now) { leases.record(delay: roundTrip / 2) }
     }
 
     func use(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?, reads: ReadMode) {
@@ -514,8 +523,8 @@ final class Replica {
         if !log.isCommitting { proposeGathered() }
         if timing.now >= status.deadline {
             watchClocks()
-            if status.owesChosenIndex { group.stretchChosenDelay(waitingLedgers: elections.limiter.owingLedgerCount) }
-            step(.ticked(random: timing.random(), mayCampaign: mayStand, isCrowded: elections.limiter.isCrowded))
+            if status.owesChosenIndex { group.stretchChosenDelay(waitingLedgers: elections.limiter.owingLedgers.value) }
+            step(.ticked(random: timing.random(), mayCampaign: mayStand, isCrowded: isCrowded))
         }
         while let next = reads.nextReady(handedUpTo: feed.handedUpTo, under: status.readsUnder) { act(on: next) }
         if feed.isDue(at: timing.now) || status.hasApplyBacklog { feedTable() }
@@ -540,7 +549,7 @@ final class Replica {
     @discardableResult func step(_ input: Input) -> [Notice] {
         guard !isClosed else { return [] }
         if status.isQuiescent { leases.remove(&group) }
-        let output = group.step(input, at: timing.now)
+        let output = group.step(input, at: timing.now, nodeBackoff: leases.backoff)
         if output.status.isQuiescent { leases.add(group) }
         elections.changed(from: status, to: output.status, timing)
         let hasLostBallot = status.leads != nil && status.leads != output.status.leads
@@ -559,13 +568,20 @@ final class Replica {
         if status.isTableAwaited { feedTable() }
         for request in output.reads { serve(request) }
         if let need = output.snapshotWanted { requests.append(.snapshot(need)) }
-        for notice in output.notices {
-            if case .handsOver = notice { elections.limiter.handsOver(at: timing.now) }
-            requests.append(.notice(notice))
-        }
+        for notice in output.notices { report(notice) }
         if proposals.hasWork || reads.hasWaiting { timing.requestIteration() }
         while let next = reads.nextConfirmed(leads: status.leads, confirmedAt: { group.confirmedAt }) { act(on: next) }
         return output.notices
+    }
+
+    private func report(_ notice: Notice) {
+        switch notice {
+        case .handsOver: elections.limiter.handsOver(at: timing.now, backoff: leases.backoff)
+        case .leads(let ballot), .follows(_, let ballot):
+            recentElections.record(ballot, configuration: group.configuration?.number, at: timing.now)
+        default: break
+        }
+        requests.append(.notice(notice))
     }
 
     private func feedTable() {

@@ -35,6 +35,15 @@ package struct ShardReport: Hashable, Sendable {
     package let isConfigurationStored: Bool
     /// First members that have not made contact yet.
     package let awaited: [NodeID]
+    package let bootstrapObstacle: BootstrapObstacle?
+    /// Set while the leader keeps changing: the elections of the last two minutes.
+    package let recentElections: Int?
+    /// How many times longer than usual the replica waits for its peers.
+    package let timeoutFactor: Int64
+    /// `Group.handoverDelay`.
+    package let handoverDelay: TimeSpan?
+    /// The follower for which this leader slows writes down.
+    package let slowsWritesFor: NodeID?
     package let holdsLease: Bool
     /// Whether this follower answers linearizable reads.
     package let holdsReadLease: Bool
@@ -109,6 +118,11 @@ package struct ShardReport: Hashable, Sendable {
         isConfigurationPending = group.isConfigurationPending
         isConfigurationStored = group.isConfigurationInForce(after: replica.log.syncedChosenUpTo)
         awaited = group.awaitedMembers
+        bootstrapObstacle = group.bootstrapObstacle
+        recentElections = replica.recentElections.worryingCount(at: now)
+        timeoutFactor = max(replica.leases.backoff, group.ownBackoff(at: now))
+        handoverDelay = group.handoverDelay(at: now)
+        slowsWritesFor = group.slowsWritesFor
         holdsLease = group.leaseHolds(at: now)
         holdsReadLease = replica.isHolder && group.readStatus.leaseHolds(at: now)
         holders = group.holders

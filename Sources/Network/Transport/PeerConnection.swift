@@ -47,7 +47,7 @@ final class PeerConnection {
     /// For how long the peer has neither echoed a probe nor accepted bytes. Only the time in which this node listened counts. After a pause of
     /// its own the answers are still to be read.
     private var silence = TimeAmount.zero
-    private var probeNumber = UInt64.random(in: 0...UInt64.max)
+    private var probes = StreamProbes(after: .random(in: 0...UInt64.max))
     private var hasBeenOpen = false
     private(set) var messagesSent: UInt64 = 0
     /// The present connection is not encrypted, or the next one will not be.
@@ -217,14 +217,11 @@ final class PeerConnection {
 
     /// For the probe that has just been made.
     private func keyMessage(isNew: Bool) -> LinkMessage? {
-        guard !isPlain, let key = delegate?.datagramKey(before: probeNumber, isNew: isNew) else { return nil }
+        guard !isPlain, let key = delegate?.datagramKey(before: probes.last, isNew: isNew) else { return nil }
         return .datagramKey(number: key.number, bytes: key.bytes)
     }
 
-    private func nextProbe() -> LinkMessage {
-        probeNumber &+= 1
-        return .probe(number: probeNumber, hello: codec.hello, padding: 0)
-    }
+    private func nextProbe() -> LinkMessage { .probe(number: probes.next(), hello: codec.hello, padding: 0) }
 }
 
 extension PeerConnection: StreamDelegate {
@@ -234,6 +231,7 @@ extension PeerConnection: StreamDelegate {
         state = .open(stream)
         if hasBeenOpen { counts.value.reconnects += 1 }
         hasBeenOpen = true
+        probes = StreamProbes(after: probes.last)
         isAnswering = false
         channelByteCount = 0
         silence = .zero
@@ -262,7 +260,7 @@ extension PeerConnection: StreamDelegate {
         while let section = try frame.nextSection() {
             if case .link(.removed(let epoch)) = section { return delegate?.connectionRefused(asRemovedIn: epoch) ?? () }
             guard case .link(.echo(let number)) = section else { throw .malformed("only echoes come back on a connection") }
-            guard number == probeNumber || number == probeNumber &- 1 else { continue }
+            guard probes.isSignOfLife(echo: number) else { continue }
             isAnswering = true
             delegate?.connectionEchoed(number)
             answered()

@@ -89,7 +89,10 @@ extension PeerTransport: StreamDelegate {
                     link.take(DatagramKey(number: number, bytes: bytes))
                 }
                 try takeHello(in: message, from: link.peer)
-                if case .probe(let number, _, _) = message { send(.echo(number: number), to: link.peer, on: stream) }
+                if case .probe(let number, _, _) = message {
+                    stream.lastProbe = number
+                    echo(on: stream)
+                }
             } else {
                 try codec.checkHello(before: frame)
                 deliver(section, from: link, byDatagram: false)
@@ -117,11 +120,18 @@ extension PeerTransport: StreamDelegate {
 
     func stream(_ stream: StreamHandler, read byteCount: Int) {
         counts.value.streamBytesReceived += UInt64(byteCount)
+        stream.owesEcho = true
         // A long frame on a slow link arrives in many parts, and each is a sign of life.
         if let sender = stream.sender { links[Int(sender.rawValue)]?.heard(on: .streamIn) }
     }
 
     func streamClosed(_ stream: StreamHandler) { inbound[ObjectIdentifier(stream)] = nil }
+
+    private func echo(on stream: StreamHandler) {
+        guard let number = stream.lastProbe, let peer = stream.sender else { return }
+        stream.owesEcho = false
+        send(.echo(number: number), to: peer, on: stream)
+    }
 
     /// Answers on a connection that the peer has dialled. If the connection can't take it now, the message is dropped.
     private func send(_ message: LinkMessage, to peer: NodeID, on stream: StreamHandler) {
@@ -136,8 +146,10 @@ extension PeerTransport: StreamDelegate {
     }
 
     /// Runs once in each probe interval.
-    func closeSilentConnections() {
+    func reviewInboundConnections() {
         for stream in inbound.values {
+            // The next probe may be far behind in a full stream. The repeated echo tells the peer that its bytes arrive.
+            if stream.owesEcho { echo(on: stream) }
             stream.silence = stream.silence + limits.probeInterval
             let limit = stream.hasValidFrame ? limits.inboundSilenceMax : limits.firstFrameTimeout
             guard stream.silence > limit else { continue }

@@ -319,7 +319,7 @@ package final class PeerTransport: NetworkPort {
         let now = NIODeadline.now()
         for link in links { link?.tick(at: now) }
         tellStreams(at: now)
-        closeSilentConnections()
+        reviewInboundConnections()
         if usesDatagrams, datagramSocket == nil { reopenDatagramSocket() }
         requestFlush()
         ticker = eventLoop.assumeIsolated().scheduleTask(in: limits.probeInterval) { [weak self] in self?.tick() }

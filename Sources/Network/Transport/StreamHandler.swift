@@ -25,6 +25,10 @@ final class StreamHandler: ChannelInboundHandler {
     private(set) var hasValidFrame = false
     /// The node that its valid frames come from.
     var sender: NodeID?
+    /// The last probe that has arrived.
+    var lastProbe: UInt64?
+    /// Whether bytes have arrived since the last echo.
+    var owesEcho = false
     /// The names in the other side's certificate. Nil if the connection is not encrypted.
     var certifiedNames: [String]?
     /// The first error of the channel.

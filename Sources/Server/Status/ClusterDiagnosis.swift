@@ -5,7 +5,7 @@ package struct ClusterDiagnosis {
     /// What one replica or shard shows. Equal ones have the same cause.
     private enum Symptom: Hashable {
         case bootstrapping(awaited: [String])
-        case lostFirstMember
+        case cannotBegin(String)
         case twoOrigins
         case noLeader
         case twoHistories(nodes: [[String]])
@@ -62,7 +62,7 @@ package struct ClusterDiagnosis {
     private var others: [ClusterFinding] {
         if hasTwoHistories { return [] }
         return status.nodes.flatMap(findings) + status.findingsOfChanges(hasMajorities: withoutMajority.isEmpty) + waitingTransactions
-            + status.clockFindings + status.shortageFindings
+            + status.clockFindings + status.shortageFindings + LeadershipFindings(status).all
     }
 
     // MARK: Shards
@@ -98,8 +98,11 @@ package struct ClusterDiagnosis {
         let isLost: Bool = !isLed && !absent.isEmpty && absent.count * 2 >= voters.count
         if leader == nil, let waiting = all.first(where: { $0.replica.role == "unborn" }), !isLost || absent.count == voters.count {
             let differs: Bool = all.contains { $0.replica.role == "unborn" && $0.replica.chosenUpTo != waiting.replica.chosenUpTo }
+            let strangers: [String] = voters.filter { row.replica(of: name, on: $0)?.role == "stranger" }
+            let isHalfLost: Bool = !strangers.isEmpty && strangers.count * 2 >= voters.count && row.nodes.allSatisfy { $0.status != nil }
+            let obstacle: String? = all.lazy.compactMap(\.replica.bootstrapObstacle).first
+            if let reason = obstacle ?? (isHalfLost ? NoticeText.lostFirstMembers(strangers) : nil) { return note(.cannotBegin(reason)) }
             note(differs ? .twoOrigins : .bootstrapping(awaited: waiting.replica.waitingFor))
-            if all.contains(where: { $0.replica.role == "stranger" }), row.nodes.allSatisfy({ $0.status != nil }) { note(.lostFirstMember) }
         } else if isLost {
             withoutMajority.append(name)
             missing.formUnion(absent)
@@ -174,10 +177,10 @@ package struct ClusterDiagnosis {
                     "\(names) \(verb("do")) not serve yet: \(isOne ? "it waits" : "they wait") for \(awaited.joined(separator: ", ")).",
                     "Start all nodes: a new cluster begins once they have reached each other."
                 )
-            case .lostFirstMember:
+            case .cannotBegin(let reason):
                 (
-                    .warning, "\(names) \(has) lost a replica before \(its) beginning.",
-                    "If this lasts: after a restore, restore that node again; during a split, call it off. Otherwise see docs/damage.md."
+                    .failure, "\(names) can't begin: \(reason).",
+                    Self.newBeginning(isOfAll: shards[symptom]?.count == status.shardNames.count)
                 )
             case .twoOrigins:
                 (
@@ -263,6 +266,12 @@ package struct ClusterDiagnosis {
                 )
             }
         return ClusterFinding(weight: weight, text: text, advice: advice)
+    }
+
+    private static func newBeginning(isOfAll: Bool) -> String {
+        let moved: String = isOfAll ? "the data directory of each" : "only these shards' directories on each"
+        return "If a lost directory still exists, start its node with it. Otherwise stop all nodes, move \(moved) away, "
+            + "and start them with one cluster file. After a restore, restore all nodes again instead."
     }
 
     private static func awaitEachOther(_ replicas: [StatusDocument.Shard]) -> Bool {

@@ -125,9 +125,20 @@ package enum NoticeText {
         case .logTooLarge(let node, let slot):
             "the log has reached log-bytes, and \(name(node)), which needs it from slot \(slot) on, has to take a newer snapshot"
         case .joined: "this replica has become a member of its group"
-        case .tooManyWitnesses:
-            "most replicas were made as witnesses: stop the nodes, move only this shard's directories away, and start them with one cluster file"
+        case .cannotBootstrap(let obstacle): "the bootstrap can't finish: \(of(obstacle, name: name)); decree status says what to do"
         case .differsInOrigin(let node): "\(name(node)) was restored from another backup, or from none: the group can't bootstrap"
         }
+    }
+
+    static func of(_ obstacle: BootstrapObstacle, name: (NodeID) -> String) -> String {
+        switch obstacle {
+        case .lostMembers(let nodes): lostFirstMembers(nodes.map(name))
+        case .otherMembers(let node): "a replica was lost during the bootstrap, and \(name(node)) has stored other first members"
+        case .tooManyWitnesses: "most replicas were made as witnesses, under different cluster files"
+        }
+    }
+
+    static func lostFirstMembers(_ names: [String]) -> String {
+        "the first replicas on \(NameList.text(names)) are lost, and the others are no majority"
     }
 }

@@ -93,7 +93,11 @@ package struct StatusComposer {
             isConfigurationStored: report.isConfigurationStored, slowSyncMilliseconds: report.slowSyncTime.map { Int($0.milliseconds) },
             unsyncedMilliseconds: report.ledgerStall.map { Int($0.milliseconds) },
             tableStallMilliseconds: report.tableStall.map { Int($0.milliseconds) }, holdsReadLease: report.holdsReadLease,
-            readLeaseHolders: report.holders.isEmpty ? nil : report.holders.map(name), forwardedReadCount: report.forwardedReadCount)
+            readLeaseHolders: report.holders.isEmpty ? nil : report.holders.map(name), forwardedReadCount: report.forwardedReadCount,
+            bootstrapObstacle: report.bootstrapObstacle.map { NoticeText.of($0, name: name) }, recentElections: report.recentElections,
+            timeoutFactor: report.timeoutFactor > 1 ? Int(report.timeoutFactor) : nil,
+            handoverDelaySeconds: report.handoverDelay.map { Int(($0.milliseconds / 1000).rounded(.up)) },
+            slowsWritesFor: report.slowsWritesFor.map(name))
     }
 
     private static let transactionsMax: Int = 16

@@ -165,6 +165,16 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var readLeaseHolders: [String]?
         /// How many reads of this node's clients have gone to a leader on another node since the replica started.
         package var forwardedReadCount: Int?
+        /// Set if the bootstrap will not end by itself: the reason.
+        package var bootstrapObstacle: String?
+        /// Set while the leader keeps changing: the elections of the last two minutes.
+        package var recentElections: Int?
+        /// Set while the replica has backed off: how many times longer than usual it waits for its peers.
+        package var timeoutFactor: Int?
+        /// Set while this leader has backed off: how long it still keeps leadership from the preferred one.
+        package var handoverDelaySeconds: Int?
+        /// Set while this leader slows writes down: the follower that has to catch up.
+        package var slowsWritesFor: String?
     }
 
     package struct Transaction: Codable, Hashable, Sendable {

@@ -5,7 +5,7 @@ extension Scenario {
     package static let all: [Scenario] =
         [oneLeader, twoLeaders, preVote, refusals, slowLeader, slowDisks] + [restart, restartLeader, recovery, catchUp]
         + [lease, leaseRestart, changingLeases, closedStream, quorumReads, newLeaderReads, handover] + [
-            nodeLease, nodeLeaseRestart, nodeLeaseAgain,
+            nodeLease, nodeLeaseLapse, nodeLeaseRestart, nodeLeaseAgain,
         ]
         + [fewerMembers, newMembers, witness] + withMarks + withReadLeases
 
@@ -118,10 +118,9 @@ extension Scenario {
         timeOutsMax: [0, 1, 0], commandsMax: [0, 1, 0], readsMax: [0, 1, 0], disks: quick, times: 1...2, deaf: [0], losesRefusals: true,
         opening: contested)
 
-    /// The handover sends a heartbeat of its own.
     static let handover = Scenario(
         name: "handover", summary: "n1 leads, has a lease, is read, and gives leadership away",
-        settings: .leased, timeOutsMax: nobody, commandsMax: nobody, readsMax: [1, 0, 0],
+        settings: .leased, timeOutsMax: nobody, commandsMax: nobody, heartbeatsMax: [1, 0, 0], readsMax: [1, 0, 0],
         handoversMax: [1, 0, 0], disks: quick, times: 2...3, losesRefusals: true, opening: leading)
 
     // MARK: Leases between nodes
@@ -138,6 +137,12 @@ extension Scenario {
         summary: "n1 and n3 are quiescent, their nodes renew the lease, n1 is read; n2's prepare is on its way all the time",
         settings: .quiescent, timeOutsMax: nobody, commandsMax: nobody, readsMax: [1, 0, 0], disks: quick, times: 2...5,
         losesRefusals: true, opening: quiescent)
+
+    static let nodeLeaseLapse = Scenario(
+        name: "node-lease-lapse",
+        summary: "n1 and n3 are quiescent, and their nodes have backed off, so the lease may lapse; n1 is read; n2's prepare is on its way",
+        settings: .quiescent, timeOutsMax: nobody, commandsMax: nobody, readsMax: [1, 0, 0], disks: quick, times: 2...5,
+        losesRefusals: true, nodeBackoff: 2, opening: quiescent)
 
     static let nodeLeaseRestart = Scenario(
         name: "node-lease-restart", summary: "n1 and n3 are quiescent, n1 is read; n3 crashes once; n2 has a ballot, and asks for promises",

@@ -45,6 +45,8 @@ package struct Scenario: Sendable {
     var losesRefusals = false
     /// Whether the group's heartbeats are lost if they are sent after the opening. Their replies multiply the states.
     var losesHeartbeats: Bool = false
+    /// The back-off of all nodes after the opening.
+    var nodeBackoff: Int64 = 1
     /// The exploration is not complete unless it comes across each of these.
     var goals: [Goal] = []
 
@@ -122,7 +124,7 @@ extension Settings {
         settings.alpha = 8
         settings.fillingEntriesMax = 0
         settings.pacesCatchUp = false
-        settings.yieldsToCandidates = false
+        settings.backsOff = false
         return settings
     }
 

@@ -28,7 +28,7 @@ struct Turn {
         case .heartbeat:
             state.heartbeats += 1
             try step(.ticked(random: 0))
-        case .nodeHeartbeat: send(state.leases?.tick(at: now))
+        case .nodeHeartbeat: send(state.leases?.tick(at: now, backoff: scenario.nodeBackoff))
         case .command:
             state.commands += 1
             let node = state.group.identity.node.rawValue

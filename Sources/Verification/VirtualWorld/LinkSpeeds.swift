@@ -30,6 +30,9 @@ package struct LinkSpeeds {
         return end - now
     }
 
+    /// How long bytes that are sent now wait for those before them.
+    package func backlog(of link: Link, at now: Instant) -> TimeSpan { max(now, freeAt[link] ?? now) - now }
+
     /// Bytes that had not left yet are lost with their connection.
     mutating func connectionBroke(_ link: Link) { freeAt[link] = nil }
 

@@ -2,6 +2,7 @@
 extension Group {
     /// Adopts a new cluster file, as a restart would. The log still decides which replicas vote.
     package mutating func use(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?) {
+        if preferredLeader != self.preferredLeader { backoff.forgetHandovers() }
         self.preferredLeader = preferredLeader
         guard bootstrap.use(firstMembers: firstMembers, otherNodes: otherNodes) else { return }
         nextIntroduction = .zero
@@ -81,7 +82,7 @@ extension Group {
     }
 
     private mutating func advanceBootstrap(_ now: Instant, _ output: inout Output) {
-        guard let next = bootstrap.nextStage(isStagePending: durability.isStagePending, &output) else { return }
+        guard let next = bootstrap.nextStage(isStagePending: durability.isStagePending) else { return }
         enter(next.stage, genesis: next.genesis, now, &output)
     }
 

@@ -93,7 +93,7 @@ extension Group {
         // A far one has to wait for its answers, since they tell it how long an election takes.
         let isYoung: Bool = candidacy.map { $0.isPreVoting && now < $0.progressAt + settings.electionTimeout } ?? false
         guard isGranted, candidacy == nil || isYoung && rank(of: candidate) > rank(of: identity.node) else { return }
-        if settings.yieldsToCandidates, election.yield(at: now, settings) { candidacy = nil }
+        if settings.backsOff, election.yield(at: now, settings) { candidacy = nil }
     }
 
     /// After a start, a live leader needs time to make contact. It sends a heartbeat as soon as it has answered the handshake.
@@ -170,6 +170,7 @@ extension Group {
 
     mutating func handle(_ message: Handover, from leader: NodeID, _ now: Instant, _ output: inout Output) {
         guard mayLead, leadership == nil, message.ballot == promised, message.ballot.node == leader else { return }
+        election.noteHandover(grantedFor: grant.endsAt - now, settings)
         startPhaseOne(releasing: message, now, &output)
     }
 
@@ -188,6 +189,10 @@ extension Group {
         candidacy = nil
         guard let ballot = leadership.take()?.ballot else { return }
         election.reset(at: now)
+        switch reason {
+        case .higherBallot, .noQuorum: backoff.recordTimeout(at: now, settings)
+        case .handedOver, .ledgerStalled, .tableStalled, .newConfiguration, .windowFull: break
+        }
         output.notices.append(.steppedDown(ballot, reason))
     }
 }

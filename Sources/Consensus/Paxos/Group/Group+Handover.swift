@@ -10,14 +10,16 @@ extension Group {
         }
         guard now >= current.handoverNotBefore else { return }
         if handOverForReach(now, &output) { return }
-        guard current.isReady else { return }
+        guard current.isReady, now >= backoff.nextHandoverAt || !hasRoom, let target = betterLeader(than: current, now) else { return }
+        backoff.recordHandover(at: now, settings)
+        beginHandover(to: target.node, now, &output)
+    }
+
+    private func betterLeader(than current: Leadership, _ now: Instant) -> Follower? {
         let fit: [Follower] = current.followers.filter { (hasFasterDisk($0) || $0.node == preferredLeader) && isFit($0, now) }
         let targets: [Follower] = fit.filter { reachesEnough($0) && !hasSlowerDisk($0) }
-        if let target = targets.first(where: { $0.node == preferredLeader }) ?? targets.max(by: { rank($0) < rank($1) }) {
-            beginHandover(to: target.node, now, &output)
-        } else if !hasRoom, let target = current.followers.first(where: { isFit($0, now) }) {
-            beginHandover(to: target.node, now, &output)
-        }
+        if let target = targets.first(where: { $0.node == preferredLeader }) ?? targets.max(by: { rank($0) < rank($1) }) { return target }
+        return hasRoom ? nil : current.followers.first { isFit($0, now) }
     }
 
     mutating func handOverToBestSuccessor(_ now: Instant, _ output: inout Output) {
@@ -25,7 +27,8 @@ extension Group {
     }
 
     mutating func beginHandover(to target: NodeID, _ now: Instant, _ output: inout Output) {
-        leadership?.beginHandover(to: target, deadline: now + settings.handoverTimeout)
+        let timeout: TimeSpan = settings.handoverTimeout + (farRoundTrip(to: target) ?? .zero)
+        leadership?.beginHandover(to: target, deadline: now + timeout)
         output.notices.append(.handsOver(to: target))
         // A slow disk may not finish the open slots before the deadline. The successor recovers them.
         if slowSyncTime != nil { release(to: target, now, &output) }
@@ -35,12 +38,13 @@ extension Group {
         guard let last = leadership?.last, chosenUpTo == last, appliedUpTo == last, leadership?.follower(at: target)?.acknowledged == last
         else { return }
         // A target that does not know the last slots to be chosen would first fetch them.
-        sendHeartbeats(now, &output)
+        if farRoundTrip(to: target) == nil { sendHeartbeats(now, &output) }
         release(to: target, now, &output)
     }
 
     /// Hands over without waiting for acknowledgements, because this leader's disk or table stalls. The successor recovers the open slots.
     mutating func resign(_ reason: StepDownReason, _ now: Instant, _ output: inout Output) {
+        backoff.recordTimeout(at: now, settings)
         if let target = bestSuccessor(now) { release(to: target, now, &output) }
         stepDown(reason, now, &output)
     }
@@ -49,8 +53,20 @@ extension Group {
     /// lease may promise the target's ballot.
     private mutating func release(to target: NodeID, _ now: Instant, _ output: inout Output) {
         guard let release = leadership?.release else { return }
+        if let roundTrip = farRoundTrip(to: target) {
+            // The target's first heartbeat arrives after two round trips. Nobody else is to stand for election before.
+            let span: TimeSpan = settings.lease * timeoutFactor() + roundTrip * 2
+            sendHeartbeats(now, askingFor: span, &output)
+            grant.extend(for: release.ballot, until: now + span)
+        }
         stepDown(.handedOver(to: target), now, &output)
         send(.handover(release), to: target, &output)
+    }
+
+    /// The round trip to a follower. Nil if the usual timeouts leave it enough time for its election.
+    private func farRoundTrip(to node: NodeID) -> TimeSpan? {
+        guard let time = leadership?.follower(at: node)?.roundTrip, time > settings.candidacyTimeout / 3 else { return nil }
+        return min(time, settings.roundTripMax)
     }
 
     // MARK: Successors
@@ -96,7 +112,8 @@ extension Group {
         guard let target = better?.max(by: { ($0.reach, $0.acknowledged) < ($1.reach, $1.acknowledged) }) else { return false }
         // The open slots may need streams to a quorum. Without those, the leader does not wait, and its successor recovers the slots.
         let isCutOff = !isQuorum(with: otherLives.filter { streams.contains($0.node) })
-        guard isCutOff || isReadable && target.keepsUp(at: now, settings) else { return false }
+        guard isCutOff || isReadable && target.keepsUp(at: now, settings) && now >= backoff.nextHandoverAt else { return false }
+        backoff.recordHandover(at: now, settings)
         output.notices.append(.reachesMore(target.node, target.reach, than: reach))
         if isCutOff { release(to: target.node, now, &output) } else { beginHandover(to: target.node, now, &output) }
         return true

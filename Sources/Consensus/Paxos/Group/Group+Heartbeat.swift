@@ -3,17 +3,19 @@ extension Group {
     mutating func tickLeadership(_ now: Instant, mayHandOver: Bool = true, isCrowded: Bool = false, _ output: inout Output) {
         excuseHolders(now, &output)
         guard let current = leadership else { return }
-        if let stall = ledgerStall(at: now) { return resign(.ledgerStalled(stall), now, &output) }
+        let stallLimit: TimeSpan = settings.stallLimit * settings.backoff
+        if let stall = ledgerStall(at: now), stall > stallLimit { return resign(.ledgerStalled(stall), now, &output) }
         // A successor would be no better while all tables are busy with the same entry.
-        if let since = table.busySince, now - since > settings.stallLimit,
+        if let since = table.busySince, now - since > stallLimit,
             current.followers.contains(where: { canLead($0) && $0.isAhead(of: table.appliedUpTo, for: settings.stallLimit / 2, at: now) })
         {
             return resign(.tableStalled(now - since), now, &output)
         }
         let heardAt = max(confirmedAt ?? current.since, current.since)
-        if heardAt > current.since, heardAt > now - settings.electionTimeout { election.noteNearQuorum() }
+        if heardAt > current.since, heardAt > now - settings.usualTimeout { election.noteNearQuorum() }
         // On a crowded node late replies wait in its own queue, and an election would only add to that.
-        if now - heardAt > settings.peerTimeout * max(isCrowded ? 5 : 1, timeoutFactor()) + election.allowance, heardAt != .distantFuture {
+        let silenceMax: TimeSpan = max(settings.peerTimeout * (isCrowded ? 5 : 1), settings.usualTimeout * 2 * timeoutFactor())
+        if now - heardAt > silenceMax + election.allowance, heardAt != .distantFuture {
             return stepDown(.noQuorum(now - heardAt), now, &output)
         }
         if mayHandOver || current.handover != nil { tickHandover(now, &output) }
@@ -22,9 +24,9 @@ extension Group {
         if now >= current.nextHeartbeat { sendHeartbeats(now, isCrowded: isCrowded, &output) }
     }
 
-    /// How many times longer than usual a replica may be silent, while long entries are under way.
+    /// How many times longer than usual a replica may be silent, by the back-off or while long entries are in flight.
     func timeoutFactor(expecting byteCount: Int = 0) -> Int64 {
-        Int64(min(1 + (log.longByteCount + byteCount) / Settings.longEntryBytes, 10))
+        max(settings.backoff, Int64(min(1 + (log.longByteCount + byteCount) / Settings.longEntryBytes, 10)))
     }
 
     /// Asks a quorum at once for the proof of leadership that a read waits for, unless a heartbeat has just left.
@@ -42,10 +44,11 @@ extension Group {
         leadership?.invalidateLease(before: since)
     }
 
-    mutating func sendHeartbeats(_ now: Instant, isCrowded: Bool = false, expecting byteCount: Int = 0, _ output: inout Output) {
+    /// - Parameter longGrant: how long the followers are to hold no election, if that is longer than a lease.
+    mutating func sendHeartbeats(_ now: Instant, isCrowded: Bool = false, askingFor longGrant: TimeSpan? = nil, _ output: inout Output) {
         guard let current = leadership else { return }
         let isIdle = !hasOpenProposals && current.isReady && current.hasSentNoEntries(for: settings.idleAfter, at: now)
-        let interval = settings.heartbeatInterval * (isCrowded ? 3 : isIdle ? 2 : 1)
+        let interval = settings.heartbeatInterval * (isCrowded ? max(3, settings.backoff) : isIdle ? 2 : 1)
         let next = settings.nextHeartbeat(of: identity.incarnation, after: now, interval)
         if let notice = leadership?.pace(at: now, settings) { output.notices.append(notice) }
         leadership?.heartbeatSent(at: now, next: next)
@@ -54,13 +57,13 @@ extension Group {
         let confirmed = confirmedAt
         let horizon: Slot = horizon
         // The heartbeats of the node, and the read leases of a large group, continue from a full lease.
-        let isFull: Bool = offer != nil || isCrowded || settings.reads == .everywhere && otherVotesNeeded > 1
+        let isFull: Bool = offer != nil || isCrowded || settings.backoff > 1 || settings.reads == .everywhere && otherVotesNeeded > 1
         let wanted: TimeSpan =
             !settings.leasedReads ? .zero : isFull ? settings.lease : current.leaseSpans.shortest(interval: interval, settings)
         let lease: TimeSpan = leadership?.leaseSpans.ask(for: wanted, at: now, lastAskedAt: current.lastHeartbeat, settings) ?? .zero
         // The leader relies only on that lease. A longer grant just keeps the followers from an election.
-        let timeoutFactor = timeoutFactor(expecting: byteCount)
-        let askedLease: TimeSpan = timeoutFactor > 1 ? settings.lease * timeoutFactor : lease
+        let longest: TimeSpan = longGrant ?? settings.lease * timeoutFactor()
+        let askedLease: TimeSpan = longest > settings.lease ? longest : lease
         if current.isReady, let confirmed {
             // A leader probes itself. Its horizon covers everything acknowledged while it certainly led.
             freshness.note(probe: holdsLease ? now : min(confirmed, now), needs: horizon, appliedUpTo: table.appliedUpTo)

@@ -115,6 +115,7 @@ extension Group {
 
     mutating func startIsDurable(_ replica: ReplicaIdentity, _ now: Instant, _ output: inout Output) {
         guard peers.finishStoring(replica) else { return }
+        if replica.node == preferredLeader { backoff.forgetHandovers() }
         introduce(to: replica.node, wantsAnswer: false, &output)
         greetFollower(now)
     }

@@ -16,7 +16,8 @@ extension Group {
     var quiescenceEndsAt: Instant? {
         guard let quiescence else { return nil }
         guard case .leads(let since) = quiescence else { return .distantFuture }
-        return since + settings.quiescenceMax - settings.quiescenceMax / 64 * Int64(identity.incarnation.rawValue % 32)
+        let end: Instant = since + settings.quiescenceMax - settings.quiescenceMax / 64 * Int64(identity.incarnation.rawValue % 32)
+        return backoff.nextHandoverAt > since ? min(end, backoff.nextHandoverAt) : end
     }
 
     /// The ticket for the next heartbeats, if they are to offer quiescence.
@@ -46,19 +47,22 @@ extension Group {
     /// Whether ticks would do nothing but send heartbeats.
     private func hasNothingToDo(_ now: Instant) -> Bool {
         guard let leadership, leadership.isStable, appliedUpTo == leadership.last, durability.unsyncedSince == nil, hasRoom,
-            leadership.hasSentNoEntries(for: settings.quiescentAfter, at: now), leaseHolds(at: now), !isConfigurationPending,
+            leadership.hasSentNoEntries(for: settings.quiescentAfter, at: now), isLeaseRecent(now), !isConfigurationPending,
             now >= memberRequest?.expiresAt ?? now, nextLevel(now) == nil
         else { return false }
         return leadership.followers.allSatisfy { follower in
             let isCurrent = follower.acknowledged == leadership.last && follower.appliedUpTo == leadership.last
             let isPreferred: Bool = follower.node == preferredLeader && !hasSlowerDisk(follower)
-            let mayTakeOver = canLead(follower) && (isPreferred || follower.reachesMoreSince != nil || hasFasterDisk(follower))
+            let isBetter: Bool = now >= backoff.nextHandoverAt && (isPreferred || hasFasterDisk(follower))
+            let mayTakeOver = canLead(follower) && (isBetter || follower.reachesMoreSince != nil)
             guard isVoter(follower) else { return false }
             if isSilent(follower, now) { return !follower.holder.holdsLease }
             // The node's heartbeats renew read leases, but neither begin nor end one.
             return isCurrent && !mayTakeOver && follower.holder.holdsLease == shouldHoldLease(follower)
         }
     }
+
+    private func isLeaseRecent(_ now: Instant) -> Bool { leaseHolds(at: now - settings.lapseMax) }
 
     /// The leader does not wait for a silent follower. When that returns, it introduces itself or asks for votes, which wakes the group.
     private func isSilent(_ follower: Follower, _ now: Instant) -> Bool { !follower.hasReplied(within: settings.peerTimeout, at: now) }

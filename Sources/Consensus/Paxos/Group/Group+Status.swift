@@ -25,6 +25,19 @@ extension Group {
     package var isConfigurationPending: Bool { chosen.open.count > 1 }
     /// The nodes that a bootstrap waits for.
     package var awaitedMembers: [NodeID] { stage.isBeforeBootstrap ? bootstrap.missing : [] }
+    /// Why the bootstrap will not end by itself. Nil if it may.
+    package var bootstrapObstacle: BootstrapObstacle? { bootstrap.obstacle }
+    /// The follower for which this leader slows writes down.
+    package var slowsWritesFor: NodeID? { leadership?.pacedFor }
+    /// By how many times this replica has lengthened its timeouts, apart from its node.
+    package func ownBackoff(at now: Instant) -> Int64 { backoff.timeoutFactor(at: now) }
+
+    /// How long this leader still keeps leadership from the preferred one. Nil unless it has backed off.
+    package func handoverDelay(at now: Instant) -> TimeSpan? {
+        guard leads != nil, preferredLeader ?? identity.node != identity.node, now < backoff.nextHandoverAt else { return nil }
+        return backoff.nextHandoverAt - now
+    }
+
     /// The peer that remembers more of this replica than its ledger holds, if any.
     package var olderCopyReporter: NodeID? { bootstrap.membership.reporter }
 

@@ -46,7 +46,7 @@ extension Group {
     /// When a witness announces its chosen index, unless a leader contacts it first.
     var announcementDueAt: Instant {
         guard isWitness, quiescence == nil, isVoter else { return .distantFuture }
-        return max(election.contactAt, announcedAt) + settings.electionTimeout + settings.electionJitter
+        return max(max(election.contactAt, announcedAt) + settings.electionTimeout, grant.endsAt) + settings.electionJitter
     }
 
     /// The witness may be the only live replica that knows the newest members. It sends a pre-vote without a ballot. Like any pre-vote, that

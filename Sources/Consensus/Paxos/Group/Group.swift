@@ -34,6 +34,7 @@ package struct Group: Hashable, Sendable {
 
     // Leadership.
     var election: ElectionTimer
+    var backoff = LeadershipBackoff()
     var candidacy: Candidacy?
     var leadership: Leadership?
     var quiescence: Quiescence?
@@ -87,7 +88,9 @@ package struct Group: Hashable, Sendable {
         if appliedUpTo < chosenUpTo { catchUp.awaitSnapshot(atLeast: max(state.compactedUpTo, appliedUpTo.next), at: now) }
     }
 
-    package mutating func step(_ input: Input, at now: Instant) -> Output {
+    /// - Parameter nodeBackoff: how many times longer than usual all replicas of this node wait, because it is overloaded.
+    package mutating func step(_ input: Input, at now: Instant, nodeBackoff: Int64 = 1) -> Output {
+        settings.backoff = max(nodeBackoff, backoff.timeoutFactor(at: now))
         var output = Output()
         if quiescence != nil || leadership?.offersQuiescenceSince != nil, input.wakes { wake() }
         switch input {
@@ -112,7 +115,7 @@ package struct Group: Hashable, Sendable {
         case .readsChanged(let reads): use(reads)
         case .pauseNoticed: pauseNoticed(now)
         case .confirmationWanted: confirmLeadership(now, &output)
-        case .longCommandComes(let byteCount): sendHeartbeats(now, expecting: byteCount, &output)
+        case .longCommandComes(let byteCount): sendHeartbeats(now, askingFor: settings.lease * timeoutFactor(expecting: byteCount), &output)
         case .handoverWanted: handOverToBestSuccessor(now, &output)
         case .wakeWanted: break
         }

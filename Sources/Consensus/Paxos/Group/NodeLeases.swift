@@ -16,6 +16,13 @@ package struct NodeLeases: Hashable, Sendable {
         /// How many followers make a quorum with the leader.
         let grantsNeeded: Int
         var followers: [Grantor]
+
+        /// When the lease ends. It is zero without the grants of a quorum.
+        var leaseEnd: Instant {
+            guard grantsNeeded > 0 else { return .distantFuture }
+            let ends = followers.lazy.map(\.grantEnd)
+            return ends.filter { end in ends.count { $0 >= end } >= grantsNeeded }.max() ?? .zero
+        }
     }
 
     private struct Grantor: Hashable, Sendable {
@@ -42,11 +49,13 @@ package struct NodeLeases: Hashable, Sendable {
     }
 
     private let process: UInt64
-    private let settings: Settings
+    private var settings: Settings
     /// By the numbers of this node's own tickets.
     private var led: [UInt16: Led] = [:]
     private var followed: [UInt16: Followed] = [:]
     private var probes: [NodeID: Probe] = [:]
+    /// The probes that wait for leases which have lapsed. Newer ones do not replace them, or else none might ever be answered.
+    private var waitingProbes: [NodeID: Probe] = [:]
     /// No lease counts before this moment, since it may be from before a pause.
     private var trustsLeasesFrom = Instant.zero
 
@@ -106,32 +115,50 @@ package struct NodeLeases: Hashable, Sendable {
 
     // MARK: Time
 
-    /// Due once in each heartbeat interval.
-    package mutating func tick(at now: Instant) -> Output {
+    /// Due once in each heartbeat interval. `backoff` is that of the whole node.
+    package mutating func tick(at now: Instant, backoff: Int64 = 1) -> Output {
+        settings.backoff = backoff
         guard now >= trustsLeasesFrom else { return Output(wake: (Array(led.keys) + followed.keys).sorted()) }
         var output = Output()
         var named: [NodeID: GroupSet] = [:]
         var withHolders: [UInt16] = []
+        var firstLeaseEnd = Instant.distantFuture
+        let (lapsedBefore, silentBefore) = (now - settings.lapseMax, now - settings.peerTimeout)
         for (number, entry) in led where entry.since < now {
-            let holdsLease = entry.followers.count { now < $0.grantEnd } >= entry.grantsNeeded
-            if holdsLease, entry.followers.allSatisfy({ now - $0.repliedAt <= settings.peerTimeout }) {
+            let leaseEnd: Instant = entry.leaseEnd
+            if leaseEnd > lapsedBefore, entry.followers.allSatisfy({ $0.repliedAt >= silentBefore }) {
+                firstLeaseEnd = min(firstLeaseEnd, leaseEnd)
                 for follower in entry.followers { named[follower.node, default: GroupSet()].insert(number) }
-                if entry.followers.contains(where: { $0.readLeaseEnd != nil }) { withHolders.append(number) }
+                if now < leaseEnd, entry.followers.contains(where: { $0.readLeaseEnd != nil }) { withHolders.append(number) }
             } else {
                 output.wake.append(number)
             }
         }
         // The next tick would be too late for the election.
-        let contactNeededSince = now + settings.heartbeatInterval - settings.electionTimeout
-        for (number, entry) in followed where entry.contactAt < contactNeededSince { output.wake.append(number) }
+        let nextTick: Instant = now + settings.heartbeatInterval
+        let contactNeededSince: Instant = nextTick - settings.electionTimeout
+        for (number, entry) in followed where entry.contactAt < contactNeededSince && entry.grantedUntil < nextTick {
+            output.wake.append(number)
+        }
         output.wake.sort()
         let grants: [NodeID: NodeReadGrants] = renewReadLeases(in: withHolders)
         output.messages = named.sorted { $0.key < $1.key }.map { node, groups in
             let message: NodeHeartbeat = NodeHeartbeat(
-                sentAt: time(now), lease: settings.lease, groups: groups, answeredProbe: probes[node]?.time, readGrants: grants[node])
+                sentAt: time(now), lease: settings.lease * backoff, groups: groups,
+                answeredProbe: answerProbe(of: node, arrivedBefore: firstLeaseEnd), readGrants: grants[node])
             return (.heartbeat(message), node)
         }
         return output
+    }
+
+    /// The probe that the next heartbeat may return. Every named group has to have led after it arrived.
+    private mutating func answerProbe(of node: NodeID, arrivedBefore leaseEnd: Instant) -> ProcessTime? {
+        guard let newest = probes[node] else { return nil }
+        let waiting: Probe = waitingProbes.removeValue(forKey: node) ?? newest
+        if newest.arrivedAt < leaseEnd { return newest.time }
+        let isConfirmed: Bool = waiting.arrivedAt < leaseEnd
+        waitingProbes[node] = isConfirmed ? newest : waiting
+        return isConfirmed ? waiting.time : nil
     }
 
     private mutating func renewReadLeases(in numbers: [UInt16]) -> [NodeID: NodeReadGrants] {

@@ -32,7 +32,16 @@ package enum Notice: Hashable, Sendable {
     case joined
     /// This first member began with another backup, or with none.
     case differsInOrigin(NodeID)
-    /// Most first members are witnesses, so the group is not bootstrapped.
+    case cannotBootstrap(BootstrapObstacle)
+}
+
+/// Why a bootstrap will not end by itself.
+package enum BootstrapObstacle: Hashable, Sendable {
+    /// These first members have lost their directories, and the others are no majority.
+    case lostMembers([NodeID])
+    /// This node has stored other first members, since one lost its directory between two introductions.
+    case otherMembers(at: NodeID)
+    /// Most first members are witnesses.
     case tooManyWitnesses
 }
 

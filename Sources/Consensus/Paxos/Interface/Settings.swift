@@ -82,8 +82,11 @@ package struct Settings: Hashable, Sendable {
 
     /// Whether a leader slows writes for a follower that would not catch up otherwise.
     package var pacesCatchUp = true
-    /// Whether a replica that grants a pre-vote puts off its own. Safety rests on neither this nor the pace, so the explorer does without both.
-    package var yieldsToCandidates = true
+    /// Whether a replica that grants a pre-vote puts off its own, and whether a leader backs off. Safety rests on neither this nor the pace,
+    /// so the explorer does without both.
+    package var backsOff = true
+    /// How many times longer than usual a replica waits for its peers at present. It lengthens no lease.
+    var backoff: Int64 = 1
 
     package init() {}
 
@@ -117,7 +120,13 @@ package struct Settings: Hashable, Sendable {
     }
 
     /// How long a follower waits without leader contact before it may become a candidate. By then its own grant is over.
-    package var electionTimeout: TimeSpan { grantSpan(for: lease) }
+    package var electionTimeout: TimeSpan { usualTimeout * backoff }
+
+    /// The election timeout without back-off.
+    var usualTimeout: TimeSpan { grantSpan(for: lease) }
+
+    /// How long the lease of a quiescent group may be over. On an overloaded node, the heartbeats of awake groups are what delays it.
+    var lapseMax: TimeSpan { usualTimeout * (backoff - 1) }
 
     /// An event loop copies such an entry several times, and sends no heartbeat meanwhile.
     package static let longEntryBytes: Int = 8 << 20
@@ -126,13 +135,13 @@ package struct Settings: Hashable, Sendable {
     func stallLimit(holding byteCount: Int) -> TimeSpan { stallLimit * Int64(1 + byteCount / (12 << 20)) }
 
     /// A peer that has sent nothing for this long counts as silent.
-    var peerTimeout: TimeSpan { electionTimeout * 2 }
+    var peerTimeout: TimeSpan { usualTimeout * (backoff + 1) }
 
     /// What a process has sent before its end may be read up to this long after its stream has closed.
     var stragglerTime: TimeSpan { heartbeatInterval / 2 }
 
     /// A candidate repeats its requests this often.
-    var voteRetryInterval: TimeSpan { heartbeatInterval * 2 }
+    var voteRetryInterval: TimeSpan { heartbeatInterval * 2 * backoff }
 
     /// How many runs one fetch may ask for. Each run is one message.
     var fetchRunsMax: Int { min(max(1, flightBytesMax / messageBytesMax), 64) }

@@ -45,7 +45,9 @@ struct Bootstrap: Hashable, Sendable {
     private var levels: [NodeID: FeatureLevel] = [:]
     /// A first member has said that it is not a member. So the group exists already, perhaps on other nodes only.
     private var groupExists = false
-    private var hasReportedWitnesses = false
+    /// A first member that has stored other members.
+    private var dissenter: NodeID?
+    private var reportedObstacle: BootstrapObstacle?
     /// A member has said that the group's configuration does not include this node.
     var isExcluded = false
     /// The last one that a leader or a candidate has named to this non-member.
@@ -90,6 +92,12 @@ struct Bootstrap: Hashable, Sendable {
         return !open.isEmpty && open.allSatisfy(lost.contains) && 2 * open.count < membership.genesis.count && isFirstGroup
     }
 
+    var obstacle: BootstrapObstacle? {
+        if stage == .bootstrapping, known.map(\.node) == firstMembers, known.hasWitnessQuorum { return .tooManyWitnesses }
+        guard stage == .ready, !isConfirmed else { return nil }
+        return 2 * lost.count >= membership.genesis.count ? .lostMembers(lost.sorted()) : dissenter.map { .otherMembers(at: $0) }
+    }
+
     /// Adopts the nodes of a new cluster file. Returns true if that restarts the bootstrap.
     mutating func use(firstMembers: [NodeID], otherNodes: [NodeID]) -> Bool {
         // A ready replica has stored its first members, and counts their confirmations.
@@ -106,15 +114,12 @@ struct Bootstrap: Hashable, Sendable {
     }
 
     /// The stage that this replica may enter now, if any.
-    mutating func nextStage(isStagePending: Bool, _ output: inout Output) -> (stage: Stage, genesis: [Configuration.Member])? {
+    func nextStage(isStagePending: Bool) -> (stage: Stage, genesis: [Configuration.Member])? {
         if stage == .ready, !isStagePending, isConfirmed { return (.bootstrapped, membership.genesis) }
         guard stage == .bootstrapping, known.map(\.node) == firstMembers, isFirstGroup else { return nil }
         guard firstLevels.common(to: known) != nil else { return nil }
         // Directories that were made under different cluster files may be mostly witnesses.
-        guard known.hasWitnessQuorum else { return (.ready, known) }
-        if !hasReportedWitnesses { output.notices.append(.tooManyWitnesses) }
-        hasReportedWitnesses = true
-        return nil
+        return known.hasWitnessQuorum ? nil : (.ready, known)
     }
 
     mutating func reportMissing(_ output: inout Output) {
@@ -122,6 +127,8 @@ struct Bootstrap: Hashable, Sendable {
         let awaited = (firstPeers + (stage == .bootstrapping && asksAllNodes ? otherNodes : [])).filter { !heard.contains($0) }
         if awaited != missing, !awaited.isEmpty { output.notices.append(.waitingFor(awaited)) }
         missing = awaited
+        if let obstacle, obstacle != reportedObstacle { output.notices.append(.cannotBootstrap(obstacle)) }
+        reportedObstacle = obstacle
     }
 
     /// Reads a message that this non-member can't handle yet. Returns true if the group may have admitted it.
@@ -190,7 +197,10 @@ struct Bootstrap: Hashable, Sendable {
             firstLevels.learn(from: message, of: sender)
             if isFirstGroup, firstLevels.common(to: message.members) != nil { return .enter(.ready, genesis: message.members) }
         case (.ready, .ready):
-            guard message.members == membership.genesis else { return nil }
+            guard message.members == membership.genesis else {
+                dissenter = sender.node
+                return nil
+            }
             _ = confirmed.appendIfAbsent(sender.node)
             return .advance
         }

@@ -57,7 +57,7 @@ struct Candidacy: Hashable, Sendable {
     /// only queue behind that write.
     var endsAt: Instant {
         if case .preparing(nil) = phase { return progressAt + settings.transferTimeout }
-        return min(heardAt + settings.candidacyTimeout + allowance, progressAt + settings.transferTimeout)
+        return min(heardAt + settings.candidacyTimeout * settings.backoff + allowance, progressAt + settings.transferTimeout)
     }
 
     var deadline: Instant { min(endsAt, readLeasesEndAt, askedAt + settings.voteRetryInterval) }

@@ -46,7 +46,7 @@ struct ElectionTimer: Hashable, Sendable {
         let earliest: Instant = max(grantEnd, backsOffUntil)
         if let crash = crashNoticedAt(settings) { return max(crash, earliest) }
         let jitter = TimeSpan(nanoseconds: standsFirst ? 0 : Int64(random % UInt64(max(1, settings.electionJitter.nanoseconds))))
-        return max(contactAt + settings.electionTimeout * timeoutFactor, earliest) + jitter
+        return max(contactAt + settings.usualTimeout * timeoutFactor, earliest) + jitter
     }
 
     /// When the leader counts as gone.
@@ -99,6 +99,11 @@ struct ElectionTimer: Hashable, Sendable {
         guard let asked = timedOut, asked.ballot == ballot, asked.wasPreVoting == isPreVote else { return }
         allowance = min(now - asked.waitingSince, settings.roundTripMax)
         timedOut = nil
+    }
+
+    /// A leader that hands over to a far replica asks for a grant that is longer by two round trips. So the grant tells the distance.
+    mutating func noteHandover(grantedFor span: TimeSpan, _ settings: Settings) {
+        allowance = max(allowance, min((span - settings.usualTimeout) / 2, settings.roundTripMax))
     }
 
     mutating func noteNearQuorum() {

@@ -49,6 +49,12 @@ struct Follower: Hashable, Sendable {
     var node: NodeID { life.node }
     var acknowledged: Slot { window.acknowledged }
 
+    /// How long the newest answered heartbeat and its reply have taken.
+    var roundTrip: TimeSpan {
+        guard let echoed, let repliedAt else { return .zero }
+        return repliedAt - echoed
+    }
+
     func hasReplied(within span: TimeSpan, at now: Instant) -> Bool { repliedAt.map { now - $0 <= span } ?? false }
 
     /// Whether the follower has replied under this ballot, and then stopped.
@@ -59,7 +65,8 @@ struct Follower: Hashable, Sendable {
     /// Whether the follower is fit to lead or to vote: it has kept up for a while, and has replied just now.
     func keepsUp(at now: Instant, _ settings: Settings) -> Bool {
         guard let currentSince else { return false }
-        return now - currentSince >= settings.handoverSteadiness && hasReplied(within: settings.heartbeatInterval * 4, at: now)
+        return now - currentSince >= settings.handoverSteadiness
+            && hasReplied(within: settings.heartbeatInterval * 4 * settings.backoff, at: now)
     }
 
     /// - Parameter boot: the follower's current start.

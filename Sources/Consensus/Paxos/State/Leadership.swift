@@ -17,7 +17,8 @@ struct Leadership: Hashable, Sendable {
     var followers: [Follower]
     var leaseSpans = LeaseSpans()
     private(set) var pauses = WritePauses()
-    private var pacedFor: NodeID?
+    /// The follower for which writes are slowed.
+    private(set) var pacedFor: NodeID?
     private(set) var nextHeartbeat: Instant
     private(set) var lastHeartbeat: Instant
     /// Since when heartbeats offer quiescence. Nothing has been proposed since.

@@ -13,6 +13,7 @@ extension Simulation {
 
     func leads(_ ballot: Ballot, knowing known: Slot, shard ordinal: Int) {
         statistics.leaderships += 1
+        leadership.recordElection(ofShard: ordinal, at: now)
         leases[ordinal].leads(ballot)
         if let problem = votes[ordinal].leads(ballot, knowing: known) { fail("\(problem) (\(cluster.shards[ordinal].name))") }
         checkLeases(ordinal, besides: ballot.node)

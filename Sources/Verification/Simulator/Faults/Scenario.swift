@@ -37,6 +37,10 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     case pipelines
     /// The holder of a read lease dies, is cut off, or gets heartbeats and no entries.
     case failingHolder = "failing-holder"
+    /// Leadership has to settle under each `SettlingRun.Handicap`.
+    case farLeader = "far-leader"
+    case thinLink = "thin-link"
+    case slowProcessors = "slow-processors"
 
     package static let nodeCount = 3
 
@@ -44,8 +48,11 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     /// Such a scenario has a fixed number of nodes, three shards and the default timeout, since its load is stated for those.
     var checksProgress: Bool { [.contention, .pipelines, .lostShard, .failingHolder].contains(self) }
 
+    var handicap: SettlingRun.Handicap? { [.farLeader: .farLeader, .thinLink: .thinLink, Self.slowProcessors: .slowProcessors][self] }
+
     var loadMilliseconds: Int {
         switch self {
+        case .farLeader, .thinLink, .slowProcessors: 0
         case .service: 4_000
         case .laggard, .expiryLoad, .clockReset: 2_500
         case .olderCopy, .contention, .pipelines, .lostShard, .failingHolder: 6_000
@@ -62,9 +69,9 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     var reads: ReadMode? {
         switch self {
         case .service, .laggard, .olderCopy, .openWrites, .busyLaggard, .witness, .expiryLoad, .clockReset, .contention, .pipelines,
-            .lostShard:
+            .lostShard, .farLeader, .thinLink:
             nil
-        case .pause, .correctedPause: .lease
+        case .pause, .correctedPause, .slowProcessors: .lease
         case .pauseOfQuorumReads: .quorum
         case .failingHolder: .everywhere
         }
@@ -76,7 +83,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     /// Keeps few slots, so that compaction, and what depends on it, happens soon.
     var limits: SimulationLimits {
         var limits = SimulationLimits()
-        if hasWholeNodes { return limits }
+        if hasWholeNodes || handicap != nil { return limits }
         limits.checkpointFrames = 20
         limits.group.retainedEntriesMax = 10
         limits.shard.logTailSlots = 10
@@ -92,7 +99,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
 
     func play(_ simulation: Simulation) {
         switch self {
-        case .service: break
+        case .service, .farLeader, .thinLink, .slowProcessors: break
         case .expiryLoad: simulation.whole?.startClient("cache") { try ExpiryLoad(program: $0).run(milliseconds: loadMilliseconds) }
         case .clockReset: simulation.whole?.startClient("operator") { try CorrectedClocks(program: $0).run(milliseconds: loadMilliseconds) }
         case .contention:

@@ -24,12 +24,13 @@ final class NodeLife {
     private(set) var anyRouter: Router?
     /// Nil while the map is stale. Checks of requests for several shards rely on the last map.
     var router: Router? { anyRouter?.shardCount == shards.count ? anyRouter : nil }
-    /// Its shards come one after the other, so that they often wait.
-    let elections = ElectionLimiter(candidatesMax: 1)
+    /// Its limits are scaled down, so that a few shards reach them.
+    let elections = ElectionLimiter(candidatesMax: 1, awakeLeadersMax: 4)
     let leases: SharedLeases
     let reports = StorageReports()
     private(set) var isOver = false
     private(set) var isPaused = false
+    private var isBusy = false
     private var backlog: [() -> Void] = []
     /// Read transactions that an operator keeps open in a shell.
     private var readers: [LongReader] = []
@@ -142,7 +143,7 @@ final class NodeLife {
     /// Runs `body` on the process's event loop, now or after a pause, but never after the process has ended.
     func perform(_ body: @escaping () -> Void) {
         if isOver { return }
-        if isPaused { return backlog.append(body) }
+        if isPaused || isBusy { return backlog.append(body) }
         deliver()
         host?.front.runLoop()
         body()
@@ -179,6 +180,20 @@ final class NodeLife {
         guard isPaused else { return }
         simulation.note("\(node.id) goes on")
         isPaused = false
+        workOffBacklog()
+    }
+
+    /// Keeps the event loop from its next work for this long.
+    func spend(_ time: TimeSpan) {
+        guard time > .zero else { return }
+        isBusy = true
+        simulation.after(time) { [weak self] in
+            self?.isBusy = false
+            self?.workOffBacklog()
+        }
+    }
+
+    private func workOffBacklog() {
         let waiting = backlog
         backlog = []
         for body in waiting { perform(body) }

@@ -16,6 +16,7 @@ final class SimulatedLinks {
     private var told: [NodeID: (life: UInt64, nodes: [NodeID])] = [:]
     /// The processes at the two ends of each link, when a probe on its stream was last answered.
     private var ends: [Link: [UInt64?]] = [:]
+    private var probes: [Link: StreamProbes] = [:]
     private var random: SeededRandom
 
     init(_ simulation: Simulation) {
@@ -77,7 +78,7 @@ final class SimulatedLinks {
         // A probe on a connection is answered on the same connection.
         if !network.isCut(there, .connections) {
             sign(.streamIn, back)
-            sign(.streamOut, there)
+            if probeStream(there) { sign(.streamOut, there) }
             let lives = [node.life?.number, peer.life?.number]
             if ends.updateValue(lives, forKey: there) != lives, let gateway = node.life?.host?.front.gateway {
                 node.life?.perform {
@@ -86,6 +87,14 @@ final class SimulatedLinks {
                 }
             }
         }
+    }
+
+    /// Returns whether the peer's echo counts. It names the last probe that has got through the stream's backlog.
+    private func probeStream(_ link: Link) -> Bool {
+        let last: UInt64 = probes[link, default: StreamProbes(after: 0)].next()
+        let backlog: TimeSpan = simulation.network.speeds.backlog(of: link, at: simulation.now)
+        let queuedCount = UInt64(backlog.nanoseconds / Self.limits.probeInterval.nanoseconds)
+        return probes[link]?.isSignOfLife(echo: last - min(queuedCount, last - 1)) == true
     }
 
     private func sign(_ way: LinkHealth.Way, _ link: Link) {

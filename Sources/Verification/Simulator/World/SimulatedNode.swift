@@ -52,6 +52,8 @@ final class SimulatedNode {
     /// In microseconds, like `tableDelay`.
     var ledgerDelay = usualLedgerDelay
     var tableDelay = usualTableDelay
+    /// How long the event loop needs for each message of a group.
+    var messageCost = TimeSpan.zero
 
     init(_ description: NodeDescription, simulation: Simulation) {
         self.description = description

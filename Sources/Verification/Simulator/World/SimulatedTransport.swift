@@ -175,6 +175,7 @@ extension NodeLife {
     fileprivate func received(_ section: Section, from sender: NodeID) {
         switch section {
         case .envelope(let envelope, let id):
+            defer { spend(node.messageCost) }
             if let host { host.received(envelope, id) } else { shards.first { $0.description.id == id }?.received(envelope) }
         case .service(let message, let id):
             if let host {

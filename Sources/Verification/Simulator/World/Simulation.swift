@@ -46,6 +46,7 @@ package final class Simulation {
     lazy var queues: [JobQueue] = cluster.shards.indices.map { JobQueue(self, ofShard: $0) }
     var tableHashes: [TableHashCheck]
     var leases: [LeaseCheck] = []
+    var leadership = LeadershipCheck()
     lazy var freshness: [FreshnessCheck] = cluster.shards.map { _ in FreshnessCheck() }
     /// Before this moment, clocks may have exceeded the bound that leases need.
     var clocksKeptBoundSince = Instant.zero
@@ -213,12 +214,14 @@ extension ClusterDescription {
             options.nodeCount
             ?? (options.hasAbsence || options.changesMembers ? 5 : options.scenario == nil ? drawnNodes : Scenario.nodeCount)
         let usualShards = options.movesKeys ? max(drawnShards, 2) : drawnShards
-        let shardCount = options.shardCount ?? (options.scenario == nil ? usualShards : 1)
+        let handicap: SettlingRun.Handicap? = options.scenario?.handicap
+        let shardCount = handicap?.shardCount ?? options.shardCount ?? (options.scenario == nil ? usualShards : 1)
         var settings = ClusterSettings()
         if options.replacesAutomatically { settings.replacement = .automatic }
         let drawnReads: ReadMode = random.isTrue(perMille: 700) ? .lease : .quorum
         settings.reads = options.reads ?? options.scenario?.reads ?? (options.hasReadLeases ? .everywhere : drawnReads)
         settings.requestTimeout = random.milliseconds(1_500...5_000)
+        if handicap != nil { settings.requestTimeout = ClusterSettings().requestTimeout }
         // With quorum reads, a probe is answered after two round trips, and the next one replaces it after two more, so the bound can't be
         // shorter.
         let isWide = options.profile == .wan || options.profile == .chaos
@@ -234,7 +237,7 @@ extension ClusterDescription {
             let first = UInt8(ascii: "a") + UInt8(ordinal)
             let drawn = random.isTrue(perMille: 500) ? nodes[random.below(nodeCount)].id : nil
             let members = options.changesMembers ? Self.drawnMembers(of: nodes, &memberRandom) : nil
-            let preferred = drawn.flatMap { members?.contains($0) ?? true ? $0 : nil }
+            let preferred = handicap != nil ? nodes[ordinal % nodeCount].id : drawn.flatMap { members?.contains($0) ?? true ? $0 : nil }
             return ShardDescription(
                 id: ShardID(name: "shard\(ordinal + 1)"), name: "shard\(ordinal + 1)",
                 keys: KeyRange(lower: [first], upper: [first + 1], text: String(UnicodeScalar(first)) + "*"), preferredLeader: preferred,

@@ -1,0 +1,29 @@
+import DecreePaxos
+
+/// Tells whether a group's leader keeps changing, by the elections that one replica has seen.
+struct RecentElections {
+    private static let window = TimeSpan.milliseconds(120_000)
+    /// A rolling restart takes fewer elections.
+    private static let countMin = 6
+    /// A leader that has stayed for this long ends the series.
+    private static let calmTime = TimeSpan.milliseconds(30_000)
+
+    private var times: [Instant] = []
+    private var ballot = Ballot.zero
+    private var configuration: UInt64?
+
+    /// A leader takes a new ballot for each configuration, which is no sign of trouble.
+    mutating func record(_ elected: Ballot, configuration number: UInt64?, at now: Instant) {
+        guard exchange(&ballot, with: elected) != elected else { return }
+        guard exchange(&configuration, with: number) == number else { return times = [] }
+        times.removeAll { now - $0 > Self.window }
+        times.append(now)
+    }
+
+    /// The number of elections in the last two minutes. Nil unless they are many, and go on.
+    func worryingCount(at now: Instant) -> Int? {
+        let count: Int = times.count { now - $0 <= Self.window }
+        guard count >= Self.countMin, let last = times.last, now - last < Self.calmTime else { return nil }
+        return count
+    }
+}

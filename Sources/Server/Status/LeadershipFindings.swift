@@ -1,0 +1,49 @@
+import DecreeSharding
+
+/// Finds leaders that keep changing, replicas that have backed off, and writes that are slowed for a follower.
+struct LeadershipFindings {
+    private let replicas: [(node: String, shard: StatusDocument.Shard)]
+
+    init(_ status: ClusterStatus) {
+        replicas = status.nodes.flatMap { node in (node.status?.shards ?? []).map { (node.name, $0) } }
+    }
+
+    var all: [ClusterFinding] { slowedWrites + [changingLeaders, delayedHandovers, longTimeouts].compactMap(\.self) }
+
+    private var changingLeaders: ClusterFinding? {
+        guard let count = replicas.compactMap(\.shard.recentElections).max() else { return nil }
+        return ClusterFinding(
+            weight: .warning,
+            text: "The leader of \(shards { $0.recentElections != nil }) keeps changing: \(count) elections in two minutes.",
+            advice: "The nodes' logs say why each one no longer leads. Look for restarts, pauses, a slow disk or a lossy link.")
+    }
+
+    private var slowedWrites: [ClusterFinding] {
+        Set(replicas.compactMap(\.shard.slowsWritesFor)).sorted().map { node in
+            ClusterFinding(
+                weight: .warning, text: "Writes of \(shards { $0.slowsWritesFor == node }) are slowed, so that \(node) catches up.",
+                advice: "If this lasts, the link to \(node) or its machine is too slow for the load.")
+        }
+    }
+
+    private var delayedHandovers: ClusterFinding? {
+        guard let seconds = replicas.compactMap(\.shard.handoverDelaySeconds).max() else { return nil }
+        return ClusterFinding(
+            weight: .passing,
+            text:
+                "The preferred leader of \(shards { $0.handoverDelaySeconds != nil }) has not kept its leadership, and waits \(seconds) s.",
+            advice: "It gets it back by itself, and at once after its restart.")
+    }
+
+    private var longTimeouts: ClusterFinding? {
+        guard let factor = replicas.compactMap(\.shard.timeoutFactor).max() else { return nil }
+        let nodes: [String] = Set(replicas.filter { $0.shard.timeoutFactor != nil }.map(\.node)).sorted()
+        return ClusterFinding(
+            weight: .passing, text: "Work was late on \(NameList.text(nodes)), so a failover takes up to \(factor) election timeouts.",
+            advice: "This ends by itself. If it lasts, the machine is short of processor time, or its disk or network stalls.")
+    }
+
+    private func shards(where isConcerned: (StatusDocument.Shard) -> Bool) -> String {
+        NameList.text(Set(replicas.map(\.shard).filter(isConcerned).map(\.name)).sorted())
+    }
+}

@@ -1,0 +1,23 @@
+import DecreePaxos
+import DecreeReplica
+
+/// Checks that leadership settles once faults have ended.
+struct LeadershipCheck {
+    private var elections: [(ordinal: Int, at: Instant)] = []
+
+    mutating func recordElection(ofShard ordinal: Int, at now: Instant) { elections.append((ordinal, now)) }
+
+    /// - Parameter countMax: how many elections each group may have held since `start`.
+    func problem(since start: Instant, allowing countMax: Int, _ simulation: Simulation) -> String? {
+        let recent: [Int] = elections.filter { $0.at >= start }.map(\.ordinal)
+        if let ordinal = recent.first(where: { ordinal in recent.count { $0 == ordinal } > countMax }) {
+            let seconds = Int((simulation.now - start).milliseconds / 1000)
+            return "leadership: all is well, and group \(ordinal + 1) has held \(recent.count { $0 == ordinal }) elections in \(seconds) s"
+        }
+        let barred: NodeLife? = simulation.nodes.compactMap(\.life).first { life in
+            let hasNoCandidate: Bool = life.replicas.allSatisfy { $0.server.report.leader != nil }
+            return hasNoCandidate && !life.elections.mayStand(for: nil, since: .zero, at: .zero)
+        }
+        return barred.map { "leadership: \($0.node.id) has no candidate, and would not let any replica stand for election" }
+    }
+}
