@@ -155,7 +155,8 @@ struct Fixture {
 
     /// Waits until every replica's election timeout has passed, and lets `node` become a candidate first.
     mutating func elect(_ node: NodeID, losing isLost: (Envelope) -> Bool = { _ in false }) throws {
-        pass(settings.electionTimeout + settings.electionJitter)
+        let backoff = groups.map { $0.ownBackoff(at: now) }.max() ?? 1
+        pass(settings.electionTimeout * backoff + settings.electionJitter)
         step(node, .ticked(random: 0))
         try settle(losing: isLost)
     }

@@ -165,7 +165,8 @@ import Testing
                 if fixture[n1].proposalRoom > 0 { fixture.propose(["\(round)"], at: n1) }
                 try fixture.beat(n1, times: 1)
             }
-            #expect((fixture[n1].leads != nil) == isStuck)
+            #expect(fixture.notices.contains(.handsOver(to: n2)) != isStuck)
+            #expect(fixture.notices.contains { if case .follows(n2, _) = $0 { true } else { false } } != isStuck)
         }
     }
 

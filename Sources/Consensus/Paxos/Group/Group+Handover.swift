@@ -103,11 +103,11 @@ extension Group {
     private func reachesEnough(_ follower: Follower) -> Bool { follower.reach == 0 || follower.reach >= reach }
 
     /// Returns true if a handover has begun. The follower must have reached more voters for a while, because one end of a restored stream
-    /// notices it before the other.
+    /// notices it before the other, and an overloaded node reads its echoes late.
     private mutating func handOverForReach(_ now: Instant, _ output: inout Output) -> Bool {
         let better = leadership?.followers.filter { follower in
             isLiveSuccessor(follower, now) && follower.hasRoom
-                && follower.reachesMoreSince.map { now - $0 >= settings.reachSteadiness } ?? false
+                && follower.reachesMoreSince.map { now - $0 >= settings.reachSteadiness * settings.backoff } ?? false
         }
         guard let target = better?.max(by: { ($0.reach, $0.acknowledged) < ($1.reach, $1.acknowledged) }) else { return false }
         // The open slots may need streams to a quorum. Without those, the leader does not wait, and its successor recovers the slots.

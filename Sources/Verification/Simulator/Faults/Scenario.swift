@@ -83,6 +83,11 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     /// Keeps few slots, so that compaction, and what depends on it, happens soon.
     var limits: SimulationLimits {
         var limits = SimulationLimits()
+        if self == .thinLink {
+            // Messages are scaled down with the link. One takes a second, as it does at 10 Mbit/s.
+            limits.group.messageBytesMax = 8_000
+            limits.group.flightBytesMax = 64_000
+        }
         if hasWholeNodes || handicap != nil { return limits }
         limits.checkpointFrames = 20
         limits.group.retainedEntriesMax = 10
