@@ -128,10 +128,25 @@ struct LoadPartsTests {
         keys.giveUp(third.key, of: 0)
         #expect(keys.bounds[0] == .init(acknowledged: 1, attempted: 2))
         #expect(keys.attempt(of: 0, &random).key == 1)
-        #expect(keys.verdict(0, holds: nil) == .init(lost: 1))
-        #expect(keys.verdict(0, holds: Array("1:x".utf8)) == .init())
-        #expect(keys.verdict(0, holds: Array("2:x".utf8)) == .init())
-        #expect(keys.verdict(0, holds: Array("3:x".utf8)) == .init(wrong: 1))
-        #expect(keys.verdict(0, holds: Array("?".utf8)) == .init(wrong: 1))
+        let values = CheckedValues(size: 20)
+        #expect(keys.verdict(0, holds: nil, among: values) == .init(lost: 1))
+        #expect(keys.verdict(0, holds: values.value(of: 0, number: 1), among: values) == .init())
+        #expect(keys.verdict(0, holds: values.value(of: 0, number: 2), among: values) == .init())
+        #expect(keys.verdict(0, holds: values.value(of: 0, number: 3), among: values) == .init(wrong: 1))
+        #expect(keys.verdict(0, holds: Array("?".utf8), among: values) == .init(wrong: 1))
+    }
+
+    @Test("A value with any changed byte, of another length or of another key is wrong")
+    func wholeValues() {
+        var keys = CheckedKeys(keyCount: 2, clients: 1)
+        keys.acknowledge(0, 3)
+        let values = CheckedValues(size: 64)
+        let sound = values.value(of: 0, number: 3)
+        var others = [[], Array(sound.dropLast()), sound + [0], values.value(of: 1, number: 3)]
+        for index in sound.indices {
+            others.append(sound)
+            others[others.count - 1][index] ^= 1
+        }
+        for other in others { #expect(keys.verdict(0, holds: other, among: values) == .init(wrong: 1)) }
     }
 }

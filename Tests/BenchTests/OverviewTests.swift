@@ -63,6 +63,14 @@ final class OverviewTests {
         #expect(abs(widths[1] / widths[0] - 4) < 0.01)
     }
 
+    @Test("One round has no median, and Decree is held against etcd with the same timers")
+    func oneRound() throws {
+        let outages = [("Decree", 0.1), ("etcd", 1), ("etcd, Decree's timers", 0.4)]
+        try publish("recovery", "leader", outages.map { ($0, Figure("outage", $1, .seconds)) })
+        #expect(try !read("docs/plots/recovery.svg").contains("median"))
+        #expect(try read("docs/performance.md").contains("| Leader killed | 0.25 |"))
+    }
+
     @Test("A load without a success has no latency")
     func noLatency() throws {
         try publish("latency", "set", [("Decree", Figure("p50", 500, .microseconds)), ("Valkey", Figure("p50", 0, .microseconds))])

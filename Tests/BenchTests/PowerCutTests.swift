@@ -38,4 +38,18 @@ struct PowerCutTests {
         }
         #expect(found == files)
     }
+
+    @Test("A sync that has only begun keeps nothing")
+    func begun() throws {
+        let root = NSTemporaryDirectory() + "decree-power-\(UUID().uuidString)"
+        defer { try? FileManager.default.removeItem(atPath: root) }
+        let disk = try DiskSupervisor(delay: nil, directories: [root])
+        disk.holdLaterSyncs()
+        let words = ["sh", "-ec", #"cd "$0"; printf new > a; exec sync a"#, root]
+        let writer = try disk.launch { try ChildProcess(words, standardError: "/dev/null") }
+        #expect(Deadline(60).wait { disk.totals.mostAtOnce == 1 })
+        #expect(writer.killAndWait() == .signaled(SIGKILL))
+        try disk.cutPower()
+        #expect(try FileManager.default.contentsOfDirectory(atPath: root) == [])
+    }
 }

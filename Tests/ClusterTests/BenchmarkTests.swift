@@ -1,6 +1,7 @@
 import ArgumentParser
 import DecreeBench
 import DecreeFuzzing
+import DecreePaxos
 import DecreeProcesses
 import Foundation
 import Testing
@@ -30,23 +31,17 @@ extension ClusterTests {
         #expect(report.failures == [])
         #expect(report.heading[0].hasPrefix("Decree: 0 of "))
         #expect(report.findings[0].figures.contains { $0.name == "acknowledged" && $0.value > 300 })
+        #expect(report.text.contains("timeout \(DecreePaxos.Settings().electionTimeout.nanoseconds / 1_000_000) ms"))
+        #expect(report.text.contains(", 300 keys: "))
+        #expect(report.html.contains("Operations per second"))
     }
 
-    @Test(.timeLimit(.minutes(4))) func onlyThePowerCutFindsThatSyncsAreIgnored() throws {
-        let folder = NSTemporaryDirectory() + "decree-unsynced-\(UUID().uuidString)"
-        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-        defer { try? FileManager.default.removeItem(atPath: folder) }
-        let script = #"""
-            cd "$0"
-            echo 'int fsync(int f) { return 0; } int fdatasync(int f) { return 0; }' | clang -shared -x c - -o ignore.so
-            printf '#!/bin/sh\nLD_PRELOAD="%s" exec "%s" "$@"\n' "$0/ignore.so" "$1" > decree
-            chmod +x decree
-            """#
-        let builder = try ChildProcess(["sh", "-ec", script, folder, DecreeExecutable.path], standardError: "/dev/null")
-        try #require(builder.wait(seconds: 120) == .exited(0))
-        let options = words("--systems decree --scenarios all power --sizes 300 --clients 4")
-        let failures = try measure(Recovery.parse(options).run, program: folder + "/decree").failures
-        #expect(failures.map { $0.hasPrefix("power, Decree: lost writes") } == [true])
+    @Test(.timeLimit(.minutes(4)), .enabled(if: installedPeers.contains("valkey"), "no Valkey"))
+    func clientsFollowSentinelToTheNewPrimary() throws {
+        let options = "--systems valkey-sentinel --scenarios frozen --keys 100 --clients 4 --rate 50"
+        let report = try measure(Recovery.parse(words(options, ports: 323)).run)
+        #expect(report.failures == [], "\(report.heading)")
+        #expect(report.findings[0].errors["FAILOVER"] != nil)
     }
 
     @Test(

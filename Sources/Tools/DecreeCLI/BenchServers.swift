@@ -23,8 +23,9 @@ struct BenchRecovery: ParsableCommand {
         discussion: """
             Starts each system's servers on this machine (etcd, Redis, Valkey and Kvrocks if installed), with full durability. Scenarios: \
             all (everything killed), power (cut), leader (killed), frozen (leader), follower (away for a while), wiped (has lost its \
-            disk), kills (random ones), rolling (restart of one node after the other). Each checks every acknowledged write, and the \
-            command fails if one is lost. Begin with --quick.
+            disk), damage (a changed bit or a lost write in a file), kills (random ones), rolling (restart of one node after the \
+            other). Each checks every acknowledged write, and the command fails if one is lost. Two more systems run by default: \
+            etcd-tuned has Decree's timers, and valkey-sentinel fails over. Begin with --quick.
             """)
 
     @OptionGroup var benchmark: Recovery
@@ -66,7 +67,7 @@ struct BenchOverview: ParsableCommand {
         commandName: "overview",
         abstract: "Measure all figures of the manual: throughput, latency and recovery beside other stores, shards, and operations.",
         discussion: """
-            Runs compare, recovery, wan and cluster, and prints the command of each part. Takes about ten minutes. Only the slow parts \
+            Runs compare, recovery, wan and cluster, and prints the command of each part. Only the slow parts \
             have --sync-delay, which is 2ms by default. Fails, and leaves the docs as they are, if a key or a write is lost.
             """)
 

@@ -65,13 +65,20 @@ package struct CheckedKeys: Sendable {
 
         static func + (one: Verdict, other: Verdict) -> Verdict { Verdict(lost: one.lost + other.lost, wrong: one.wrong + other.wrong) }
 
-        func figures(mayLose: Bool = false) -> [Figure] {
-            [Figure("lost writes", lost, allowed: mayLose ? nil : 0...0), Figure("wrong values", wrong, allowed: 0...0)]
+        func figures(mustLose: Bool = false) -> [Figure] {
+            [Figure("lost writes", lost, allowed: mustLose ? 1...Double.infinity : 0...0), Figure("wrong values", wrong, allowed: 0...0)]
         }
     }
 
-    package func verdict(_ key: Int, holds value: [UInt8]?) -> Verdict {
-        let number = value.map { Decimal.value($0.prefix { $0 != UInt8(ascii: ":") }) ?? .max } ?? 0
+    package func verdict(_ key: Int, holds value: [UInt8]?, among values: CheckedValues) -> Verdict {
+        let number = value.map { values.number(in: $0, of: key) ?? .max } ?? 0
         return Verdict(lost: max(0, bounds[key].acknowledged - number), wrong: number > bounds[key].attempted ? 1 : 0)
+    }
+
+    /// The keys that may have been written, in groups that one round trip can read.
+    func batches(valueSize: Int) -> [[Int]] {
+        let written = bounds.indices.filter { bounds[$0].attempted > 0 }
+        let size = max(1, min(500, 500_000 / valueSize))
+        return stride(from: 0, to: written.count, by: size).map { Array(written[$0...].prefix(size)) }
     }
 }

@@ -98,6 +98,10 @@ package final class LoadLoop {
         for connection in connections where !connection.pending.isEmpty && now > connection.pending[0].sent + bound {
             drop(connection, "TIMEOUT", now)
         }
+        guard let primary = settings.primary?.index else { return }
+        for connection in connections where connection.state != .closed && connection.endpoint != primary {
+            drop(connection, "FAILOVER", now)
+        }
     }
 
     private func finishIssuing(_ now: UInt64) {
@@ -111,6 +115,7 @@ package final class LoadLoop {
     // Connections
 
     private func open(_ connection: LoadConnection, _ now: UInt64) {
+        connection.endpoint = settings.primary?.index ?? connection.endpoint
         let address = addresses[connection.endpoint]
         let kind = Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
         connection.socket = socket(address.family, kind, 0)

@@ -94,13 +94,13 @@ package struct LoadOutcome: Sendable {
     package func verify(through endpoints: [Endpoint], isLocal: Bool = false) throws -> CheckedKeys.Verdict {
         var sum = CheckedKeys.Verdict()
         guard let checkedKeys else { return sum }
-        let written: [Int] = checkedKeys.bounds.indices.filter { checkedKeys.bounds[$0].attempted > 0 }
-        let batchSize: Int = max(1, min(500, 500_000 / settings.valueSize))
+        let expected = CheckedValues(size: settings.valueSize)
         for endpoint in endpoints {
             var server = try Server(endpoint, settings.peer, timeout: 15)
-            for start in stride(from: 0, to: written.count, by: batchSize) {
-                let batch: ArraySlice<Int> = written[start...].prefix(batchSize)
-                func read() throws -> [[UInt8]?] { try server.values(of: batch.map(settings.keys.text), isLocal: isLocal) }
+            for batch in checkedKeys.batches(valueSize: settings.valueSize) {
+                func read() throws -> [[UInt8]?] {
+                    try server.values(of: batch.map(settings.keys.text), isLocal: isLocal).map { try $0.get() }
+                }
                 // The leader may just be changing.
                 var found: [[UInt8]?]? = try? read()
                 for _ in 0..<3 where found == nil {
@@ -108,7 +108,7 @@ package struct LoadOutcome: Sendable {
                     found = try? read()
                 }
                 let values: [[UInt8]?] = try found ?? read()
-                sum = zip(batch, values).map(checkedKeys.verdict).reduce(sum, +)
+                sum = zip(batch, values).map { checkedKeys.verdict($0, holds: $1, among: expected) }.reduce(sum, +)
             }
         }
         return sum

@@ -8,6 +8,8 @@ package struct LoadSettings: Sendable {
     package var peer: Peer = .redis
     /// Clients are distributed round-robin over the endpoints. A client whose connection fails continues with the next endpoint.
     package var endpoints: [Endpoint]
+    /// If set, all clients use the endpoint that it names.
+    var primary: PrimaryWatch?
     package var clients = 64
     /// How many operations each client may have pending at once.
     package var pipeline = 1

@@ -14,11 +14,12 @@ struct OperationSource {
     private let keys: KeySpace
     private var random: SplitMix64
     private(set) var checkedKeys: CheckedKeys?
+    private let checkedValues: CheckedValues?
     /// The next key of a fill, and the keys whose write has failed.
     private var nextFilled = 0
     private var again: [Int] = []
     private var keyBytes: [UInt8]
-    /// Each value is a slice of these bytes, starting at a random offset.
+    /// Each value of an unchecked load is a slice of these bytes, starting at a random offset.
     private var valueBytes: [UInt8]
 
     /// The number of different offsets at which a value may start.
@@ -30,7 +31,9 @@ struct OperationSource {
         random = SplitMix64(seed: settings.seed)
         checkedKeys = settings.isChecked ? settings.checkedKeys ?? CheckedKeys(keyCount: keys.count, clients: settings.clients) : nil
         keyBytes = Array(repeating: 0, count: keys.size)
+        checkedValues = settings.isChecked ? CheckedValues(size: settings.valueSize) : nil
         valueBytes = []
+        guard checkedValues == nil else { return }
         valueBytes.reserveCapacity(settings.valueSize + Self.valueStarts)
         // Printable, and as good as incompressible.
         for _ in 0..<settings.valueSize + Self.valueStarts { valueBytes.append(UInt8(33 + random.number(below: 90))) }
@@ -56,13 +59,13 @@ struct OperationSource {
 
     mutating func write(_ next: Next, _ dialect: Dialect, into queue: inout ByteQueue) {
         if let command = settings.command { return write(command, key: next.key, into: &queue) }
-        let start = next.request == .set ? random.number(below: Self.valueStarts) : 0
+        let start = next.request == .set && checkedValues == nil ? random.number(below: Self.valueStarts) : 0
         let keys = keys
         let size = settings.valueSize
-        if settings.isChecked { stamp(next.number, at: start) }
+        let source = checkedValues?.value(of: next.key, number: next.number) ?? valueBytes
         keyBytes.withUnsafeMutableBufferPointer { key in
             keys.write(next.key, into: key)
-            valueBytes.withUnsafeBufferPointer { values in
+            source.withUnsafeBufferPointer { values in
                 let value = UnsafeBufferPointer(rebasing: values[start..<start + size])
                 dialect.write(next.request, key: UnsafeBufferPointer(key), value: value, into: &queue)
             }
@@ -92,14 +95,6 @@ struct OperationSource {
         keyBytes.withUnsafeMutableBufferPointer { [keys] bytes in
             keys.write(key, into: bytes)
             queue.append(bulk: UnsafeBufferPointer(bytes), suffix: suffix)
-        }
-    }
-
-    private mutating func stamp(_ number: Int, at start: Int) {
-        let end = start + Decimal.digitCount(number)
-        valueBytes.withUnsafeMutableBufferPointer { bytes in
-            Decimal.put(number, endingAt: end, in: bytes)
-            bytes[end] = UInt8(ascii: ":")
         }
     }
 

@@ -22,7 +22,14 @@ package struct Server {
     }
 
     /// Sends a Redis command. Returns the value in its answer, if there is one.
-    func ask(_ words: [String]) throws(BenchFailure) -> [UInt8]? { try ask(Reply.request(words), words[0]) }
+    func ask(_ words: [String]) throws(BenchFailure) -> [UInt8]? { try ask(Reply.request(words), words[0]).get() }
+
+    /// Sends a Redis command, and returns its reply as it was sent.
+    func rawReply(to words: [String]) throws(BenchFailure) -> String {
+        try exchange(Reply.request(words)) { input throws(MalformedReply) in
+            try dialect.reply(in: input).map { (String(decoding: input[..<$0.end], as: UTF8.self), $0.end) }
+        }
+    }
 
     /// Sends encoded Redis commands as a pipeline, and passes over their replies, which may be long and nested. Returns the integer of
     /// the first reply, or the number of its items, and the bytes of all replies.
@@ -60,13 +67,14 @@ package struct Server {
         var key = key
         var value = value
         key.withUTF8 { key in value.withUTF8 { dialect.write(.set, key: key, value: $0, into: &output) } }
-        _ = try ask(Array(output.bytes), "a set")
+        _ = try ask(Array(output.bytes), "a set").get()
     }
 
     /// Reads neighbouring keys in one round trip. With `isLocal`, the server answers from its own copy.
-    func values(of keys: [String], isLocal: Bool) throws -> [[UInt8]?] {
+    func values(of keys: [String], isLocal: Bool) throws -> [Result<[UInt8]?, BenchFailure>] {
         if case .etcd = dialect {
-            return try EtcdDialect.values(of: keys, in: post("/v3/kv/range", EtcdDialect.range(over: keys, isLocal: isLocal)))
+            let answer = try post("/v3/kv/range", EtcdDialect.range(over: keys, isLocal: isLocal))
+            return try EtcdDialect.values(of: keys, in: answer).map(Result.success)
         }
         // A replica of Redis refuses the command, and answers from its own copy anyway.
         if isLocal { _ = try? ask(["READONLY"]) }
@@ -84,14 +92,15 @@ package struct Server {
         return body
     }
 
-    private func ask(_ bytes: [UInt8], _ name: String) throws(BenchFailure) -> [UInt8]? {
+    /// Returns the value or the server's refusal. Throws an error if the connection fails.
+    private func ask(_ bytes: [UInt8], _ name: String) throws(BenchFailure) -> Result<[UInt8]?, BenchFailure> {
         let (reply, value): (Response, [UInt8]?) = try exchange(bytes) { input throws(MalformedReply) in
             guard let (reply, end) = try dialect.reply(in: input) else { return nil }
             guard case .value(let range) = reply else { return ((reply, nil), end) }
             return ((reply, Array(input[range])), end)
         }
-        if case .failure(let failure) = reply { throw BenchFailure("\(endpoint) refuses \(name): \(failure.code)") }
-        return value
+        if case .failure(let failure) = reply { return .failure(BenchFailure("\(endpoint) refuses \(name): \(failure.code)")) }
+        return .success(value)
     }
 
     /// Sends the bytes, and reads until `read` finds a complete answer. `read` returns the answer and its end.

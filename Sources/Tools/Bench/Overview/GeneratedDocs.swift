@@ -4,7 +4,7 @@ import Foundation
 /// `<!-- measured: NAME -->` and `<!-- end -->`.
 package struct GeneratedDocs {
     package enum Block: String, CaseIterable {
-        case headline, setup, load, recovery, wan, large, operations
+        case headline, setup, load, recovery, damage, wan, large, operations
 
         package var page: String { self == .headline ? "README.md" : "docs/performance.md" }
     }
@@ -31,6 +31,12 @@ package struct GeneratedDocs {
 
     /// Leaves the other blocks and plots as they are.
     func write(_ figures: WanFigures) throws { try write({ $0 == .wan ? figures.markdown : nil }, [(.wan, figures.chart)]) }
+
+    /// Writes those of the blocks `recovery` and `damage` that were measured.
+    func write(_ figures: RecoveryFigures, blocks: [Block]) throws {
+        let texts: [Block: String] = [.recovery: figures.markdown, .damage: figures.damageMarkdown]
+        try write({ blocks.contains($0) ? texts[$0] : nil }, blocks.contains(.recovery) ? [(.recovery, figures.chart)] : [])
+    }
 
     /// Reads the pages again, since they may have been edited during the run.
     private func write(_ markdown: (Block) -> String?, _ charts: [(Chart, BarChart)]) throws {

@@ -94,9 +94,9 @@ package struct Overview: ParsableArguments {
         case .latency, .slowLatency:
             return try plan("\(compare) --workloads set --clients 1 --keys 100 --seconds \(Text.short(seconds / 8))", Comparison.run)
         case .recovery where !recovering.isEmpty:
-            let names: String = recovering.joined(separator: " ")
+            let names: String = Systems.withFailoverVariants(recovering).joined(separator: " ")
             let scenarios: String =
-                "--scenarios leader frozen all power follower wiped --sizes \(keys / 5) --keys \(keys / 5) --missed \(keys * 2 / 5)"
+                "--scenarios leader frozen all power follower wiped damage --sizes \(keys / 5) --keys \(keys / 5) --missed \(keys * 2 / 5)"
             return try plan("recovery --rounds \(rounds) --systems \(names) \(scenarios)", Recovery.run)
         case .shards where hasDecree:
             let sizes: String = "--sizes 1 8 64 --keys \(keys) --seconds \(Text.short(seconds))"

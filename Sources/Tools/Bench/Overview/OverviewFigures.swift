@@ -32,7 +32,7 @@ package struct OverviewFigures {
             return BarChart(
                 "SET by the number of shards that one node leads",
                 [shardsPanel("CPU of all nodes for a SET", "CPU per operation"), shardsPanel("Operations a second", "throughput")])
-        case .recovery: return RecoveryReport.chart(report, prefix: "recovery/")
+        case .recovery: return recovery.chart
         case .wan: return wan.chart
         }
     }
@@ -42,7 +42,8 @@ package struct OverviewFigures {
         case .headline: headline
         case .setup: setup
         case .load: load
-        case .recovery: recovery
+        case .recovery: recovery.markdown
+        case .damage: recovery.damageMarkdown
         case .wan: wan.markdown
         case .large: large
         case .operations: operations
@@ -88,14 +89,7 @@ package struct OverviewFigures {
         return Text.markdownTable([["`SET` of 64 clients", "p99", "p99, slower syncs", "memory of the largest server"]] + rows)
     }
 
-    private var recovery: String {
-        let findings: [Finding] = report.findings.filter { $0.scenario.hasPrefix("recovery/") }
-        let rows: [[String]] = findings.map(\.system).distinct.map { system in
-            let figures: [Figure] = findings.filter { $0.system == system }.flatMap(\.figures)
-            return [system] + ["acknowledged", "lost writes"].map { name in figures.filter { $0.name == name }.summary ?? Self.absent }
-        }
-        return Text.markdownTable([["", "acknowledged writes", "of them lost"]] + rows)
-    }
+    private var recovery: RecoveryFigures { RecoveryFigures(report: report, prefix: "recovery/") }
 
     private var wan: WanFigures { WanFigures(report, prefix: "wan/") }
 

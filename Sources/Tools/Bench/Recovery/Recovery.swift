@@ -1,32 +1,27 @@
 import ArgumentParser
-import DecreeProcesses
 
 /// Kills servers under load, and measures what their clients see. Each round covers all systems.
 package struct Recovery: ParsableArguments {
     enum Scenario: String, CaseIterable, ExpressibleByArgument {
-        case all, power, leader, frozen, follower, wiped, kills, rolling
+        case all, power, leader, frozen, follower, wiped, damage, kills, rolling
 
         var restartsAll: Bool { self == .all || self == .power }
 
-        fileprivate func applies(to driver: any SystemDriver) -> Bool {
+        func applies(to driver: any SystemDriver) -> Bool {
             guard driver.isDurable else { return self == .power }
+            if driver is SentinelDriver { return self == .leader || self == .frozen }
+            if self == .damage { return driver.name != EtcdDriver.Timers.decree.system }
             return self == .frozen ? driver.failsOver : driver.endpoints.count > 1 || (self != .follower && self != .wiped)
         }
     }
 
-    private struct Trial {
-        let round: Int
-        let scenario: Scenario
-        let driver: any SystemDriver
-        let size: Int?
-    }
-
-    @Flag(help: "Give a first result within two minutes: only power and leader, with 10000 keys, for Decree, etcd and Valkey.")
+    @Flag(help: "Give a first result within three minutes: only power and leader, with 10000 keys, for Decree, etcd and Valkey.")
     var quick: Bool = false
 
     @OptionGroup var systems: Systems
+    @OptionGroup var server: ServerOptions
 
-    @Option(parsing: .upToNextOption, help: "The scenarios to run; by default, each of them.")
+    @Option(parsing: .upToNextOption, help: "The scenarios to run; by default, each of them, or with --server: all, power and damage.")
     var scenarios: [Scenario] = []
 
     @Option(help: "How often each measurement is repeated; tables show medians and the worst.")
@@ -66,32 +61,66 @@ package struct Recovery: ParsableArguments {
     @Option(help: ArgumentHelp("How long random kills go on.", valueName: "seconds"))
     var killSeconds: Double = 20
 
-    @Option(help: "The seed of the random kills.")
+    @Option(help: ArgumentHelp("How long a damaged server gets to become sound by itself.", valueName: "seconds"))
+    var patience: Double = 10
+
+    @Option(help: ArgumentHelp("A checkout of Decree, whose docs get the figures and the plot.", valueName: "dir"))
+    var docs: String?
+
+    @Option(help: "The seed of the random kills and of the damage.")
     var seed: UInt64 = 1
 
     package init() {}
 
     package func run(on testbed: Testbed) throws -> FindingReport {
         try checkOptions()
-        let scenarios: [Scenario] = !scenarios.isEmpty ? scenarios.distinct : quick ? [.power, .leader] : Scenario.allCases
-        let drivers = try drivers(on: testbed, withControl: scenarios.contains(.power))
-        let trials: [Trial] = trials(scenarios, drivers)
-        try require(!trials.isEmpty, "none of the systems can run these scenarios: frozen needs failover, follower and wiped need replicas")
-        let relay = try distance.isEmpty ? nil : Relay.start(drivers.flatMap { ($0 as? DecreeDriver)?.relayLinks ?? [] })
+        let plan = try RecoveryPlan(self, on: testbed)
+        let pages = try docs.map { (docs: try GeneratedDocs(root: $0), blocks: try blocks(measuredBy: plan)) }
+        for line in plan.omissions { testbed.say(line) }
+        try plan.ownServer?.checkDirectory(on: testbed)
+        let relay = try distance.isEmpty ? nil : Relay.start(plan.drivers.flatMap { ($0 as? DecreeDriver)?.relayLinks ?? [] })
         defer { _ = try? relay?.stop() }
-        var report = RecoveryReport(options: self, scenarios: scenarios, drivers: drivers, testbed: testbed)
-        for (index, trial) in trials.enumerated() {
-            testbed.say("\(index + 1) of \(trials.count): \(trial.scenario), \(trial.driver.name), \(Text.number(trial.size ?? keys)) keys")
-            let cluster = Result { try testbed.start(trial.driver, mayLosePower: trial.scenario == .power) }
-            // A later start that fails must not cost the results so far.
-            if index == 0 { _ = try cluster.get() }
-            let result = Result {
-                try RecoveryRun(options: self, cluster: cluster.get(), keys: trial.size ?? keys) { testbed.say("    " + $0) }
-                    .measure(trial.scenario, round: trial.round)
-            }
-            testbed.say("    " + report.add(result, trial.scenario, trial.driver.name, size: trial.size, round: trial.round))
+        let report = try measure(plan, on: testbed)
+        // A failed check must not become a published figure.
+        if let pages, report.failures.isEmpty { try pages.docs.write(RecoveryFigures(report: report), blocks: pages.blocks) }
+        return report
+    }
+
+    private func measure(_ plan: RecoveryPlan, on testbed: Testbed) throws -> FindingReport {
+        var report = try RecoveryReport(options: self, plan: plan, testbed: testbed)
+        let say = { (line: String) in testbed.say("    " + line) }
+        let trials = plan.trials
+        for (index, var trial) in trials.enumerated() {
+            testbed.say("\(index + 1) of \(trials.count): \(trial.scenario), \(trial.driver.name), \(Text.number(trial.keys)) keys")
+            repeat {
+                let damage = trial.damage.take()
+                let cluster = Result { try testbed.start(trial.driver, mayLosePower: trial.scenario == .power) }
+                // A later start that fails must not cost the results so far.
+                if report.isEmpty { _ = try cluster.get() }
+                let result = Result {
+                    let load = try CheckedFill.run(on: cluster.get(), keys: trial.keys, options: self, say: say)
+                    guard let damage else {
+                        let run = try RecoveryRun(options: self, cluster: cluster.get(), load: load, say: say)
+                        return try run.measure(trial.scenario, round: trial.round)
+                    }
+                    let run = try DamageRun(options: self, cluster: cluster.get(), load: load)
+                    defer { trial.damage = run.nextPlan }
+                    return try run.measure(damage, round: trial.round)
+                }
+                say(report.add(result, of: trial))
+            } while trial.damage != nil
         }
-        return report.finished(machine: try Machine(testbed: testbed).description(drivers.filter(\.isDurable)))
+        return try report.finished()
+    }
+
+    private func blocks(measuredBy plan: RecoveryPlan) throws(BenchFailure) -> [GeneratedDocs.Block] {
+        let timed = RecoveryFigures.timed.map(\.scenario)
+        let needs: [(block: GeneratedDocs.Block, scenarios: [Scenario])] = [(.recovery, timed), (.damage, [.damage])]
+        let blocks = needs.filter { $0.scenarios.allSatisfy(plan.scenarios.contains) }.map(\.block)
+        try require(!blocks.isEmpty, "the docs need the scenario damage, or each of \(Text.list(timed.map(\.rawValue)))")
+        let hasSystems = Set(plan.drivers.map(\.name)).isSuperset(of: ["Decree", "etcd", "Valkey"])
+        try require(hasSystems, "the docs need decree, etcd and valkey: install them, and name them with --systems")
+        return blocks
     }
 
     private func checkOptions() throws(BenchFailure) {
@@ -100,36 +129,13 @@ package struct Recovery: ParsableArguments {
         try require([rounds, clients].allSatisfy((1...10_000).contains), "rounds and clients: 1 to 10000")
         try require((1...1e7).contains(rate), "rate: 1 to ten million a second")
         try require((20...512 << 20).contains(valueSize), "value-size: from 20 bytes to 512 MiB")
-        try require([away, killSeconds].allSatisfy { $0 > 0 && $0 <= 80_000 }, "away and kill-seconds: above 0, up to 80000")
+        try require(
+            [away, patience, killSeconds].allSatisfy { $0 > 0 && $0 <= 80_000 }, "away, patience and kill-seconds: above 0, up to 80000")
         try require(timeout > 0 && timeout <= 3600, "timeout: above 0, up to 3600")
         try require(
             [0, 1, 3].contains(distance.count) && distance.allSatisfy((0...2000).contains),
             "distance: one or three times, from 0ms to 2000ms")
         try require(distance.isEmpty || systems.areDefault || systems.systems == ["decree"], "distance: only with --systems decree")
-    }
-
-    private func drivers(on testbed: Testbed, withControl: Bool) throws -> [any SystemDriver] {
-        guard distance.isEmpty else {
-            return [DecreeDriver(program: testbed.program, port: systems.port, roundTrips: (0..<3).map { distance[$0 % distance.count] })]
-        }
-        var named: Systems = systems
-        if quick, systems.areDefault { named.systems = ["decree", "etcd", "valkey"] }
-        let control = RedisDriver(kind: .everysec, port: systems.port + 5)
-        return try named.drivers(on: testbed) + (withControl && Program.path(of: control.program) != nil ? [control] : [])
-    }
-
-    private func trials(_ scenarios: [Scenario], _ drivers: [any SystemDriver]) -> [Trial] {
-        let sizes: [Int?] = !sizes.isEmpty ? sizes : quick ? [10_000] : [10_000, 100_000]
-        var trials: [Trial] = []
-        for round in 1...rounds {
-            for scenario in scenarios {
-                for driver in drivers where scenario.applies(to: driver) {
-                    // The row that has to lose proves the same at any size.
-                    let own: [Int?] = !scenario.restartsAll ? [nil] : driver.isDurable ? sizes : [sizes[0]]
-                    trials += own.map { Trial(round: round, scenario: scenario, driver: driver, size: $0) }
-                }
-            }
-        }
-        return trials
+        try require(distance.isEmpty || server.server == nil, "distance: not with --server")
     }
 }

@@ -1,25 +1,27 @@
 import Foundation
 
-/// Words the results of the recovery benchmark: the verdict, the bars, the tables' titles and the legend.
+/// Words the results of the recovery benchmark: the verdict, the tables' titles and the legend.
 struct RecoveryReport {
     private let drivers: [any SystemDriver]
+    private let machine: Machine
+    /// The text beside each system's bars, by the system's name.
+    private var labels: [String: String] = [:]
     private var report: FindingReport
     private var breakdowns: [String] = []
+    private var warnings: [String]
 
-    /// The figure that a scenario's bars show.
-    private static let bars: [(scenario: Recovery.Scenario, title: String, figure: String)] = [
-        (.leader, "Leader killed: no writes for", "outage"), (.frozen, "Leader frozen: no writes for", "outage"),
-        (.all, "All killed: first write after", "first write"), (.power, "Power cut: first write after", "first write"),
-        (.follower, "Follower returns: current after", "current after"), (.wiped, "Disk lost: current after", "current after"),
-    ]
-
-    init(options: Recovery, scenarios: [Recovery.Scenario], drivers: [any SystemDriver], testbed: Testbed) {
-        self.drivers = drivers
+    init(options: Recovery, plan: RecoveryPlan, testbed: Testbed) throws {
+        drivers = plan.drivers
+        warnings = plan.omissions
+        machine = Machine(testbed: testbed)
+        for driver in drivers { labels[driver.name] = try machine.label(driver) }
+        let scenarios = plan.scenarios
         let trips: String = options.distance.map(Text.short).joined(separator: "/")
         let legend: [String] =
             [
-                "acknowledged: all writes that were answered with success, including those that created the keys. Each is checked.",
+                "checked writes: all that were acknowledged, also those of the fill and the probes. Each byte of a value is compared.",
                 "lost writes: acknowledged, and gone. wrong values: stored, but never sent, or refused.",
+                "failed writes: with an error or without a reply. A fault causes some, and they are not lost writes.",
             ] + scenarios.flatMap(Self.legend).distinct
         report = FindingReport(
             title: "Crash recovery", subtitle: Testbed.subtitle(rounds: options.rounds),
@@ -28,56 +30,58 @@ struct RecoveryReport {
                 + drivers.map { "\($0.name): \($0.guarantee)" + ($0.isDurable ? " \($0.recovery)" : "") })
     }
 
+    var isEmpty: Bool { report.findings.isEmpty }
+
     /// Returns a line of progress. A system that does not recover fails the benchmark, and the other results stand.
-    mutating func add(_ result: Result<Measurement, any Error>, _ scenario: Recovery.Scenario, _ system: String, size: Int?, round: Int)
-        -> String
-    {
-        switch result {
-        case .success(let measured):
-            report.add(measured, "\(scenario)", system, size: size, round: round)
-            let first: Figure = measured.figures[0]
-            return "\(first.name) \(first.unit.text(first.value)); \(Self.losses(in: measured.figures))"
-        case .failure(let error):
-            report.add(Measurement([Figure("unfinished runs", 1, allowed: 0...0)]), "\(scenario)", system, size: size, round: round)
-            breakdowns.append("\(system) did not finish the scenario \(scenario), and its writes are not checked: \(error)")
+    mutating func add(_ result: Result<Measurement, any Error>, of trial: RecoveryPlan.Trial) -> String {
+        let system = trial.driver.name
+        var measured = (try? result.get()) ?? Measurement([Figure("unfinished runs", 1, allowed: 0...0)])
+        measured.setup = Finding.Setup(label: labels[system] ?? system, keys: trial.keys, isControl: !trial.driver.isDurable)
+        report.add(measured, "\(trial.scenario)", system, size: trial.scenario.restartsAll ? trial.keys : nil, round: trial.round)
+        if let warning = measured.warning { warnings.append("\(system) (\(trial.scenario), round \(trial.round)): \(warning)") }
+        if case .failure(let error) = result {
+            breakdowns.append("\(system) did not finish the scenario \(trial.scenario), and its writes are not checked: \(error)")
             return "not finished: \(error)"
         }
+        if trial.scenario == .damage { return "\(measured.variant): \(Self.harm(in: measured.figures))" }
+        let first = measured.figures[0]
+        return "\(first.name) \(first.unit.text(first.value)); \(Self.losses(in: measured.figures))"
     }
 
-    func finished(machine: String) -> FindingReport {
-        var finished: FindingReport = report
-        let verdicts: [String] = drivers.compactMap { driver in
-            let figures: [Figure] = report.findings.filter { $0.system == driver.name }.flatMap(\.figures)
-            guard figures.contains(where: { $0.name == "acknowledged" }) else { return nil }
-            let hasLost: Bool = figures.contains { $0.name == "lost writes" && $0.value > 0 }
-            let remark: String =
-                hasLost ? " (as it has to: it syncs once a second)" : " (but it has to lose some: do not trust this power cut)"
-            return "\(driver.name): \(Self.losses(in: figures))" + (driver.isDurable ? "" : remark)
-        }
-        finished.heading = breakdowns + verdicts
-        finished.chart = Self.chart(report)
-        let command: String = (["decree"] + CommandLine.arguments.dropFirst()).joined(separator: " ")
-        finished.origin = [machine, "\(Date().ISO8601Format()): \(command)"]
+    func finished() throws -> FindingReport {
+        var finished = report
+        finished.heading = breakdowns + drivers.flatMap(verdicts) + warnings
+        let chart = RecoveryFigures(report: report).chart
+        finished.chart = chart.panels.isEmpty ? nil : chart
+        let command = (["decree"] + CommandLine.arguments.dropFirst().map(Self.quoted)).joined(separator: " ")
+        finished.origin = [try machine.description(drivers.filter(\.isDurable)), "\(Date().ISO8601Format()): \(command)"]
         return finished
     }
 
-    /// Shows each scenario at its last size. A system that may lose writes runs no fair race, so it has no bar.
-    static func chart(_ report: FindingReport, prefix: String = "") -> BarChart {
-        let panels: [BarChart.Panel] = bars.map { scenario, title, figure in
-            let all: [Finding] = report.findings.filter { $0.scenario == "\(prefix)\(scenario)" && !$0.system.hasSuffix("everysec") }
-            let size: String = all.last?.variant ?? ""
-            let bars: [BarChart.Bar] = all.map(\.system).distinct.compactMap { system in
-                let rounds: [Figure] = all.filter { $0.system == system && $0.variant == size }.flatMap(\.figures).filter {
-                    $0.name == figure
-                }
-                return rounds.isEmpty
-                    ? nil : BarChart.Bar(name: system, values: rounds.map(\.value), unit: .seconds, isHighlighted: system == "Decree")
-            }
-            return BarChart.Panel(title: size.isEmpty ? title : title.replacing(":", with: ", \(size) keys:"), bars: bars)
+    private func verdicts(on driver: any SystemDriver) -> [String] {
+        let findings = report.findings.filter { $0.system == driver.name }
+        let figures = findings.flatMap(\.figures)
+        var lines: [String] = []
+        if !findings.figures("acknowledged").isEmpty {
+            let remark =
+                findings.figures("lost writes").allSatisfy(\.isAllowed)
+                ? " (as it has to: it syncs once a second)" : " (but it has to lose some in each cut: do not trust this power cut)"
+            lines.append("\(driver.name): \(Self.losses(in: figures))" + (driver.isDurable ? "" : remark))
         }
-        return BarChart(
-            "Time to recover (less is better)", panels,
-            legend: "Bars and numbers are medians. Lines show the range of the rounds. Each panel has its own scale.")
+        let damaged = findings.figures("wrong answers").count
+        if damaged > 0 { lines.append("\(driver.name), \(damaged) damaged files: \(Self.harm(in: figures))") }
+        return lines
+    }
+
+    /// The word as a shell needs it.
+    private static func quoted(_ word: String) -> String {
+        word.wholeMatch(of: /[\w.,:=\/-]+/) != nil ? word : "'" + word.replacing("'", with: #"'\''"#) + "'"
+    }
+
+    private static func harm(in figures: [Figure]) -> String {
+        ["wrong answers", "refused reads", "exits", "never sound"].map { name in
+            "\(name) \(figures.filter { $0.name == name }.summary ?? "0")"
+        }.joined(separator: ", ")
     }
 
     private static func losses(in figures: [Figure]) -> String {
@@ -86,8 +90,8 @@ struct RecoveryReport {
     }
 
     private static func legend(_ scenario: Recovery.Scenario) -> [String] {
-        let outage = "outage: the longest time between two acknowledged writes; 0 if below 20 ms. failed: writes with an error or no reply."
-        let latency = "longest latency: of a write that succeeded. It includes waits for a server's own timeout, which is 7 s in etcd."
+        let outage = "outage: the longest time between two acknowledged writes; 0 if below 20 ms."
+        let latency = "longest latency: of a write that succeeded. It includes waits for a server's own timeout, by default 7 s in etcd."
         let follower: [String] = [
             outage, "current after: from the node's start until it has what the leader had 20 ms and a round trip earlier.",
             "undisturbed: the rate of writes before the kill. share meanwhile: the part of that rate while the node catches up.",
@@ -100,6 +104,14 @@ struct RecoveryReport {
         case .follower: follower
         case .wiped:
             follower + ["replaced after: until the node is current and a full member. Decree lets it vote only once it is current."]
+        case .damage:
+            [
+                "wrong answers: keys for which the damaged server gave a value that nobody wrote or, once current, an older one or none.",
+                "refused reads: keys for which it gave an error or no reply, once current. exits: runs in which it ended by itself.",
+                "replaced: runs in which it ended or did not serve, so that the benchmark emptied its directory and replaced it.",
+                "sound after: from its start until it is current and has answered each key correctly. never sound: not within --patience.",
+                "left on disk: runs after which the file still has the damage. blind: no file has the value in plain bytes.",
+            ]
         case .kills: [outage]
         case .rolling: [outage, latency]
         }
@@ -113,12 +125,19 @@ struct RecoveryReport {
                 ("Everything killed", "From the restart of all nodes to the first write and read; then one node until it is current.")
             case .power: ("Power cut", "All nodes are killed under full load, and restart with only what they had synced.")
             case .leader: ("Leader killed", "kill -9 \(openLoop).")
-            case .frozen: ("Leader frozen", "SIGSTOP for 4 s \(openLoop). Like a dead machine, it closes no connection.")
+            case .frozen: ("Leader frozen", "SIGSTOP for at least 4 s \(openLoop). Like a dead machine, it closes no connection.")
             case .follower: ("Follower away", "It misses \(Text.number(options.missed)) writes, and restarts under full load.")
             case .wiped: ("Follower that has lost its disk", "It restarts with an empty directory under full load, and is replaced.")
+            case .damage: ("Damaged file", "A follower, or the only server, is stopped. It restarts with one file damaged at a value.")
             case .kills: ("Random kills", "kill -9 of random nodes for \(Text.seconds(options.killSeconds)) of full load.")
             case .rolling: ("Rolling restart", "One node after the other gets SIGTERM and restarts, \(openLoop).")
             }
-        return FindingReport.Section("\(scenario)", title, note: note, variantTitle: scenario.restartsAll ? "keys" : "")
+        let size = scenario.restartsAll ? "" : ", \(Text.number(options.keys)) keys"
+        let variantTitle = scenario.restartsAll ? "keys" : scenario == .damage ? "damage" : ""
+        var section = FindingReport.Section("\(scenario)", title + size, note: note, variantTitle: variantTitle)
+        section.headings = [
+            "acknowledged": "checked writes", "failed": "failed writes", "writes": scenario == .kills ? "write rate" : "writes at --rate",
+        ]
+        return section
     }
 }

@@ -14,52 +14,84 @@ final class RecoveryRun {
     private var events: [(moment: UInt64, text: String)] = []
     /// The node whose own copy is checked. Without one, the check reads as clients do.
     private var caughtUpNode: Int?
+    private var warning: String?
 
-    /// Writes each key once.
-    init(options: Recovery, cluster: Cluster, keys: Int, say: @escaping (String) -> Void) throws {
+    init(options: Recovery, cluster: Cluster, load: LoadSettings, say: @escaping (String) -> Void) throws {
         self.options = options
         self.cluster = cluster
+        self.load = load
         self.say = say
-        load = cluster.driver.load(try KeySpace(count: keys))
-        load.clients = min(options.clients, keys)
-        load.valueSize = options.valueSize
-        load.interval = 0.1
-        load.seed = options.seed
-        load.isChecked = true
-        var fill: LoadSettings = load.filling()
-        fill.isChecked = true
-        fill.checkedKeys = CheckedKeys(keyCount: keys, clients: load.clients)
-        fill.interval = 10
-        let control = LoadControl()
-        load.checkedKeys = try LoadLoop(fill, control: control) { _ in
-            say("\(Text.number(control.completedCount)) of \(Text.number(keys)) keys are written")
-            if cluster.hasEndedNode { control.stop() }
-        }.run().checkedKeys
-        load.timeout = options.timeout
-        try cluster.waitUntilWritable()
+        // The fill waits for no replica, so a failover must not happen before its end.
+        if let driver = cluster.driver as? SentinelDriver {
+            self.load.endpoints = driver.endpoints
+            self.load.primary = try driver.startSentinels(in: cluster)
+        }
     }
 
     func measure(_ scenario: Recovery.Scenario, round: Int) throws -> Measurement {
         let figures: [Figure] =
             switch scenario {
-            case .all: try restartAll { cluster.kill(cluster.nodes) } + [restartOne()]
-            case .power: try restartAll(after: cluster.cutPower)
+            case .all: try killAll() + [restartOne()]
+            case .power: try cutPower()
             case .leader, .frozen: try loseLeader(isFrozen: scenario == .frozen)
             case .follower, .wiped: try loseFollower(isWiped: scenario == .wiped)
             case .kills: try killAtRandom(seed: options.seed &+ UInt64(round))
             case .rolling: try restartInTurn()
+            case .damage: preconditionFailure("a trial of damage has a plan for a DamageRun")
             }
         guard !events.isEmpty, let outcome = outcomes.last else { return Measurement(figures + (try check())) }
         let marks = events.map { Plot.Mark(at: Clock.seconds(from: outcome.began, to: $0.moment), text: $0.text) }
-        return Measurement(
+        var measured = Measurement(
             figures + [Figure("failed", outcome.result.errorCount)] + (try check()), errors: outcome.result.errors,
             timeline: outcome.result.timeline, marks: marks)
+        measured.warning = warning
+        return measured
     }
 
     // MARK: Scenarios
 
-    private func restartAll(after crash: () throws -> Void) throws -> [Figure] {
-        try runBriefly(load, until: crash)
+    private func killAll() throws -> [Figure] {
+        try runBriefly(load) { cluster.kill(cluster.nodes) }
+        return try restartAll()
+    }
+
+    private func cutPower() throws -> [Figure] {
+        var figures: [Figure] = []
+        // A write that is acknowledged while no sync can end is on no disk. Then there is no better moment for the cut.
+        cluster.disk?.holdLaterSyncs()
+        try run(load) { control in
+            Clock.sleep(0.5)
+            if control.completedCount == 0 { try stallSyncsUnderLoad(control) }
+            note("cut")
+            try cluster.cutPower()
+            control.preserveKeys()
+            // The restart is timed without the load, as after a kill.
+            control.completedMax = 0
+            note("started")
+            figures = try restartAll()
+            control.completedMax = .max
+            Clock.sleep(0.5)
+        }
+        return figures
+    }
+
+    /// Lets the disks fail before the processes do, so that a server which answers before its sync ends has time to answer.
+    /// A replica that is one sync ahead would still have those writes. So the last syncs of all nodes end together, in a few steps.
+    private func stallSyncsUnderLoad(_ control: LoadControl) throws {
+        note("syncs run")
+        cluster.disk?.releaseSyncs()
+        try cluster.wait("a write") { control.completedCount > 0 }
+        let latency = Double(load.clients) / max(1, control.rate { Clock.sleep(1) })
+        // On a slow machine, the nodes need longer to reach their next sync.
+        let step = min(max(0.1, 4 * latency), 1)
+        note("syncs stall")
+        for seconds in [step, step, 3 * step] {
+            cluster.disk?.holdLaterSyncs()
+            Clock.sleep(seconds)
+        }
+    }
+
+    private func restartAll() throws -> [Figure] {
         let start = Clock.now()
         try cluster.startAll()
         let clients = try [Mix.set, .get].map { mix in
@@ -80,7 +112,7 @@ final class RecoveryRun {
 
     private func restartOne() throws -> Figure {
         try cluster.waitUntilWritable()
-        let node = try follower()
+        let node = try cluster.follower()
         try runBriefly(sideLoad("aq", clients: load.clients)) { cluster.kill([node]) }
         let seconds = try Clock.time {
             try cluster.start(node)
@@ -90,21 +122,23 @@ final class RecoveryRun {
     }
 
     private func loseLeader(isFrozen: Bool) throws -> [Figure] {
-        let outcome = try runOpenLoop {
+        let outcome = try runOpenLoop { probe in
             Clock.sleep(3)
             let leader = try cluster.leader()
             note(isFrozen ? "frozen" : "killed")
             if isFrozen {
-                cluster.freeze(leader) { Clock.sleep(4) }
+                try cluster.freeze(leader) { try waitForFailover(probe) }
                 note("continued")
             } else {
                 cluster.kill([leader])
-                if cluster.driver.failsOver { Clock.sleep(4) }
+                if cluster.driver.failsOver { try waitForFailover(probe) }
                 note("started")
                 try cluster.start(leader)
             }
             Clock.sleep(4)
         }
+        let before = outcome.result.timeline.filter { $0.at + load.interval < Clock.seconds(from: outcome.began, to: events[0].moment) }
+        warning = Overload.warning(in: before, rate: options.rate, roundTrip: cluster.driver.longestRoundTrip)
         let returned: UInt64 = cluster.driver.failsOver ? events[1].moment : .max
         let pause: [Figure] = cluster.driver.failsOver ? [Figure("at its return", outage(after: returned), .seconds)] : []
         return [Figure("outage", outage(after: events[0].moment, before: returned), .seconds)] + pause + [
@@ -112,12 +146,19 @@ final class RecoveryRun {
         ]
     }
 
+    /// The leader stays away until another takes writes. Otherwise its return would pass for a failover.
+    private func waitForFailover(_ probe: LoadControl) throws {
+        Clock.sleep(4)
+        let count = probe.completedCount
+        try cluster.wait("a write without the leader", seconds: 60) { probe.completedCount > count }
+    }
+
     private func loseFollower(isWiped: Bool) throws -> [Figure] {
         var figures: [Figure] = []
         try run(load) { control in
             Clock.sleep(1)
             let undisturbed = control.rate { Clock.sleep(3) }
-            let node = try follower()
+            let node = try cluster.follower()
             let missed = try keepAway(node, isWiped: isWiped, control)
             note("started")
             var meanwhile = 0.0
@@ -178,7 +219,7 @@ final class RecoveryRun {
 
     private func killAtRandom(seed: UInt64) throws -> [Figure] {
         var random = SplitMix64(seed: seed)
-        let outcome = try runProbed(load) {
+        let outcome = try runProbed(load) { _ in
             let end = Clock.now() + Clock.nanoseconds(options.killSeconds)
             while Clock.now() < end {
                 Clock.sleep(0.5 + 2 * random.fraction())
@@ -197,7 +238,7 @@ final class RecoveryRun {
     }
 
     private func restartInTurn() throws -> [Figure] {
-        let result = try runOpenLoop {
+        let result = try runOpenLoop { _ in
             Clock.sleep(2)
             for node in cluster.nodes {
                 note("stop \(node + 1)")
@@ -211,12 +252,6 @@ final class RecoveryRun {
             Figure("p99", result.latency(\.p99) / 1e6, .seconds), Figure("longest latency", result.latency(\.max) / 1e6, .seconds),
             Figure("longest outage", outage(), .seconds), Figure("writes", result.count),
         ]
-    }
-
-    /// The last node that does not lead, or else the only node.
-    private func follower() throws -> Int {
-        let leader = try cluster.leader()
-        return cluster.nodes.last { $0 != leader } ?? leader
     }
 
     private func note(_ event: String) { events.append((Clock.now(), event)) }
@@ -238,7 +273,7 @@ final class RecoveryRun {
         }
     }
 
-    private func runOpenLoop(during body: () throws -> Void) throws -> LoadOutcome {
+    private func runOpenLoop(during body: (_ probe: LoadControl) throws -> Void) throws -> LoadOutcome {
         var open: LoadSettings = load
         open.rate = options.rate
         return try runProbed(open, during: body)
@@ -246,7 +281,7 @@ final class RecoveryRun {
 
     /// All clients may wait for requests that a dead leader has swallowed, in etcd for 7 s. So beside them runs a probe that always has a
     /// free connection, and notices when the system takes writes again.
-    private func runProbed(_ load: LoadSettings, during body: () throws -> Void) throws -> LoadOutcome {
+    private func runProbed(_ load: LoadSettings, during body: (_ probe: LoadControl) throws -> Void) throws -> LoadOutcome {
         var probe: LoadSettings = try sideLoad("ap", clients: 128)
         probe.timeout = 1 + 2 * cluster.driver.longestRoundTrip
         probe.rate = 100 / probe.timeout
@@ -255,7 +290,7 @@ final class RecoveryRun {
             control.preserveKeys()
             try run(probe) { control in
                 control.preserveKeys()
-                try body()
+                try body(control)
             }
         }
     }
@@ -280,6 +315,6 @@ final class RecoveryRun {
         let endpoints: [Endpoint] = caughtUpNode.map { [driver.endpoints[$0]] } ?? driver.writableEndpoints.suffix(1)
         let verdicts = try outcomes.map { try $0.verify(through: endpoints, isLocal: caughtUpNode != nil) }
         let acknowledged: Int = outcomes.compactMap(\.checkedKeys?.acknowledgedCount).reduce(0, +)
-        return [Figure("acknowledged", acknowledged)] + verdicts.reduce(CheckedKeys.Verdict(), +).figures(mayLose: !driver.isDurable)
+        return [Figure("acknowledged", acknowledged)] + verdicts.reduce(CheckedKeys.Verdict(), +).figures(mustLose: !driver.isDurable)
     }
 }

@@ -37,10 +37,13 @@ struct BarChart {
     }
 
     private static let margin: Double = 20
-    private static let panelWidth: Double = 400
-    private static let nameWidth: Double = 76
+    private static let valueWidth: Double = 96
     private static let barWidth: Double = 228
     private static let lineHeight: Double = 24
+
+    private var longestName: Int { panels.flatMap(\.bars).map(\.name.count).max() ?? 0 }
+    private var nameWidth: Double { max(76, 7 * Double(longestName)) }
+    private var panelWidth: Double { nameWidth + Self.barWidth + Self.valueWidth }
 
     /// The background is opaque, since an image can't know whether its page is dark.
     var svg: String {
@@ -51,7 +54,7 @@ struct BarChart {
             for (column, panel) in row.enumerated() {
                 let scaled: [Bar] = sharesScale ? panels.flatMap(\.bars) : panel.bars
                 let axis: Axis = Axis(scaled.flatMap(\.extent), .linear, label: Text.short)
-                parts += Self.draw(panel, on: axis, left: Self.margin + Double(column) * Self.panelWidth, top: top)
+                parts += Self.draw(panel, on: axis, left: Self.margin + Double(column) * panelWidth, nameWidth: nameWidth, top: top)
             }
             top += Double(row.map(\.bars.count).max() ?? 0) * Self.lineHeight + 40
         }
@@ -59,7 +62,7 @@ struct BarChart {
             parts.append(Self.text(legend, x: Self.margin, y: top - 4, ##"fill="#5a6475""##))
             top += 28
         }
-        let width: Int = Int(Self.margin + 2 * Self.panelWidth)
+        let width: Int = Int(Self.margin + 2 * panelWidth)
         let height: Int = Int(top - 16)
         return """
             <svg xmlns="http://www.w3.org/2000/svg" width="\(width)" height="\(height)" viewBox="0 0 \(width) \(height)" role="img" \
@@ -75,13 +78,14 @@ struct BarChart {
 
     /// The bars for a terminal.
     var lines: [String] {
-        let nameWidth: Int = panels.flatMap(\.bars).map(\.name.count).max() ?? 0
+        // On a scale of its own, a single bar is always full.
+        let sharesScale = sharesScale || panels.allSatisfy { $0.bars.count == 1 }
         return panels.flatMap { panel in
             let longest: Double = (sharesScale ? panels.flatMap(\.bars) : panel.bars).map(\.values.median).max() ?? 0
             return [panel.title]
                 + panel.bars.map { bar in
                     let length: Int = longest > 0 ? max(1, Int((40 * bar.values.median / longest).rounded())) : 1
-                    let blanks = String(repeating: " ", count: nameWidth - bar.name.count)
+                    let blanks = String(repeating: " ", count: longestName - bar.name.count)
                     return "  \(bar.name)\(blanks) \(String(repeating: "█", count: length)) \(bar.label)"
                 }
         }
@@ -92,7 +96,7 @@ struct BarChart {
         panels.map { "\n\($0.title): " + $0.bars.map { "\($0.name) \($0.label)" }.joined(separator: "; ") + "." }.joined() + "\n"
     }
 
-    private static func draw(_ panel: Panel, on axis: Axis, left: Double, top: Double) -> [String] {
+    private static func draw(_ panel: Panel, on axis: Axis, left: Double, nameWidth: Double, top: Double) -> [String] {
         let origin: Double = left + nameWidth
         func x(_ value: Double?) -> Double { origin + axis.share(value ?? 0) * barWidth }
         var parts: [String] = [text(panel.title, x: left, y: top, #"font-weight="600""#)]

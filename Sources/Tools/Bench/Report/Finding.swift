@@ -55,6 +55,9 @@ package struct Measurement {
     let variant: String
     let timeline: [LoadResult.Point]
     let marks: [Plot.Mark]
+    var setup: Finding.Setup?
+    /// A reason to distrust the figures.
+    var warning: String?
 
     package init(
         _ figures: [Figure], errors: [String: Int] = [:], variant: String = "", timeline: [LoadResult.Point] = [], marks: [Plot.Mark] = []
@@ -69,6 +72,15 @@ package struct Measurement {
 
 /// The results of one scenario for one system in one round.
 package struct Finding: Encodable, Sendable {
+    /// What the bars of the recovery benchmark say about a finding.
+    struct Setup: Encodable {
+        /// The system with its version and its timeout.
+        let label: String
+        let keys: Int
+        /// Whether the system is there to lose writes.
+        let isControl: Bool
+    }
+
     package internal(set) var scenario: String
     let system: String
     /// The varied parameter: as text for tables, and as a number if plots can use it as their x axis.
@@ -79,6 +91,11 @@ package struct Finding: Encodable, Sendable {
     package let errors: [String: Int]
     let timeline: [LoadResult.Point]
     let marks: [Plot.Mark]
+    let setup: Setup?
+}
+
+extension [Finding] {
+    func figures(_ name: String) -> [Figure] { flatMap(\.figures).filter { $0.name == name } }
 }
 
 extension [Figure] {

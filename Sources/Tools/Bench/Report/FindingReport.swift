@@ -2,11 +2,13 @@
 package struct FindingReport: Encodable {
     package struct Section: Sendable {
         /// The scenario whose findings the section shows.
-        let scenario: String
-        let title: String
+        var scenario: String
+        var title: String
         /// A description of the procedure.
         let note: String
         let variantTitle: String
+        /// The headings of the columns that say more than a figure's name in JSON.
+        var headings: [String: String] = [:]
 
         package init(_ scenario: String, _ title: String, note: String, variantTitle: String = "") {
             self.scenario = scenario
@@ -46,14 +48,17 @@ package struct FindingReport: Encodable {
             Finding(
                 scenario: scenario, system: system, variant: size.map { Text.number($0) } ?? measured.variant,
                 variantNumber: size.map(Double.init),
-                round: round, figures: measured.figures, errors: measured.errors, timeline: measured.timeline, marks: measured.marks))
+                round: round, figures: measured.figures, errors: measured.errors, timeline: measured.timeline, marks: measured.marks,
+                setup: measured.setup))
     }
 
     /// Adds another benchmark's report as a part of this one. Its scenarios become `part/scenario`. Its notes may not hold for the
     /// other parts, so only its command stands for them.
     package mutating func append(_ other: FindingReport, as part: String, command: String) {
-        sections += other.sections.map {
-            Section("\(part)/\($0.scenario)", "\($0.title) (\(part))", note: $0.note, variantTitle: $0.variantTitle)
+        for var section in other.sections {
+            section.scenario = "\(part)/\(section.scenario)"
+            section.title += " (\(part))"
+            sections.append(section)
         }
         for var finding in other.findings {
             finding.scenario = "\(part)/\(finding.scenario)"
@@ -97,8 +102,6 @@ package struct FindingReport: Encodable {
         }.filter { !$0.1.isEmpty }
     }
 
-    private func figures(_ name: String, _ row: Row) -> [Figure] { row.flatMap(\.figures).filter { $0.name == name } }
-
     private func table(_ section: Section, _ rows: [Row]) -> [[String]] {
         let columns = rows.joined().flatMap(\.figures).map(\.name).distinct
         let hasVariants = !section.variantTitle.isEmpty
@@ -106,10 +109,10 @@ package struct FindingReport: Encodable {
         func line(_ name: String, _ variant: String, _ cells: [String], _ errors: String) -> [String] {
             [name] + (hasVariants ? [variant] : []) + cells + (hasErrors ? [errors] : [])
         }
-        return [line("", section.variantTitle, columns, "errors")]
+        return [line("", section.variantTitle, columns.map { section.headings[$0] ?? $0 }, "errors")]
             + rows.map { row in
                 let errors = Dictionary(row.flatMap(\.errors).map { ($0.key, $0.value) }, uniquingKeysWith: +)
-                return line(row[0].system, row[0].variant, columns.map { cell(figures($0, row)) }, Text.errors(errors))
+                return line(row[0].system, row[0].variant, columns.map { cell(row.figures($0)) }, Text.errors(errors))
             }
     }
 
@@ -138,11 +141,11 @@ package struct FindingReport: Encodable {
         return all.flatMap(\.figures).filter { $0.unit != .count }.map(\.name).distinct.map { name in
             let series = all.map(\.system).distinct.enumerated().map { color, system in
                 let points = rows.filter { $0[0].system == system }.map {
-                    (x: $0[0].variantNumber ?? 0, y: figures(name, $0).map(\.value).median)
+                    (x: $0[0].variantNumber ?? 0, y: $0.figures(name).map(\.value).median)
                 }
                 return Plot.Series(name: system, points: points.sorted { $0.x < $1.x }, color: color)
             }
-            return Plot(name, x: .count, xTitle: xTitle, y: figures(name, all)[0].unit, series: series)
+            return Plot(name, x: .count, xTitle: xTitle, y: all.figures(name)[0].unit, series: series)
         }
     }
 }

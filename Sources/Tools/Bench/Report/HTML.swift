@@ -56,7 +56,7 @@ enum HTML {
         .legend{font-weight:400;color:var(--soft);display:flex;gap:14px;flex-wrap:wrap}.k::before{content:"";display:inline-block;width:14px;height:3px;
         border-radius:2px;margin-right:6px;vertical-align:middle;background:var(--c)}svg{width:100%;height:auto;display:block}
         .grid{stroke:var(--line)}.tick{fill:var(--soft);font-size:16px;font-variant-numeric:tabular-nums}.mark{stroke:var(--soft);stroke-dasharray:3 3}
-        .marked{fill:var(--soft);font-size:16px}.line{fill:none;stroke:var(--c);stroke-width:1.8;stroke-linejoin:round}.dot{fill:var(--c)}
+        .marked{fill:var(--soft);font-size:16px}.line{fill:none;stroke:var(--c);stroke-width:1.8;stroke-linejoin:round}.dot{fill:var(--c)}.dashed{stroke-dasharray:5 5}
         .c0{--c:var(--c0)}.c1{--c:var(--c1)}.c2{--c:var(--c2)}.c3{--c:var(--c3)}.c4{--c:var(--c4)}.c5{--c:var(--c5)}
         ul{margin:0;padding-left:18px}.scroll{overflow-x:auto}table{border-collapse:collapse;width:100%;font-size:14px;font-variant-numeric:tabular-nums;margin-top:10px}
         th,td{text-align:right;padding:6px 10px;border-bottom:1px solid var(--line);white-space:nowrap}th{color:var(--soft);font-weight:500}

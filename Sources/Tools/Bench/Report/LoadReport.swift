@@ -120,11 +120,14 @@ package struct LoadReport {
         if points.contains(where: { $0.errorsPerSecond > 0 }) {
             rates.append(Plot.Series(name: "errors", points: points.map { ($0.at, $0.errorsPerSecond) }, color: 1))
         }
+        // In an interval of fewer than 100 operations, p99 is the longest.
+        var p99 = latency("p99", 3, \.p99)
+        p99.isDashed = true
         return [
             Plot("Operations per second", x: .seconds, y: .perSecond, series: rates, marks: marks),
             Plot(
                 "Latency", x: .seconds, y: .microseconds,
-                series: [latency("p50", 0, \.p50), latency("p99", 2, \.p99), latency("longest", 1, \.max)], marks: marks),
+                series: [latency("p50", 0, \.p50), latency("longest", 1, \.max), p99], marks: marks),
         ]
     }
 

@@ -5,6 +5,8 @@ package struct Plot {
         let points: [(x: Double, y: Double)]
         /// The index of its color in the page's palette.
         let color: Int
+        /// A dashed line leaves an equal one below it visible.
+        var isDashed = false
     }
 
     /// An event during the run, drawn as a vertical line.
@@ -91,7 +93,8 @@ package struct Plot {
             guard run.count > 1 else {
                 return "<circle class=\"dot c\(series.color)\" r=2.5 cx=\(Self.text(x(run[0].x))) cy=\(Self.text(y(run[0].y))) />"
             }
-            return "<polyline class=\"line c\(series.color)\" points=\"\(points.joined(separator: " "))\" />"
+            return
+                "<polyline class=\"line c\(series.color)\(series.isDashed ? " dashed" : "")\" points=\"\(points.joined(separator: " "))\" />"
         }
         let dots =
             series.points.count > 40

@@ -7,11 +7,13 @@ final class Cluster {
     var driver: any SystemDriver
     let directory: String
     private let servers: LocalCluster<Int> = LocalCluster()
+    /// The processes that watch the servers, such as Sentinels.
+    private var monitors: [ChildProcess] = []
     /// The subcommand that `run` has started, and its log.
     private var subcommand: (process: ChildProcess, log: String)?
     private let syncDelay: SyncDelay?
     /// Nil unless syncs are delayed, or the power is to be cut.
-    private var disk: DiskSupervisor?
+    private(set) var disk: DiskSupervisor?
 
     /// With this program of util-linux, the kernel kills a server when the benchmark ends for any reason.
     private static let guardian: [String] = Program.path(of: "setpriv").map { [$0, "--pdeathsig", "KILL"] } ?? []
@@ -19,12 +21,10 @@ final class Cluster {
     /// Creates an empty directory for the servers; `deinit` removes it. Throws an error if something already listens on one of the ports,
     /// because the benchmark would then fill and measure that server instead.
     init(_ driver: any SystemDriver, on testbed: Testbed, mayLosePower: Bool = false) throws {
-        for endpoint in driver.endpoints where (try? Server(endpoint, driver.peer, timeout: 1)) != nil {
-            throw BenchFailure("\(endpoint), for \(driver.name), is in use: stop what listens there, or name other ports with --port")
-        }
+        for endpoint in driver.endpoints { try Self.requireFree(endpoint, for: driver) }
         self.driver = driver
         syncDelay = testbed.syncDelay
-        directory = "\(testbed.directory)/\(driver.name.lowercased().filter { $0.isLetter || $0.isNumber })"
+        directory = "\(testbed.directory)/system-\(driver.name.lowercased().filter { $0.isASCII && ($0.isLetter || $0.isNumber) })"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         if mayLosePower || syncDelay != nil {
             disk = try DiskSupervisor(delay: syncDelay, directories: mayLosePower ? nodes.map(data) : [])
@@ -33,6 +33,7 @@ final class Cluster {
     }
 
     deinit {
+        for monitor in monitors { monitor.killAndWait() }
         kill(nodes)
         try? FileManager.default.removeItem(atPath: directory)
     }
@@ -45,8 +46,22 @@ final class Cluster {
     func log(_ node: Int) -> String { "\(directory)/log\(node + 1)" }
 
     func start(_ node: Int) throws {
+        // A server that has survived its kill would pass each scenario.
+        guard (try? Server(driver.endpoints[node], timeout: 1)) == nil else {
+            throw BenchFailure("\(driver.endpoints[node]) answers while \(driver.name) is down: run no daemon and no container there")
+        }
         let words: [String] = Self.guardian + driver.command(node, directory)
         _ = try launch { [servers, log = log(node)] in try servers.start(node, words, log: log) }
+    }
+
+    func startMonitor(_ words: [String], at endpoint: Endpoint) throws {
+        try Self.requireFree(endpoint, for: driver)
+        monitors.append(try launch { [directory] in try ChildProcess(Self.guardian + words, standardError: "\(directory)/monitors.log") })
+    }
+
+    private static func requireFree(_ endpoint: Endpoint, for driver: any SystemDriver) throws(BenchFailure) {
+        guard (try? Server(endpoint, driver.peer, timeout: 1)) != nil else { return }
+        throw BenchFailure("\(endpoint), for \(driver.name), is in use: stop what listens there, or name other ports with --port")
     }
 
     private func launch(_ spawn: @escaping @Sendable () throws -> ChildProcess) throws -> ChildProcess {
@@ -57,7 +72,13 @@ final class Cluster {
         for node in nodes { try start(node) }
     }
 
-    func kill(_ nodes: some Sequence<Int>) { servers.remove(Array(nodes)) }
+    func kill(_ nodes: some Sequence<Int>) {
+        let killed = Array(nodes)
+        let descendants = Descendants(of: killed.compactMap { processes[$0] })
+        descendants.signal(SIGKILL)
+        servers.remove(killed)
+        descendants.wait(seconds: 30)
+    }
 
     /// Kills all nodes, and takes back what they have not synced. Later processes write at full speed again.
     func cutPower() throws {
@@ -67,16 +88,20 @@ final class Cluster {
     }
 
     /// Stops a node's process while `body` runs. Its connections stay open.
-    func freeze(_ node: Int, during body: () -> Void) {
+    func freeze(_ node: Int, during body: () throws -> Void) rethrows {
         processes[node]?.signal(SIGSTOP)
-        body()
-        processes[node]?.signal(SIGCONT)
+        defer { processes[node]?.signal(SIGCONT) }
+        try body()
     }
 
     /// Ends a node with SIGTERM. Kills it if it is still running after 15 seconds.
     func stop(_ node: Int) {
+        let descendants = Descendants(of: [processes[node]].compactMap(\.self))
+        descendants.signal(SIGTERM)
         servers.stop([node], seconds: 15)
-        kill([node])
+        descendants.wait(seconds: 15)
+        descendants.signal(SIGKILL)
+        servers.remove([node])
     }
 
     /// Deletes all data of a node.
@@ -101,12 +126,15 @@ final class Cluster {
     /// Waits until every writable node has acknowledged a write, and every node is in contact with a leader and has caught up.
     func waitUntilWritable() throws {
         for endpoint in driver.writableEndpoints {
-            try wait("a write through \(endpoint)", seconds: 60) {
-                guard let server = try? Server(endpoint, driver.peer, timeout: 2 + 4 * driver.longestRoundTrip) else { return false }
-                guard (try? server.set("a-ready", "1")) != nil else { return false }
-                // A replica that has just copied all data acknowledges no sync until it has rewritten its append-only file.
-                if let wait = driver.replicaWait { return (try? server.wait(wait)) != nil }
-                return (try? server.set("b-ready", "1")) != nil
+            var refusal = ""
+            try wait("a write (\(refusal))", seconds: 60) {
+                do {
+                    try write(through: endpoint)
+                    return true
+                } catch {
+                    refusal = "\(error)"
+                    return false
+                }
             }
         }
         for node in nodes { try waitUntilCurrent(node) }
@@ -116,14 +144,29 @@ final class Cluster {
         }
     }
 
-    /// Waits until a node has everything that the leader had a moment ago.
+    private func write(through endpoint: Endpoint) throws {
+        let server = try Server(endpoint, driver.peer, timeout: 2 + 4 * driver.longestRoundTrip)
+        try server.set("a-ready", "1")
+        // A replica that has just copied all data acknowledges no sync until it has rewritten its append-only file.
+        if let wait = driver.replicaWait { try server.wait(wait) } else { try server.set("b-ready", "1") }
+    }
+
     func waitUntilCurrent(_ node: Int) throws {
-        try wait("node \(node + 1) to be current", seconds: subcommand == nil ? 300 : 3600) {
-            guard let leader = driver.leader(), let goal = driver.position(leader) else { return false }
-            if node == leader { return true }
-            Clock.sleep(0.02 + driver.longestRoundTrip)
-            return driver.position(node).map { $0 >= goal } ?? false
-        }
+        try wait("node \(node + 1) to be current", seconds: subcommand == nil ? 300 : 3600) { isCurrent(node) }
+    }
+
+    /// Whether a node has everything that the leader had a moment ago.
+    func isCurrent(_ node: Int) -> Bool {
+        guard let leader = driver.leader(), let goal = driver.position(leader) else { return false }
+        if node == leader { return true }
+        Clock.sleep(0.02 + driver.longestRoundTrip)
+        return driver.position(node).map { $0 >= goal } ?? false
+    }
+
+    /// The last node that does not lead, or else the only node.
+    func follower() throws -> Int {
+        let leader = try leader()
+        return nodes.last { $0 != leader } ?? leader
     }
 
     func leader() throws -> Int {
@@ -136,14 +179,15 @@ final class Cluster {
     }
 
     /// Polls a condition. Throws an error after the timeout, or as soon as a server has ended by itself.
-    func wait(_ what: String, seconds: Double = 300, until condition: () -> Bool) throws {
+    func wait(_ what: @autoclosure () -> String, seconds: Double = 300, until condition: () -> Bool) throws {
         var lastLines: String { nodes.map { Self.lastLine(log($0)) }.joined(separator: " | ") }
         let holds = try Deadline(seconds).wait(pollMilliseconds: 5) {
             if let subcommand, case .exited(1...)? = subcommand.process.poll() { throw BenchFailure(String(Self.lastLine(subcommand.log))) }
             guard let ended = processes.first(where: { $0.value.poll() != nil }) else { return condition() }
-            throw BenchFailure("node \(ended.key + 1) of \(driver.name) has ended: \(lastLines)")
+            let advice = ended.value.poll() == .exited(0) ? " without an error (a server has to stay in the foreground)" : ""
+            throw BenchFailure("node \(ended.key + 1) of \(driver.name) has ended\(advice): \(lastLines)")
         }
-        if !holds { throw BenchFailure("\(driver.name): waited \(Text.seconds(seconds)) in vain for \(what): \(lastLines)") }
+        if !holds { throw BenchFailure("\(driver.name): waited \(Text.seconds(seconds)) in vain for \(what()): \(lastLines)") }
     }
 
     private static func lastLine(_ path: String) -> Substring { text(ofFile: path).split(separator: "\n").last ?? "no output" }

@@ -25,6 +25,8 @@ struct DecreeDriver: SystemDriver {
     let name: String = "Decree"
     let guarantee: String = "A write is synced on two of three nodes before it is answered (Multi-Paxos). Reads are linearizable."
     let recovery: String = "The other nodes elect a new leader. A restarted node fetches the entries that it lacks, or a snapshot."
+    let failover: String? = "timeout 306 ms"
+    let mustDetectDamage = true
     let program: String
     /// Clients connect to the ports from this one on. The peer ports follow, at a distance of at least 10.
     let port: Int

@@ -20,6 +20,8 @@ package final class DiskSupervisor {
 
     private final class Shared: Sendable {
         let totals = Mutex(Totals())
+        /// A sync that begins after this moment is held back.
+        let heldFrom = Atomic(UInt64.max)
         let files: Mutex<SyncedTree>
 
         init(directories: [String]) throws { files = Mutex(try SyncedTree(roots: directories)) }
@@ -57,6 +59,11 @@ package final class DiskSupervisor {
     /// Runs `body` on the thread whose calls, and whose child processes' calls, are supervised.
     package func launch<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) throws -> Value { try launcher.run(body) }
 
+    /// Lets the syncs that have begun finish, and holds back all later ones. A power cut takes back what those were to make durable.
+    package func holdLaterSyncs() { shared.heldFrom.store(Clock.now(), ordering: .relaxed) }
+
+    func releaseSyncs() { shared.heldFrom.store(.max, ordering: .relaxed) }
+
     /// Ends the supervision, and leaves only what was synced in the directories. The processes must have ended.
     package func cutPower() throws {
         try supervisor.stop()
@@ -70,7 +77,8 @@ package final class DiskSupervisor {
         var waiting: Deque<(call: file_call, since: UInt64)> = []
         while !control.isStopping {
             let now: UInt64 = Clock.now()
-            while let sync = waiting.first, sync.since + delay <= now {
+            let heldFrom = shared.heldFrom.load(ordering: .relaxed)
+            while let sync = waiting.first, sync.since <= heldFrom, sync.since + delay <= now {
                 waiting.removeFirst()
                 shared.totals.withLock { totals in
                     totals.count += 1
@@ -79,7 +87,8 @@ package final class DiskSupervisor {
                 shared.files.withLock { $0.noteSync(of: sync.call.link) }
                 release_call(listener, sync.call.id)
             }
-            let due: UInt64 = waiting.first.map { $0.since + delay } ?? now + Clock.second / 20
+            let due: UInt64 =
+                waiting.first.map { $0.since <= heldFrom ? $0.since + delay : now + Clock.second / 500 } ?? now + Clock.second / 20
             var call = file_call()
             guard poller.wait(nanoseconds: due - min(due, Clock.now())) > 0, receive_call(listener, &call) == 0 else { continue }
             if call.is_sync {

@@ -2,17 +2,36 @@ import Foundation
 
 /// Three etcd members. Clients use their HTTP/JSON gateway.
 struct EtcdDriver: SystemDriver {
-    let name: String = "etcd"
+    struct Timers {
+        static let defaults = Timers(system: "etcd", heartbeatMilliseconds: 100, electionMilliseconds: 1000)
+        /// etcd counts its timeout in whole heartbeats, so this is the nearest to Decree's 306 ms.
+        static let decree = Timers(system: "etcd, Decree's timers", heartbeatMilliseconds: 50, electionMilliseconds: 300)
+
+        let system: String
+        let heartbeatMilliseconds: Int
+        let electionMilliseconds: Int
+
+        var arguments: [String] { ["--heartbeat-interval", "\(heartbeatMilliseconds)", "--election-timeout", "\(electionMilliseconds)"] }
+    }
+
+    let product: String? = "etcd"
     let guarantee: String =
         "A write is synced on two of three members before it is answered (Raft). Reads are linearizable. Clients use the HTTP/JSON "
         + "gateway, which costs more than gRPC."
-    let recovery: String = "The other members elect a new leader. A restarted member fetches the entries that it lacks, or a snapshot."
     let program: String = "etcd"
     let peer: LoadSettings.Peer = .etcd
     let port: Int
+    let timers: Timers
     /// Whether the nodes that start have lost their data, and join as new members.
     var isRejoining: Bool = false
 
+    var recovery: String {
+        "The other members elect a new leader (\(timers.arguments.joined(separator: " "))). "
+            + "A restarted member fetches the entries that it lacks, or a snapshot."
+    }
+
+    var name: String { timers.system }
+    var failover: String? { "timeout " + Text.duration(Double(timers.electionMilliseconds) * 1000, digits: Text.short) }
     var endpoints: [Endpoint] { (0..<3).map { Endpoint(port: port + $0) } }
 
     private func peerURL(_ node: Int) -> String { "http://127.0.0.1:\(port + 10 + node)" }
@@ -25,7 +44,7 @@ struct EtcdDriver: SystemDriver {
             "--advertise-client-urls", client, "--listen-peer-urls", peerURL(node), "--initial-advertise-peer-urls", peerURL(node),
             "--initial-cluster", members, "--initial-cluster-state", isRejoining ? "existing" : "new", "--initial-cluster-token", "bench",
             "--quota-backend-bytes", "8589934592", "--log-level", "error",
-        ]
+        ] + timers.arguments
     }
 
     private struct Status: Decodable {
@@ -67,9 +86,11 @@ struct EtcdDriver: SystemDriver {
         guard let member = members?.members.first(where: { $0.peerURLs.contains(peerURL(node)) }) else {
             throw BenchFailure("etcd does not know its member e\(node + 1)")
         }
-        _ = try post(helper, "/v3/cluster/member/remove", "{\"ID\":\"\(member.ID)\"}")
-        _ = try post(helper, "/v3/cluster/member/add", "{\"peerURLs\":[\"\(peerURL(node))\"]}")
-        cluster.driver = EtcdDriver(port: port, isRejoining: true)
+        // etcd refuses a change until its members have been connected for 5 s.
+        for (change, json) in [("remove", #"{"ID":"\#(member.ID)"}"#), ("add", #"{"peerURLs":["\#(peerURL(node))"]}"#)] {
+            try cluster.wait("member \(change)", seconds: 30) { (try? post(helper, "/v3/cluster/member/\(change)", json)) != nil }
+        }
+        cluster.driver = EtcdDriver(port: port, timers: timers, isRejoining: true)
         try cluster.start(node)
         try meanwhile()
     }

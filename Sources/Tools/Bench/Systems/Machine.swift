@@ -16,14 +16,21 @@ struct Machine {
         let system: ProcessInfo = ProcessInfo.processInfo
         let model: String = text(ofFile: "/proc/cpuinfo").firstMatch(of: /model name\s*: (.+)/).map { " (\($0.1))" } ?? ""
         let kernel: OperatingSystemVersion = system.operatingSystemVersion
-        let programs: [String] = try drivers.map { "\($0.name) \(try version(of: $0.program))" }
-        return "\(Text.list(programs)) on one machine: \(system.activeProcessorCount) cores\(model), "
+        let programs = try drivers.map { driver in try driver.product.map { "\($0) \(try version(of: driver.program))" } ?? driver.name }
+        return "\(Text.list(programs.distinct)) on one machine: \(system.activeProcessorCount) cores\(model), "
             + "\(Text.bytes(Double(system.physicalMemory))) of memory, Linux \(kernel.majorVersion).\(kernel.minorVersion), "
             + "and a disk that syncs in \(Text.seconds(try syncSeconds()))."
             + Self.buildWarning
     }
 
+    /// The text beside a system's bars, such as `etcd 3.4, timeout 1 s`.
+    func label(_ driver: any SystemDriver) throws -> String {
+        let release = try driver.product.map { "\($0) \(try version(of: driver.program).replacing(/\.\d+$/, with: ""))" }
+        return "\(release ?? driver.name), \(driver.failover ?? "no failover")"
+    }
+
     private func version(of program: String) throws -> String {
+        try FileManager.default.createDirectory(atPath: testbed.directory, withIntermediateDirectories: true)
         let path: String = testbed.directory + "/version"
         defer { unlink(path) }
         let process: ChildProcess = try ChildProcess([program, "--version"], standardError: path)

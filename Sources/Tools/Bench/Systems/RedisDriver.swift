@@ -8,16 +8,13 @@ struct RedisDriver: SystemDriver {
         case redisWithReplicas
         case valkey
         case kvrocks
-        /// One server that syncs only once a second. A power cut has to cost it writes.
-        case everysec
     }
 
-    let failsOver: Bool = false
+    let failover: String? = nil
     let kind: Kind
     let port: Int
 
-    var isDurable: Bool { kind != .everysec }
-    private var isAlone: Bool { kind == .redis || kind == .everysec }
+    private var isAlone: Bool { kind == .redis }
     var endpoints: [Endpoint] { (0..<(isAlone ? 1 : 3)).map { Endpoint(port: port + $0) } }
     var replicaWait: ReplicaWait? { ReplicaWait(replicas: isAlone ? 0 : 1, isSynced: kind == .valkey) }
 
@@ -27,7 +24,6 @@ struct RedisDriver: SystemDriver {
         case .redisWithReplicas: "Redis, WAIT 1"
         case .valkey: "Valkey"
         case .kvrocks: "Kvrocks"
-        case .everysec: program == "valkey-server" ? "Valkey, everysec" : "Redis, everysec"
         }
     }
 
@@ -36,7 +32,6 @@ struct RedisDriver: SystemDriver {
         case .redis, .redisWithReplicas: "redis-server"
         case .valkey: "valkey-server"
         case .kvrocks: "kvrocks"
-        case .everysec: Program.path(of: "valkey-server") == nil ? "redis-server" : "valkey-server"
         }
     }
 
@@ -49,7 +44,6 @@ struct RedisDriver: SystemDriver {
             case .valkey:
                 "A write counts once the primary and one of two replicas have synced it (appendfsync always, WAIT 1, WAITAOF 1 1)."
             case .kvrocks: "A write counts once the primary and one of two replicas have synced it (synced write-ahead log, WAIT 1)."
-            case .everysec: "The only server syncs once a second (appendfsync everysec). Its losses show that the power cut works."
             }
         let reads: String = " There is no consensus: the primary answers reads alone, and can show a write that no replica has yet."
         return copies + (isAlone ? "" : reads) + (isValkeyInDisguise ? " On this machine, redis-server is a link to Valkey." : "")
@@ -61,7 +55,7 @@ struct RedisDriver: SystemDriver {
             + "The loss of its disk is not measured."
         let outage: String = " Writes then wait until a replica has reconnected and caught up."
         switch kind {
-        case .redis, .everysec: return restart
+        case .redis: return restart
         case .redisWithReplicas, .valkey: return restart + outage + " A replica copies all data again if it or the primary was killed."
         case .kvrocks:
             return restart + outage + " It continues from the primary's write-ahead log, or copies a checkpoint if that log is too short."
@@ -80,18 +74,10 @@ struct RedisDriver: SystemDriver {
         }
     }
 
-    /// An empty replica fetches everything by itself.
-    func replace(_ node: Int, in cluster: Cluster, meanwhile: () throws -> Void) throws {
-        try cluster.start(node)
-        try meanwhile()
-    }
-
     func command(_ node: Int, _ directory: String) -> [String] {
         let common: [String] = [program, "--port", "\(port + node)", "--bind", "127.0.0.1", "--dir", "\(directory)/data\(node + 1)"]
         guard kind == .kvrocks else {
-            return common + [
-                "--appendonly", "yes", "--appendfsync", isDurable ? "always" : "everysec", "--save", "", "--repl-diskless-sync-delay", "0",
-            ]
+            return common + ["--appendonly", "yes", "--appendfsync", "always", "--save", "", "--repl-diskless-sync-delay", "0"]
                 + (node > 0 ? ["--replicaof", "127.0.0.1", "\(port)"] : [])
         }
         // With group sync, a replica syncs once before each acknowledgement, instead of once for each write. The cache is in MiB.
@@ -101,16 +87,20 @@ struct RedisDriver: SystemDriver {
 
     func leader() -> Int? { position(0).map { _ in 0 } }
 
-    func position(_ node: Int) -> UInt64? {
+    func position(_ node: Int) -> UInt64? { position(node, isPrimary: node == 0) }
+
+    func position(_ node: Int, isPrimary: Bool) -> UInt64? {
         guard let server = try? Server(endpoints[node], timeout: 1), let answer = try? server.ask(["INFO", "replication"]) else {
             return nil
         }
+        // A server answers INFO while it loads its files, but not PING.
+        guard (try? server.rawReply(to: ["PING"]))?.hasPrefix("+") == true else { return nil }
         var fields: [Substring: Substring] = [:]
         for line in String(decoding: answer, as: UTF8.self).split(whereSeparator: \.isNewline) {
             let words = line.split(separator: ":", maxSplits: 1)
             if words.count == 2 { fields[words[0]] = words[1] }
         }
-        if node > 0, fields["master_link_status"] != "up" { return nil }
-        return fields[node > 0 ? "slave_repl_offset" : "master_repl_offset"].flatMap { UInt64($0) }
+        if !isPrimary, fields["master_link_status"] != "up" { return nil }
+        return fields[isPrimary ? "master_repl_offset" : "slave_repl_offset"].flatMap { UInt64($0) }
     }
 }

@@ -8,7 +8,8 @@ struct SyncedTree {
     /// What a report has to say about the model.
     static let limits: String =
         "The power cut takes back every write, rename and deletion that was not synced, and evicts the files from the page cache. "
-        + "It leaves out torn or reordered writes, a cut during a sync, and disks that lie. It does not see overwrites by mmap, "
+        + "Before it the syncs stall, and the last ones never end. "
+        + "It leaves out torn or reordered writes, and disks that lie. It does not see overwrites by mmap, "
         + "writev, O_TRUNC or io_uring, and counts only fsync and fdatasync as syncs."
 
     private var roots: [(path: String, directory: SyncedFile)] = []

@@ -2,6 +2,8 @@
 protocol SystemDriver: Sendable {
     /// The name in tables.
     var name: String { get }
+    /// The name that goes with the program's version. Nil if the program is not to be asked for its version.
+    var product: String? { get }
     /// The executable that starts a server, as a name or a path.
     var program: String { get }
     var peer: LoadSettings.Peer { get }
@@ -9,8 +11,12 @@ protocol SystemDriver: Sendable {
     var endpoints: [Endpoint] { get }
     /// How a client waits for replicas after a write; nil if the server's answer is enough.
     var replicaWait: ReplicaWait? { get }
-    /// Whether another node takes over from a lost leader. If not, only the first node accepts writes.
-    var failsOver: Bool { get }
+    /// The addresses that accept writes now.
+    var writableEndpoints: [Endpoint] { get }
+    /// For labels: the timeout after which another node takes over from a silent leader. Nil if only the first node accepts writes.
+    var failover: String? { get }
+    /// Whether a wrong answer from a damaged file fails the benchmark. The systems that only serve for comparison make no such promise.
+    var mustDetectDamage: Bool { get }
     /// Whether the system is set up to lose no acknowledged write.
     var isDurable: Bool { get }
     /// Between two nodes, in seconds.
@@ -35,12 +41,20 @@ protocol SystemDriver: Sendable {
 extension SystemDriver {
     var peer: LoadSettings.Peer { .redis }
     var replicaWait: ReplicaWait? { nil }
-    var failsOver: Bool { true }
+    var product: String? { name }
+    var failsOver: Bool { failover != nil }
+    var mustDetectDamage: Bool { false }
     var isDurable: Bool { true }
     var longestRoundTrip: Double { 0 }
     var writableEndpoints: [Endpoint] { failsOver ? endpoints : [endpoints[0]] }
 
     func prepare(_ directory: String) throws {}
+
+    /// An empty replica fetches everything by itself.
+    func replace(_ node: Int, in cluster: Cluster, meanwhile: () throws -> Void) throws {
+        try cluster.start(node)
+        try meanwhile()
+    }
 
     /// A node other than `node` that has contact with its group.
     func helper(for node: Int) throws -> Int {

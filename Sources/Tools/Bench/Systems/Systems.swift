@@ -4,6 +4,8 @@ import DecreeProcesses
 /// The systems that a benchmark compares.
 struct Systems: ParsableArguments {
     private static let names: [String] = ["decree", "etcd", "redis", "redis-wait", "valkey", "kvrocks"]
+    /// The setups that differ from a system only in how they replace a leader.
+    private static let failoverVariants = ["etcd": "etcd-tuned", "valkey": "valkey-sentinel"]
 
     @Option(
         parsing: .upToNextOption,
@@ -15,20 +17,25 @@ struct Systems: ParsableArguments {
 
     var areDefault: Bool { systems == Self.names }
 
+    static func withFailoverVariants(_ names: [String]) -> [String] { names.flatMap { [$0, failoverVariants[$0]].compactMap(\.self) } }
+
     func checkPort() throws(BenchFailure) { try require((1...65_000).contains(port), "port: 1 to 65000") }
 
     /// Returns a driver for each system that is installed, and reports the others.
-    func drivers(on testbed: Testbed) throws -> [any SystemDriver] {
+    func drivers(on testbed: Testbed, allowsFailoverVariants: Bool = false) throws -> [any SystemDriver] {
         try checkPort()
+        let known = allowsFailoverVariants ? Self.withFailoverVariants(Self.names) : Self.names
         let drivers = try systems.map { name -> any SystemDriver in
             switch name {
             case "decree": DecreeDriver(program: testbed.program, port: port)
-            case "etcd": EtcdDriver(port: port + 100)
+            case "etcd": EtcdDriver(port: port + 100, timers: .defaults)
+            case "etcd-tuned" where allowsFailoverVariants: EtcdDriver(port: port + 100, timers: .decree)
             case "redis": RedisDriver(kind: .redis, port: port + 200)
             case "redis-wait": RedisDriver(kind: .redisWithReplicas, port: port + 300)
             case "valkey": RedisDriver(kind: .valkey, port: port + 310)
+            case "valkey-sentinel" where allowsFailoverVariants: SentinelDriver(port: port + 310)
             case "kvrocks": RedisDriver(kind: .kvrocks, port: port + 320)
-            default: throw BenchFailure.usage("'\(name)' is no system: one of \(Self.names.joined(separator: ", "))")
+            default: throw BenchFailure.usage("'\(name)' is no system: one of \(known.joined(separator: ", "))")
             }
         }
         for driver in drivers where Program.path(of: driver.program) == nil {

@@ -34,10 +34,11 @@ package struct Usage {
         return threads.sorted().map { text(ofFile: "/proc/\(id)/task/\($0)/stat") }.filter { $0.contains("(NIO-ELT-") }.map(cpu(in:))
     }
 
+    /// The fields of a `stat` file behind the name, which may contain anything.
+    static func fields(in stat: String) -> [Substring] { stat.split(separator: ")").last?.split(separator: " ") ?? [] }
+
     private static func cpu(in stat: String) -> Double {
-        // The name in parentheses may contain anything. The fields after it are numbers.
-        let fields = stat.split(separator: ")").last?.split(separator: " ") ?? []
-        return fields.dropFirst(11).prefix(2).compactMap { Double($0) }.reduce(0, +) * 1_000_000 / Double(sysconf(Int32(_SC_CLK_TCK)))
+        fields(in: stat).dropFirst(11).prefix(2).compactMap { Double($0) }.reduce(0, +) * 1_000_000 / Double(sysconf(Int32(_SC_CLK_TCK)))
     }
 
     static func field(_ name: String, in text: String) -> Double {

@@ -37,10 +37,10 @@ package struct EtcdDialect {
     }
 
     static func values(of keys: [String], in answer: [UInt8]) throws -> [[UInt8]?] {
-        struct Pair: Decodable { let key, value: Data }
+        struct Pair: Decodable { let key, value: Data? }
         struct Answer: Decodable { let kvs: [Pair]? }
         let pairs: [Pair] = try JSONDecoder().decode(Answer.self, from: Data(answer)).kvs ?? []
-        let values = Dictionary(pairs.map { ($0.key, Array($0.value)) }) { first, _ in first }
+        let values = Dictionary(pairs.map { ($0.key, Array($0.value ?? Data())) }) { first, _ in first }
         return keys.map { values[Data($0.utf8)] }
     }
 

@@ -1,0 +1,29 @@
+import DecreeRandomness
+
+/// The values of a checked load: `NUMBER:KEY:`, and a filler that follows from both. So a check knows each byte without storing any.
+package struct CheckedValues {
+    private static let fillerOffsets = 4093
+
+    private let size: Int
+    private let filler: [UInt8]
+
+    package init(size: Int) {
+        var random = SplitMix64(seed: 1)
+        self.size = size
+        filler = (0..<size + Self.fillerOffsets).map { _ in UInt8(33 + random.number(below: 90)) }
+    }
+
+    /// The value of a key's write. A key's first write has the number 1.
+    package func value(of key: Int, number: Int) -> [UInt8] {
+        var value = Array("\(number):\(key):".utf8.prefix(size))
+        let offset = (key * 257 + number) % Self.fillerOffsets
+        value += filler[offset..<offset + size - value.count]
+        return value
+    }
+
+    /// The number of the key's write that has these bytes. Nil if no write can have them.
+    func number(in bytes: [UInt8], of key: Int) -> Int? {
+        guard let number = Decimal.value(bytes.prefix { $0 != UInt8(ascii: ":") }), number > 0 else { return nil }
+        return bytes == value(of: key, number: number) ? number : nil
+    }
+}

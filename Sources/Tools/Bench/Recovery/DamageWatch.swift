@@ -1,0 +1,71 @@
+import DecreeProcesses
+
+/// Reads all keys from a damaged server's own copy, again and again, and records which of them it answers wrongly or refuses.
+final class DamageWatch {
+    enum State {
+        /// The server is current, and has answered each key correctly.
+        case sound
+        case answeringWrongly
+        case refusing
+        case ended
+    }
+
+    private let node: Int
+    private let cluster: Cluster
+    private let load: LoadSettings
+    private let keys: CheckedKeys
+    private let values: CheckedValues
+    private let damagedKey: Int
+    private(set) var wrongKeys: Set<Int> = []
+    private(set) var refusedKeys: Set<Int> = []
+
+    init(node: Int, of cluster: Cluster, load: LoadSettings, keys: CheckedKeys, damagedKey: Int) {
+        self.node = node
+        self.cluster = cluster
+        self.load = load
+        self.keys = keys
+        self.damagedKey = damagedKey
+        values = CheckedValues(size: load.valueSize)
+    }
+
+    /// Returns once the server is sound or has ended, or else after `seconds`.
+    func observe(seconds: Double) -> State {
+        var state = State.refusing
+        _ = Deadline(seconds).wait(pollMilliseconds: 5) {
+            state = cluster.isCurrent(node) ? readAll() : readDamagedKey()
+            if cluster.processes[node]?.poll() != nil { state = .ended }
+            return state == .sound || state == .ended
+        }
+        return state
+    }
+
+    /// A server that starts or catches up may refuse a read, or have an older value. It may not have one that nobody wrote.
+    private func readDamagedKey() -> State {
+        if verdicts(of: [damagedKey])?[0]?.wrong == 1 { wrongKeys.insert(damagedKey) }
+        return .refusing
+    }
+
+    private func readAll() -> State {
+        var state = State.sound
+        for batch in keys.batches(valueSize: load.valueSize) {
+            guard let verdicts = verdicts(of: batch) else {
+                // Each further batch might wait for the whole timeout.
+                refusedKeys.formUnion(batch)
+                return .refusing
+            }
+            for (key, verdict) in zip(batch, verdicts) where verdict != CheckedKeys.Verdict() {
+                if verdict == nil { refusedKeys.insert(key) } else { wrongKeys.insert(key) }
+                if state != .refusing { state = verdict == nil ? .refusing : .answeringWrongly }
+            }
+        }
+        // A server may pass reads on to its peers while it mends its own copy.
+        return cluster.isCurrent(node) ? state : .refusing
+    }
+
+    /// The verdict on each key's answer, which is nil for an error. Nil if the whole request fails.
+    private func verdicts(of batch: [Int]) -> [CheckedKeys.Verdict?]? {
+        let server = try? Server(cluster.driver.endpoints[node], load.peer, timeout: load.timeout)
+        guard let answers = try? server?.values(of: batch.map(load.keys.text), isLocal: cluster.nodes.count > 1) else { return nil }
+        return zip(batch, answers).map { key, answer in try? keys.verdict(key, holds: answer.get(), among: values) }
+    }
+}

@@ -1,0 +1,87 @@
+/// The systems, scenarios and trials that the options of the recovery benchmark ask for, as far as this machine can run them.
+struct RecoveryPlan {
+    /// One scenario on one new cluster.
+    struct Trial {
+        let round: Int
+        let scenario: Recovery.Scenario
+        let driver: any SystemDriver
+        let keys: Int
+        var damage: DamageRun.Plan?
+    }
+
+    private let options: Recovery
+    /// The server of `--server`.
+    let ownServer: CommandDriver?
+    private(set) var scenarios: [Recovery.Scenario] = []
+    private(set) var drivers: [any SystemDriver] = []
+    /// The lines that say what is left out, and why.
+    private(set) var omissions: [String] = []
+
+    init(_ options: Recovery, on testbed: Testbed) throws {
+        self.options = options
+        ownServer = try options.server.driver(defaultPort: options.systems.port + 6)
+        scenarios = options.scenarios.isEmpty ? defaultScenarios : options.scenarios.distinct
+        if scenarios.contains(.power) { try checkPowerCut(on: testbed) }
+        let single: [any SystemDriver] = [ownServer, CommandDriver.control(port: options.systems.port + 5)].compactMap(\.self)
+        let all = try knownSystems(on: testbed) + single
+        try require(all.count { $0.name == ownServer?.name } <= 1, "server-name: another system has that name: choose a different one")
+        drivers = all.filter { driver in scenarios.contains { $0.applies(to: driver) } }
+        let unused = scenarios.filter { scenario in !drivers.contains { $0.isDurable && scenario.applies(to: $0) } }
+        let reason =
+            "frozen needs failover, follower and wiped need replicas, "
+            + "etcd-tuned has no damage, and valkey-sentinel has only leader and frozen"
+        try require(unused != scenarios, "none of the systems can run these scenarios: \(reason)")
+        if !unused.isEmpty { omissions.append("None of the systems can run \(Text.list(unused.map(\.rawValue))): \(reason).") }
+        scenarios.removeAll(where: unused.contains)
+        if scenarios.contains(.power), drivers.allSatisfy(\.isDurable) {
+            omissions.append("No control shows that the power cut works here: install Valkey or Redis for one.")
+        }
+    }
+
+    var trials: [Trial] {
+        (1...options.rounds).flatMap { round in
+            scenarios.flatMap { scenario in
+                drivers.filter(scenario.applies).flatMap { trials(of: scenario, for: $0, round: round) }
+            }
+        }
+    }
+
+    private var defaultScenarios: [Recovery.Scenario] {
+        if ownServer != nil { return [.all, .power, .damage] }
+        return options.quick ? [.power, .leader] : Recovery.Scenario.allCases
+    }
+
+    /// Leaves out the power cut if the kernel refuses its filter, unless the user has named that scenario.
+    private mutating func checkPowerCut(on testbed: Testbed) throws {
+        do {
+            _ = try DiskSupervisor(delay: nil, directories: [testbed.directory])
+        } catch let failure as BenchFailure where options.scenarios.isEmpty {
+            scenarios.removeAll { $0 == .power }
+            omissions.append("The scenario power is left out: \(failure).")
+        }
+    }
+
+    private func knownSystems(on testbed: Testbed) throws -> [any SystemDriver] {
+        var named = options.systems
+        guard options.distance.isEmpty else {
+            let roundTrips = (0..<3).map { options.distance[$0 % options.distance.count] }
+            return [DecreeDriver(program: testbed.program, port: named.port, roundTrips: roundTrips)]
+        }
+        if named.areDefault {
+            guard ownServer == nil else { return [] }
+            named.systems = Systems.withFailoverVariants(options.quick ? ["decree", "etcd", "valkey"] : named.systems)
+        }
+        return try named.drivers(on: testbed, allowsFailoverVariants: true)
+    }
+
+    private func trials(of scenario: Recovery.Scenario, for driver: any SystemDriver, round: Int) -> [Trial] {
+        func trial(keys: Int, damage: DamageRun.Plan? = nil) -> Trial {
+            Trial(round: round, scenario: scenario, driver: driver, keys: keys, damage: damage)
+        }
+        if scenario == .damage { return FileDamage.Kind.allCases.map { trial(keys: options.keys, damage: DamageRun.Plan(kind: $0)) } }
+        guard scenario.restartsAll else { return [trial(keys: options.keys)] }
+        let sizes = !options.sizes.isEmpty ? options.sizes : options.quick ? [10_000] : [10_000, 100_000]
+        // The control proves the same at any size.
+        return (driver.isDurable ? sizes : [sizes[0]]).map { trial(keys: $0) }
+    }
+}

@@ -1,0 +1,30 @@
+import DecreeProcesses
+import Foundation
+
+/// The processes that servers have started. A script's child may be the real server, and a forked one may still write to the files.
+struct Descendants {
+    private let identifiers: [Int32]
+
+    /// The servers must still run, since an orphan does not name its former parent.
+    init(of servers: [ChildProcess]) {
+        let all = ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap { Int32($0) }
+        let children = Dictionary(grouping: all) { Self.status(of: $0)?.parent }
+        func descendants(of parent: Int32) -> [Int32] { children[parent, default: []].flatMap { [$0] + descendants(of: $0) } }
+        identifiers = servers.filter { $0.poll() == nil }.flatMap { descendants(of: $0.identifier) }
+    }
+
+    func signal(_ number: Int32) {
+        for identifier in running { kill(identifier, number) }
+    }
+
+    func wait(seconds: Double) { _ = Deadline(seconds).wait(pollMilliseconds: 2) { running.isEmpty } }
+
+    private var running: [Int32] { identifiers.filter { Self.status(of: $0)?.hasEnded == false } }
+
+    private static func status(of identifier: Int32) -> (parent: Int32?, hasEnded: Bool)? {
+        let fields = Usage.fields(in: text(ofFile: "/proc/\(identifier)/stat"))
+        guard fields.count > 17 else { return nil }
+        // A zombie's files stay open until its last other thread has ended.
+        return (parent: Int32(fields[1]), hasEnded: fields[0] == "Z" && fields[17] == "1")
+    }
+}

@@ -1,0 +1,33 @@
+import ArgumentParser
+import DecreeBench
+import Foundation
+import Testing
+
+@Suite("The recovery benchmark")
+struct RecoveryTests {
+    @Test(arguments: [
+        (["--server", "false {port}"], "has no {dir}"),
+        (["--server", "false {dir}"], "the port is unknown"),
+        (["--server", "false {dir}", "--server-port", "70000"], "1 to 65535"),
+        (["--server", "A=1 'no such' {dir} {port}"], "'no such' is no program"),
+        (["--server", "false '{dir} {port}"], "not closed"),
+        (["--server", "cd {dir} && false {port}"], "no shell"),
+        (["--server", "false {dir} {port}", "--server-name", "Decree", "--systems", "decree"], "has that name"),
+        (["--server", "false {dir} {port}", "--scenarios", "frozen"], "needs failover"),
+        (["--server-port", "1"], "only with --server"),
+        (["--patience", "0"], "above 0"),
+    ])
+    func wrongOptionsAreRefused(words: [String], complaint: String) {
+        let testbed = Testbed(program: "/bin/false", directory: NSTemporaryDirectory(), say: { _ in })
+        let failure = #expect(throws: BenchFailure.self) { try testbed.run(Recovery.parse(words).run) }
+        #expect(failure?.description.contains(complaint) == true)
+    }
+
+    @Test(arguments: [(100, 0.001, false), (80, 0.001, true), (100, 0.5, true)])
+    func aSystemThatFallsBehindIsOverloaded(writes: Int, seconds: Double, isOverloaded: Bool) throws {
+        var recorder = Recorder(now: 0, warmUp: 0, seconds: 1, interval: 1)
+        for _ in 0..<writes { recorder.succeed(.write, intended: 0, at: Clock.nanoseconds(seconds)) }
+        let point = recorder.roll(Clock.second)
+        #expect((Overload.warning(in: [try #require(point)], rate: 100, roundTrip: 0) != nil) == isOverloaded)
+    }
+}
