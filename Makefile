@@ -116,10 +116,10 @@ fix: ## format all Swift sources in place
 bench: build ## measure writes and reads beside Redis, Valkey, Kvrocks and etcd, where they are installed (5 minutes; options: BENCH="--workloads all")
 	.build/release/decree bench compare --html bench.html --json bench.json $(BENCH)
 
-bench-recovery: build ## kill servers under load, and measure what clients see, beside the same systems (10 minutes; options: BENCH="--rounds 5")
+bench-recovery: build ## kill servers under load, and measure what clients see, beside the same systems (over 20 minutes; options: BENCH="--rounds 5")
 	.build/release/decree bench recovery --html bench-recovery.html --json bench-recovery.json $(BENCH)
 
-bench-docs: build ## measure all figures and plots of README.md and docs/performance.md, and rewrite them (20 minutes; needs Valkey, Kvrocks and etcd)
+bench-docs: build ## measure all figures and plots of README.md and docs/performance.md, and rewrite them (over half an hour; needs Valkey, Kvrocks and etcd)
 	.build/release/decree bench overview --docs . --html bench-docs.html --json bench-docs.json $(BENCH)
 
 bench-counts: dependencies ## count what a command allocates, writes and syncs, and hold it against Benchmarks/thresholds.txt (options: COUNTS=update)
