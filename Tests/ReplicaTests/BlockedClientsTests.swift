@@ -73,6 +73,19 @@ import Testing
         #expect(clients.told == [100, 200, 300, 400])
     }
 
+    @Test func aCheckOfALockedKeyMayEndAfterItsReplica() throws {
+        let clients = try Clients()
+        let shard = clients.shard
+        _ = clients.prepare("RPUSH q 1")
+        shard.heldCommits = []
+        clients.wait(1, for: "q")
+        try #require(shard.clients.writeCount == 1, "the check waits for the log")
+        shard.removeServer()
+        shard.now = shard.now + .milliseconds(6000)
+        shard.clients.tick()
+        #expect(shard.clients.writeCount == 0)
+    }
+
     @Test func aClientThatLeavesAtOnceIsStillNew() throws {
         let clients = try Clients()
         clients.wait(1, for: "q")

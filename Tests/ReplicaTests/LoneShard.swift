@@ -13,6 +13,8 @@ func set(_ key: String, _ value: String) -> Mutation { .write(SetString(key: byt
 /// this is the first, and the test plays the others.
 final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, NetworkPort, TimingPort {
     private(set) var server: ShardServer!
+    /// They outlive the server, as on a node.
+    private(set) var clients: ShardClients!
     private(set) var compactions: [(upTo: Slot, durable: Slot)] = []
     private(set) var snapshotCalls: [String] = []
     private(set) var sent: [(message: ServiceMessage, to: NodeID)] = []
@@ -71,7 +73,11 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
                 shard: shard, node: own.node, nodes: (1...UInt16(nodes)).map(NodeID.init(rawValue:)), cluster: cluster,
                 group: group, limits: limits, firstRange: firstRange),
             recovered: recovered, appliedUpTo: .none, ledger: self, table: self, snapshots: self, procedures: self,
-            network: self, timing: self, client: ShardClients.init, elections: elections)
+            network: self, timing: self,
+            client: { [unowned self] in
+                clients = ShardClients($0, $1, send: $2)
+                return clients
+            }, elections: elections)
         server.onProblem = { [unowned self] in problems.append($0) }
     }
 

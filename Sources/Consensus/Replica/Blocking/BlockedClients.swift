@@ -118,7 +118,9 @@ final class BlockedClients {
         let questions: [AwaitElements] = lines.takeUnchecked(atMost: Self.questionsMax)
         guard !questions.isEmpty else { return }
         isChecking = true
-        read(.transaction(Transaction(conditions: [], commands: questions.map { .query(.read($0)) }))) { [self] outcome in
+        read(.transaction(Transaction(conditions: [], commands: questions.map { .query(.read($0)) }))) { [weak self] outcome in
+            // A read of locked keys goes through the node's session, which outlives this replica.
+            guard let self else { return }
             isChecking = false
             if outcome == .failed(.keysElsewhere) {
                 // Another shard has some of the keys. The nodes ask again, and find it.
