@@ -2,6 +2,10 @@ import DecreeSimulator
 import Testing
 
 @Suite struct SettlingLeadershipTests {
+    @Test func removedCandidatesLeaveTheirPlaces() {
+        #expect(expectKept(SimulationOptions(seed: 1, profile: .lan, scenario: .removedShard)).statistics.faults["shards removed"] == 1)
+    }
+
     /// The seed selects how severe the handicap is.
     @Test(arguments: [(.farLeader, 1), (.thinLink, 1), (.slowProcessors, 3)] as [(Scenario, UInt64)])
     func leadershipSettles(scenario: Scenario, seed: UInt64) {

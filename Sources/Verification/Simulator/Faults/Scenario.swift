@@ -37,6 +37,8 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     case pipelines
     /// The holder of a read lease dies, is cut off, or gets heartbeats and no entries.
     case failingHolder = "failing-holder"
+    /// The replicas of a shard are removed while they are candidates.
+    case removedShard = "removed-shard"
     /// Leadership has to settle under each `SettlingRun.Handicap`.
     case farLeader = "far-leader"
     case thinLink = "thin-link"
@@ -44,15 +46,15 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
 
     package static let nodeCount = 3
 
-    var hasWholeNodes: Bool { [.expiryLoad, .clockReset, .contention, .pipelines, .lostShard, .failingHolder].contains(self) }
+    var hasWholeNodes: Bool { checksProgress || self == .expiryLoad || self == .clockReset }
     /// Such a scenario has a fixed number of nodes, three shards and the default timeout, since its load is stated for those.
-    var checksProgress: Bool { [.contention, .pipelines, .lostShard, .failingHolder].contains(self) }
+    var checksProgress: Bool { [.contention, .pipelines, .lostShard, .failingHolder, .removedShard].contains(self) }
 
     var handicap: SettlingRun.Handicap? { [.farLeader: .farLeader, .thinLink: .thinLink, Self.slowProcessors: .slowProcessors][self] }
 
     var loadMilliseconds: Int {
         switch self {
-        case .farLeader, .thinLink, .slowProcessors: 0
+        case .farLeader, .thinLink, .slowProcessors, .removedShard: 0
         case .service: 4_000
         case .laggard, .expiryLoad, .clockReset: 2_500
         case .olderCopy, .contention, .pipelines, .lostShard, .failingHolder: 6_000
@@ -69,7 +71,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
     var reads: ReadMode? {
         switch self {
         case .service, .laggard, .olderCopy, .openWrites, .busyLaggard, .witness, .expiryLoad, .clockReset, .contention, .pipelines,
-            .lostShard, .farLeader, .thinLink:
+            .lostShard, .farLeader, .thinLink, .removedShard:
             nil
         case .pause, .correctedPause, .slowProcessors: .lease
         case .pauseOfQuorumReads: .quorum
@@ -114,6 +116,7 @@ package enum Scenario: String, CaseIterable, Hashable, Sendable {
             simulation.whole?.startClient("director") { try DeepPipelines(check: ProgressCheck($0)).run(milliseconds: loadMilliseconds) }
         case .failingHolder:
             simulation.whole?.startClient("director") { try FailingHolder(check: ProgressCheck($0)).run(milliseconds: loadMilliseconds) }
+        case .removedShard: simulation.whole?.startClient("director") { try RemovedCandidates(director: $0).run() }
         case .witness: simulation.playWitness()
         case .laggard: leaveOut(simulation, until: .milliseconds(1_500))
         case .olderCopy:

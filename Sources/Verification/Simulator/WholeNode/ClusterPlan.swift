@@ -79,11 +79,11 @@ struct ClusterPlan {
         self.random = random
         var merging: SeededRandom = SeededRandom(seed: options.seed, .merges)
         guard options.scenario == nil else {
-            // A scenario has no operator who would change the map.
             for ordinal in shards.indices {
                 add(ordinal, source: nil, families: ordinal == 0 ? 0..<familyCount : cut(ordinal - 1, at: ordinal))
             }
             maps = [currentMap]
+            if options.scenario == .removedShard { addRemoval(of: RemovedCandidates.ordinal) }
             return
         }
         draw(joinCount: options.seed < Self.firstRecentSeed ? 0 : merging.pick([0, 0, 1, 2, 3, 4]))
@@ -163,6 +163,14 @@ struct ClusterPlan {
         shards[ordinal]?.isRemoved = true
         maps.append(currentMap)
         steps.append(.callOff(ordinal))
+    }
+
+    private mutating func addRemoval(of ordinal: Int) {
+        guard merge(ordinal) else { return }
+        maps.append(currentMap)
+        shards[ordinal]?.isRemoved = true
+        maps.append(currentMap)
+        steps = [.merge(ordinal, isNew: false), .removal]
     }
 
     /// Adds maps that change nothing but how shards read.

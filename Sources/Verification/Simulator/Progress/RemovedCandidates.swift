@@ -1,0 +1,23 @@
+import DecreePaxos
+import DecreeReplica
+import DecreeSharding
+
+/// An operator merges a shard, and removes it. Its group loses its quorum just before, so its replicas end as candidates.
+struct RemovedCandidates {
+    static let ordinal = 1
+
+    let director: Program
+
+    func run() throws {
+        let simulation: Simulation = director.simulation
+        director.run.startClient("operator") { try Operator($0).run() }
+        try director.sleep {
+            for node in simulation.nodes where node.epoch == 1 { node.missesMapUntil = director.now + .milliseconds(2_000) }
+            return director.run.epoch == 2
+        }
+        simulation.transport.lostShard = simulation.cluster.shards[Self.ordinal].id
+        try director.sleep(.milliseconds(1_500))
+        let hasCandidate: Bool = simulation.nodes.contains { $0.life?.elections.mayStand(for: nil, since: .zero, at: .zero) == false }
+        try director.expect(hasCandidate, "scenario: no replica of the removed shard is a candidate")
+    }
+}
