@@ -57,6 +57,36 @@ import Testing
         #expect(fixture[n1].leads != nil)
     }
 
+    @Test func aSlowDiskLosesLeadershipWhileThePreferredLeaderWaits() throws {
+        var fixture = try preferringFirst()
+        _ = try flap(&fixture, seconds: 150)
+        let waiting = fixture.members.first { fixture[$0].handoverDelay(at: fixture.now) ?? .zero > .milliseconds(10_000) }
+        let leader = try #require(waiting)
+        for _ in 0..<60 where fixture[leader].proposalRoom > 0 {
+            fixture.propose(["a"], at: leader)
+            try fixture.sync(leader, within: .milliseconds(400))
+            try fixture.run(for: 100)
+        }
+        #expect(fixture[leader].leads == nil)
+    }
+
+    @Test func aFollowerThatHasBackedOffVotesForOneThatHasNot() throws {
+        var fixture = try Fixture(leader: n1)
+        fixture.pass(fixture.settings.electionTimeout)
+        fixture.tick(n2)
+        let request = try #require(fixture.mail.first { $0.to.node == n3 })
+        let replies = fixture.groups[2].step(.received(request), at: fixture.now, nodeBackoff: 8).messages
+        #expect(replies.contains { if case .preVoteReply(let reply) = $0.message { reply.isGranted } else { false } })
+    }
+
+    @Test func aDeafLeaderThatHasBackedOffStepsDownWithinThreeSeconds() throws {
+        var fixture = try Fixture(leader: n1)
+        let leads = [2500, 3000].map {
+            fixture.groups[0].step(.ticked(random: 0), at: fixture.now + .milliseconds($0), nodeBackoff: 8).status.leads
+        }
+        #expect(leads.map { $0 != nil } == [true, false])
+    }
+
     @Test(arguments: [3, 5] as [UInt16], [200, 400, 1000, 1900] as [Int64])
     func aFarHandoverTakesOneElection(count: UInt16, roundTrip: Int64) throws {
         var links = SlowLinks(try Fixture(count), bytesPerMillisecond: 1000, delay: .milliseconds(roundTrip / 2))

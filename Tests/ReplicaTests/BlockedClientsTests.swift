@@ -2,6 +2,7 @@ import DecreeCommandFixtures
 import DecreeCommands
 import DecreePaxos
 import DecreeReplica
+import DecreeRouting
 import DecreeRows
 import DecreeShardState
 import Testing

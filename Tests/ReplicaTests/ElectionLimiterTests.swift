@@ -53,6 +53,23 @@ import Testing
         #expect(shard.server.report.role == .leader)
     }
 
+    @Test(arguments: [16, 17]) func onlyANodeWithManyGroupsBacksOff(groupCount: Int) throws {
+        let clock = try LoneShard()
+        let leases = SharedLeases(process: 1)
+        for ordinal in 0..<groupCount { _ = leases.ticket(ofShard: ordinal) }
+        for _ in 0..<5 {
+            clock.now = clock.now + .milliseconds(1000)
+            _ = leases.tick(clock)
+        }
+        #expect(leases.backoff == (groupCount > 16 ? 8 : 1))
+    }
+
+    @Test func distanceIsNoDelay() {
+        var pacing = ProposalPacing()
+        pacing.recordRoundTrip(.milliseconds(320), to: other)
+        #expect(pacing.queueingTime(in: .milliseconds(330), to: other) == .milliseconds(10))
+    }
+
     @Test func handoversBeginOneAfterTheOther() {
         let limiter = ElectionLimiter()
         limiter.handsOver(at: at(100))

@@ -26,6 +26,11 @@ package struct ProposalPacing: Hashable {
     /// To the nearest peer. A quorum is at least as far.
     var shortestRoundTrip: TimeSpan { roundTrips.lazy.map(\.shortest).min() ?? .zero }
 
+    /// The part of a round trip that the distance to this peer does not explain.
+    package func queueingTime(in span: TimeSpan, to node: NodeID) -> TimeSpan {
+        span - (roundTrips.first { $0.node == node }?.shortest ?? span)
+    }
+
     package mutating func recordRoundTrip(_ span: TimeSpan, to node: NodeID) {
         guard let index = roundTrips.firstIndex(where: { $0.node == node }) else {
             return roundTrips.append(RoundTrip(node: node, shortest: span))

@@ -117,7 +117,8 @@ final class Replica {
     /// Where many leaders get their replies too late for a lease, their own heartbeats may be the load that delays them.
     private func record(roundTrip: TimeSpan, to node: NodeID) {
         pacing.recordRoundTrip(roundTrip, to: node)
-        if isCrowded, status.isReadable, !readStatus.leaseHolds(at: timing.now) { leases.record(delay: roundTrip / 2) }
+        guard isCrowded, status.isReadable, !readStatus.leaseHolds(at: timing.now) else { return }
+        leases.record(delay: pacing.queueingTime(in: roundTrip, to: node) / 2)
     }
 
     func use(firstMembers: [NodeID], otherNodes: [NodeID], preferredLeader: NodeID?, reads: ReadMode) {

@@ -9,6 +9,8 @@ package final class SharedLeases: Sendable {
         var pauseCount = 0
         var backoff = BackoffFactor.timeouts
         var tickedAt: Instant?
+        /// The ordinals of the groups that have had a replica in this process.
+        var groups: Set<Int> = []
         /// The longest delay since the last tick.
         var delay = TimeSpan.zero
 
@@ -26,9 +28,12 @@ package final class SharedLeases: Sendable {
     private let backoffFactor = Atomic<Int64>(1)
     /// The usual timeouts can bear delays up to this one.
     private let harmlessDelay: TimeSpan
+    /// A node with no more groups than these does not back off. Their elections are no load, and may find a leader that is not late.
+    private let fewGroups: Int
 
     /// `process` is a random number that no other start of this node has.
-    package init(process: UInt64, settings: Settings = Settings()) {
+    package init(process: UInt64, settings: Settings = Settings(), fewGroups: Int = 16) {
+        self.fewGroups = fewGroups
         interval = settings.heartbeatInterval
         harmlessDelay = settings.electionTimeout / 3
         state = Mutex(State(leases: NodeLeases(process: process, settings: settings)))
@@ -41,7 +46,8 @@ package final class SharedLeases: Sendable {
             let now: Instant = clocks.now
             let lateness: TimeSpan = now - (exchange(&state.tickedAt, with: now) ?? now) - interval
             let delay: TimeSpan = max(lateness, exchange(&state.delay, with: .zero))
-            state.backoff.recordFailure(needing: 1 + delay.nanoseconds / harmlessDelay.nanoseconds, at: now)
+            let needed: Int64 = 1 + delay.nanoseconds / harmlessDelay.nanoseconds
+            if state.groups.count > fewGroups { state.backoff.recordFailure(needing: needed, at: now) }
             backoffFactor.store(state.backoff.value(at: now), ordering: .relaxed)
             return state.leases.tick(at: now, backoff: backoff)
         }
@@ -57,7 +63,13 @@ package final class SharedLeases: Sendable {
         state.withLock { $0.leases.received(message, from: node, at: clocks.now) }
     }
 
-    func ticket(ofShard ordinal: Int) -> GroupTicket { state.withLock { $0.leases.ticket(UInt16(ordinal)) } }
+    package func ticket(ofShard ordinal: Int) -> GroupTicket {
+        state.withLock { state in
+            state.groups.insert(ordinal)
+            return state.leases.ticket(UInt16(ordinal))
+        }
+    }
+
     func add(_ group: Group) { state.withLock { $0.leases.add(group) } }
     func remove(_ group: inout Group) { state.withLock { $0.leases.remove(&group) } }
     func update(_ group: inout Group) { state.withLock { $0.leases.update(&group) } }

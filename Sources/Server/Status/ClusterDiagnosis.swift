@@ -269,9 +269,11 @@ package struct ClusterDiagnosis {
     }
 
     private static func newBeginning(isOfAll: Bool) -> String {
-        let moved: String = isOfAll ? "the data directory of each" : "only these shards' directories on each"
-        return "If a lost directory still exists, start its node with it. Otherwise stop all nodes, move \(moved) away, "
-            + "and start them with one cluster file. After a restore, restore all nodes again instead."
+        let otherwise: String =
+            isOfAll
+            ? "stop all nodes, move the data directory of each away, and start them with one cluster file, or restore a backup on all"
+            : "call the split off, if it has not ended: see docs/shards.md. If it has, or there is none, restore a backup"
+        return "If a lost directory still exists, start its node with it: it may have keys that no other has. Otherwise \(otherwise)."
     }
 
     private static func awaitEachOther(_ replicas: [StatusDocument.Shard]) -> Bool {

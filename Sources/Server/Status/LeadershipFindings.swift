@@ -2,6 +2,8 @@ import DecreeSharding
 
 /// Finds leaders that keep changing, replicas that have backed off, and writes that are slowed for a follower.
 struct LeadershipFindings {
+    private static let starvingFactor = 8
+
     private let replicas: [(node: String, shard: StatusDocument.Shard)]
 
     init(_ status: ClusterStatus) {
@@ -38,9 +40,13 @@ struct LeadershipFindings {
     private var longTimeouts: ClusterFinding? {
         guard let factor = replicas.compactMap(\.shard.timeoutFactor).max() else { return nil }
         let nodes: [String] = Set(replicas.filter { $0.shard.timeoutFactor != nil }.map(\.node)).sorted()
+        // Longer timeouts keep a leader in its place, although a node that is on time would serve its clients better.
+        let hasLateLeader: Bool = replicas.contains { $0.shard.role == "leader" && $0.shard.timeoutFactor ?? 1 >= Self.starvingFactor }
+        let isStarving: Bool = hasLateLeader && Set(replicas.map(\.node)).count > 2 * nodes.count
         return ClusterFinding(
-            weight: .passing, text: "Work was late on \(NameList.text(nodes)), so a failover takes up to \(factor) election timeouts.",
-            advice: "This ends by itself. If it lasts, the machine is short of processor time, or its disk or network stalls.")
+            weight: isStarving ? .warning : .passing,
+            text: "Work was late on \(NameList.text(nodes)), so a failover takes up to \(factor) election timeouts.",
+            advice: "If this lasts, the machine is short of processor time, or its disk or network stalls. Name other leaders meanwhile.")
     }
 
     private func shards(where isConcerned: (StatusDocument.Shard) -> Bool) -> String {

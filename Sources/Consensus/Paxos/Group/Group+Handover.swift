@@ -10,15 +10,16 @@ extension Group {
         }
         guard now >= current.handoverNotBefore else { return }
         if handOverForReach(now, &output) { return }
-        guard current.isReady, now >= backoff.nextHandoverAt || !hasRoom, let target = betterLeader(than: current, now) else { return }
+        guard current.isReady, let target = betterLeader(than: current, now) else { return }
         backoff.recordHandover(at: now, settings)
         beginHandover(to: target.node, now, &output)
     }
 
     private func betterLeader(than current: Leadership, _ now: Instant) -> Follower? {
-        let fit: [Follower] = current.followers.filter { (hasFasterDisk($0) || $0.node == preferredLeader) && isFit($0, now) }
+        let preferred: NodeID? = now >= backoff.nextHandoverAt ? preferredLeader : nil
+        let fit: [Follower] = current.followers.filter { (hasFasterDisk($0) || $0.node == preferred) && isFit($0, now) }
         let targets: [Follower] = fit.filter { reachesEnough($0) && !hasSlowerDisk($0) }
-        if let target = targets.first(where: { $0.node == preferredLeader }) ?? targets.max(by: { rank($0) < rank($1) }) { return target }
+        if let target = targets.first(where: { $0.node == preferred }) ?? targets.max(by: { rank($0) < rank($1) }) { return target }
         return hasRoom ? nil : current.followers.first { isFit($0, now) }
     }
 
@@ -107,7 +108,7 @@ extension Group {
     private mutating func handOverForReach(_ now: Instant, _ output: inout Output) -> Bool {
         let better = leadership?.followers.filter { follower in
             isLiveSuccessor(follower, now) && follower.hasRoom
-                && follower.reachesMoreSince.map { now - $0 >= settings.reachSteadiness * settings.backoff } ?? false
+                && follower.reachesMoreSince.map { now - $0 >= settings.reachSteadiness + settings.addedTime } ?? false
         }
         guard let target = better?.max(by: { ($0.reach, $0.acknowledged) < ($1.reach, $1.acknowledged) }) else { return false }
         // The open slots may need streams to a quorum. Without those, the leader does not wait, and its successor recovers the slots.

@@ -3,7 +3,7 @@ extension Group {
     mutating func tickLeadership(_ now: Instant, mayHandOver: Bool = true, isCrowded: Bool = false, _ output: inout Output) {
         excuseHolders(now, &output)
         guard let current = leadership else { return }
-        let stallLimit: TimeSpan = settings.stallLimit * settings.backoff
+        let stallLimit: TimeSpan = settings.stallLimit + settings.addedTime
         if let stall = ledgerStall(at: now), stall > stallLimit { return resign(.ledgerStalled(stall), now, &output) }
         // A successor would be no better while all tables are busy with the same entry.
         if let since = table.busySince, now - since > stallLimit,
@@ -14,7 +14,7 @@ extension Group {
         let heardAt = max(confirmedAt ?? current.since, current.since)
         if heardAt > current.since, heardAt > now - settings.usualTimeout { election.noteNearQuorum() }
         // On a crowded node late replies wait in its own queue, and an election would only add to that.
-        let silenceMax: TimeSpan = max(settings.peerTimeout * (isCrowded ? 5 : 1), settings.usualTimeout * 2 * timeoutFactor())
+        let silenceMax: TimeSpan = settings.usualTimeout * 2 * max(isCrowded ? 5 : 1, longEntryFactor()) + settings.addedTime
         if now - heardAt > silenceMax + election.allowance, heardAt != .distantFuture {
             return stepDown(.noQuorum(now - heardAt), now, &output)
         }
@@ -25,8 +25,10 @@ extension Group {
     }
 
     /// How many times longer than usual a replica may be silent, by the back-off or while long entries are in flight.
-    func timeoutFactor(expecting byteCount: Int = 0) -> Int64 {
-        max(settings.backoff, Int64(min(1 + (log.longByteCount + byteCount) / Settings.longEntryBytes, 10)))
+    func timeoutFactor(expecting byteCount: Int = 0) -> Int64 { max(settings.backoff, longEntryFactor(expecting: byteCount)) }
+
+    private func longEntryFactor(expecting byteCount: Int = 0) -> Int64 {
+        Int64(min(1 + (log.longByteCount + byteCount) / Settings.longEntryBytes, 10))
     }
 
     /// Asks a quorum at once for the proof of leadership that a read waits for, unless a heartbeat has just left.

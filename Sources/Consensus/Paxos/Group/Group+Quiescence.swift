@@ -52,9 +52,8 @@ extension Group {
         else { return false }
         return leadership.followers.allSatisfy { follower in
             let isCurrent = follower.acknowledged == leadership.last && follower.appliedUpTo == leadership.last
-            let isPreferred: Bool = follower.node == preferredLeader && !hasSlowerDisk(follower)
-            let isBetter: Bool = now >= backoff.nextHandoverAt && (isPreferred || hasFasterDisk(follower))
-            let mayTakeOver = canLead(follower) && (isBetter || follower.reachesMoreSince != nil)
+            let isPreferred: Bool = follower.node == preferredLeader && !hasSlowerDisk(follower) && now >= backoff.nextHandoverAt
+            let mayTakeOver = canLead(follower) && (isPreferred || follower.reachesMoreSince != nil || hasFasterDisk(follower))
             guard isVoter(follower) else { return false }
             if isSilent(follower, now) { return !follower.holder.holdsLease }
             // The node's heartbeats renew read leases, but neither begin nor end one.
@@ -62,7 +61,7 @@ extension Group {
         }
     }
 
-    private func isLeaseRecent(_ now: Instant) -> Bool { leaseHolds(at: now - settings.lapseMax) }
+    private func isLeaseRecent(_ now: Instant) -> Bool { leaseHolds(at: now - settings.addedTime) }
 
     /// The leader does not wait for a silent follower. When that returns, it introduces itself or asks for votes, which wakes the group.
     private func isSilent(_ follower: Follower, _ now: Instant) -> Bool { !follower.hasReplied(within: settings.peerTimeout, at: now) }

@@ -123,7 +123,7 @@ package struct NodeLeases: Hashable, Sendable {
         var named: [NodeID: GroupSet] = [:]
         var withHolders: [UInt16] = []
         var firstLeaseEnd = Instant.distantFuture
-        let (lapsedBefore, silentBefore) = (now - settings.lapseMax, now - settings.peerTimeout)
+        let (lapsedBefore, silentBefore) = (now - settings.addedTime, now - settings.peerTimeout)
         for (number, entry) in led where entry.since < now {
             let leaseEnd: Instant = entry.leaseEnd
             if leaseEnd > lapsedBefore, entry.followers.allSatisfy({ $0.repliedAt >= silentBefore }) {

@@ -125,8 +125,9 @@ package struct Settings: Hashable, Sendable {
     /// The election timeout without back-off.
     var usualTimeout: TimeSpan { grantSpan(for: lease) }
 
-    /// How long the lease of a quiescent group may be over. On an overloaded node, the heartbeats of awake groups are what delays it.
-    var lapseMax: TimeSpan { usualTimeout * (backoff - 1) }
+    /// What the back-off adds to each timeout. The lease of a quiescent group may be over for as long: on an overloaded node, the heartbeats
+    /// of awake groups are what delays it.
+    var addedTime: TimeSpan { usualTimeout * (backoff - 1) }
 
     /// An event loop copies such an entry several times, and sends no heartbeat meanwhile.
     package static let longEntryBytes: Int = 8 << 20
@@ -135,7 +136,7 @@ package struct Settings: Hashable, Sendable {
     func stallLimit(holding byteCount: Int) -> TimeSpan { stallLimit * Int64(1 + byteCount / (12 << 20)) }
 
     /// A peer that has sent nothing for this long counts as silent.
-    var peerTimeout: TimeSpan { usualTimeout * (backoff + 1) }
+    var peerTimeout: TimeSpan { usualTimeout * 2 + addedTime }
 
     /// What a process has sent before its end may be read up to this long after its stream has closed.
     var stragglerTime: TimeSpan { heartbeatInterval / 2 }

@@ -49,9 +49,9 @@ struct ElectionTimer: Hashable, Sendable {
         return max(contactAt + settings.usualTimeout * timeoutFactor, earliest) + jitter
     }
 
-    /// When the leader counts as gone.
+    /// When the leader counts as gone. This replica's own back-off must not hold up a candidate that is not late.
     func expiresAt(_ settings: Settings) -> Instant {
-        min(contactAt + settings.electionTimeout, crashNoticedAt(settings) ?? .distantFuture)
+        min(contactAt + settings.usualTimeout, crashNoticedAt(settings) ?? .distantFuture)
     }
 
     /// Nil unless the leader's stream has closed, and only stragglers have come since.

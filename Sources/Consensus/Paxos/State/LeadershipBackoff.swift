@@ -2,7 +2,7 @@
 struct LeadershipBackoff: Hashable, Sendable {
     private var timeouts = BackoffFactor.timeouts
     private var handovers = BackoffFactor.handovers
-    /// This replica begins no handover before this moment, unless it can't serve.
+    /// This replica begins no handover before this moment, unless its disk or its lack of a quorum demands one.
     private(set) var nextHandoverAt = Instant.zero
 
     func timeoutFactor(at now: Instant) -> Int64 { timeouts.value(at: now) }

@@ -96,7 +96,7 @@ package struct Overview: ParsableArguments {
         case .recovery where !recovering.isEmpty:
             let names: String = Systems.withFailoverVariants(recovering).joined(separator: " ")
             let scenarios: String =
-                "--scenarios leader frozen all power follower wiped damage --sizes \(keys / 5) --keys \(keys / 5) --missed \(keys * 2 / 5)"
+                "--scenarios leader frozen all power follower wiped damage --sizes \(keys * 2) --keys \(keys * 2) --missed \(keys * 2 / 5)"
             return try plan("recovery --rounds \(rounds) --systems \(names) \(scenarios)", Recovery.run)
         case .shards where hasDecree:
             let sizes: String = "--sizes 1 8 64 --keys \(keys) --seconds \(Text.short(seconds))"

@@ -90,12 +90,15 @@ package struct ShardChanges {
         return ClusterDescription.map(among: nodes.filter { status.answers($0.name) || voters.contains($0.name) })
     }
 
-    /// Leaders hand over by themselves, to a node that runs and keeps up, unless its disk is slow.
+    private static let handoverDelaySecondsMax = 5
+
+    /// Leaders hand over by themselves, to a node that runs and keeps up, unless its disk is slow, or they have backed off from it.
     func leaderMoves(_ status: ClusterStatus) -> [(shard: String, line: String)] {
         cluster.shards.compactMap { shard in
             guard let wanted = shard.preferredLeader.flatMap({ cluster.node($0)?.name }), status.answers(wanted),
                 let leader = status.leader(of: shard.name), leader != wanted,
-                status.replica(of: shard.name, on: wanted)?.hasSlowDisk != true
+                status.replica(of: shard.name, on: wanted)?.hasSlowDisk != true,
+                status.replica(of: shard.name, on: leader)?.handoverDelaySeconds ?? 0 <= Self.handoverDelaySecondsMax
             else { return nil }
             return (shard.name, "leadership goes from \(leader) to \(wanted)")
         }
