@@ -74,17 +74,19 @@ import Testing
         #expect(clients.told == [100, 200, 300, 400])
     }
 
-    @Test func aCheckOfALockedKeyMayEndAfterItsReplica() throws {
-        let clients = try Clients()
-        let shard = clients.shard
-        _ = clients.prepare("RPUSH q 1")
-        shard.heldCommits = []
-        clients.wait(1, for: "q")
-        try #require(shard.clients.writeCount == 1, "the check waits for the log")
-        shard.removeServer()
-        shard.now = shard.now + .milliseconds(6000)
-        shard.clients.tick()
-        #expect(shard.clients.writeCount == 0)
+    @Test func aForwardedCheckMayEndAfterItsReplica() throws {
+        let shard = try LoneShard()
+        shard.run()
+        shard.holdsReads = true
+        // This read ends while the replica closes, so the check is forwarded.
+        shard.server.execute(.query(.count), isLocal: true) { [unowned shard] _ in
+            shard.server.received(.query(token: 1, .read(AwaitElements(keys: [[1]], arrival: 1))), from: NodeID(rawValue: 9))
+        }
+        shard.run(for: .milliseconds(0))
+        var forwarded: [(ServiceReply) -> Void] = []
+        shard.removeServer { forwarded.append($2) }
+        try #require(forwarded.count == 1)
+        forwarded[0](.outcome(.transaction([.integers([1])])))
     }
 
     @Test func aClientThatLeavesAtOnceIsStillNew() throws {

@@ -142,8 +142,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     var procedurePort: (any ProcedurePort)?
 
     /// As when the replica moves to another node.
-    func removeServer() {
-        server.close { _, _, _ in }
+    func removeServer(forward: (Command, ConnectionID, @escaping (ServiceReply) -> Void) -> Void = { _, _, _ in }) {
+        server.close(forward: forward)
         pending = []
         server = nil
     }

@@ -119,7 +119,7 @@ final class BlockedClients {
         guard !questions.isEmpty else { return }
         isChecking = true
         read(.transaction(Transaction(conditions: [], commands: questions.map { .query(.read($0)) }))) { [weak self] outcome in
-            // A read of locked keys goes through the node's session, which outlives this replica.
+            // A replica that is being removed forwards the read to the node's client, which outlives it.
             guard let self else { return }
             isChecking = false
             if outcome == .failed(.keysElsewhere) {

@@ -16,7 +16,12 @@ struct RemovedCandidates {
             return director.run.epoch == 2
         }
         simulation.transport.lostShard = simulation.cluster.shards[Self.ordinal].id
-        try director.sleep(.milliseconds(1_500))
+        // The heartbeats between nodes would keep a quiescent group as it is.
+        let leader: NodeLife? = simulation.leader(ofShard: Self.ordinal)?.life
+        leader?.pause()
+        try director.sleep(.milliseconds(700))
+        leader?.resume()
+        try director.sleep(.milliseconds(800))
         let hasCandidate: Bool = simulation.nodes.contains { $0.life?.elections.mayStand(for: nil, since: .zero, at: .zero) == false }
         try director.expect(hasCandidate, "scenario: no replica of the removed shard is a candidate")
     }
