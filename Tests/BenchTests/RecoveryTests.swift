@@ -15,7 +15,7 @@ struct RecoveryTests {
         (["--server", "false {dir} {port}", "--server-name", "Decree", "--systems", "decree"], "has that name"),
         (["--server", "false {dir} {port}", "--scenarios", "frozen"], "needs failover"),
         (["--server-port", "1"], "only with --server"),
-        (["--patience", "0"], "above 0"),
+        (["--repair-seconds", "0"], "above 0"),
     ])
     func wrongOptionsAreRefused(words: [String], complaint: String) {
         let testbed = Testbed(program: "/bin/false", directory: NSTemporaryDirectory(), say: { _ in })

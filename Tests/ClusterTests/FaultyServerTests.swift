@@ -54,7 +54,7 @@ extension ClusterTests {
 
         /// Below another supervisor, the kernel refuses the filter, as an old one does.
         @Test(.enabled(if: valkey != nil, "no Valkey")) func aChangedBitIsFoundAlsoWhereThePowerCannotBeCut() throws {
-            let words = benchmark("--sizes 100 --keys 100 --patience 2", server: durableValkey + " --dir {dir}")
+            let words = benchmark("--sizes 100 --keys 100 --repair-seconds 2", server: durableValkey + " --dir {dir}")
             let output = try DiskSupervisor(delay: nil).launch { try Self.output(of: words, exitCode: 69) }
             #expect(output.contains("The scenario power is left out"))
             #expect(output.contains("out of bounds: damage, Your server: wrong answers 1"))

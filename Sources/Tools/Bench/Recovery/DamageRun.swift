@@ -86,14 +86,14 @@ final class DamageRun {
     private func restart(_ watch: DamageWatch) throws -> [Figure] {
         let start = Clock.now()
         try cluster.start(node)
-        let first = watch.observe(seconds: options.patience)
+        let first = watch.observe(seconds: options.repairSeconds)
         let needsReplacement = hasPeers && (first == .ended || first == .refusing)
         if needsReplacement {
             cluster.kill([node])
             try cluster.wipe(node)
             try cluster.driver.replace(node, in: cluster) { try cluster.waitUntilCurrent(node) }
         }
-        let isSound = (needsReplacement ? watch.observe(seconds: options.patience) : first) == .sound
+        let isSound = (needsReplacement ? watch.observe(seconds: options.repairSeconds) : first) == .sound
         let time = Figure("sound after", Clock.seconds(Clock.now() - start), .seconds)
         let bound: ClosedRange<Double>? = cluster.driver.mustDetectDamage ? 0...0 : nil
         return [

@@ -62,7 +62,7 @@ package struct Recovery: ParsableArguments {
     var killSeconds: Double = 20
 
     @Option(help: ArgumentHelp("How long a damaged server gets to become sound by itself.", valueName: "seconds"))
-    var patience: Double = 10
+    var repairSeconds: Double = 10
 
     @Option(help: ArgumentHelp("A checkout of Decree, whose docs get the figures and the plot.", valueName: "dir"))
     var docs: String?
@@ -130,7 +130,8 @@ package struct Recovery: ParsableArguments {
         try require((1...1e7).contains(rate), "rate: 1 to ten million a second")
         try require((20...512 << 20).contains(valueSize), "value-size: from 20 bytes to 512 MiB")
         try require(
-            [away, patience, killSeconds].allSatisfy { $0 > 0 && $0 <= 80_000 }, "away, patience and kill-seconds: above 0, up to 80000")
+            [away, repairSeconds, killSeconds].allSatisfy { $0 > 0 && $0 <= 80_000 },
+            "away, repair-seconds and kill-seconds: above 0, up to 80000")
         try require(timeout > 0 && timeout <= 3600, "timeout: above 0, up to 3600")
         try require(
             [0, 1, 3].contains(distance.count) && distance.allSatisfy((0...2000).contains),

@@ -109,7 +109,7 @@ struct RecoveryReport {
                 "wrong answers: keys for which the damaged server gave a value that nobody wrote or, once current, an older one or none.",
                 "refused reads: keys for which it gave an error or no reply, once current. exits: runs in which it ended by itself.",
                 "replaced: runs in which it ended or did not serve, so that the benchmark emptied its directory and replaced it.",
-                "sound after: from its start until it is current and has answered each key correctly. never sound: not within --patience.",
+                "sound after: from its start until it is current and answers each key correctly. never sound: not within --repair-seconds.",
                 "left on disk: runs after which the file still has the damage. blind: no file has the value in plain bytes.",
             ]
         case .kills: [outage]

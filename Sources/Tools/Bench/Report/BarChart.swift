@@ -62,7 +62,7 @@ struct BarChart {
             parts.append(Self.text(legend, x: Self.margin, y: top - 4, ##"fill="#5a6475""##))
             top += 28
         }
-        let width: Int = Int(Self.margin + 2 * panelWidth)
+        let width = Int(Self.margin + 2 * panelWidth)
         let height: Int = Int(top - 16)
         return """
             <svg xmlns="http://www.w3.org/2000/svg" width="\(width)" height="\(height)" viewBox="0 0 \(width) \(height)" role="img" \
