@@ -1,5 +1,6 @@
 import DecreeCommands
 import DecreeGateway
+import DecreePaxos
 import DecreeRESP
 import DecreeReplica
 import DecreeRows
@@ -60,8 +61,10 @@ private final class ScriptJob: TableJob {
         self.port = port
     }
 
+    var keys: [Key] { procedure.keys }
+
     func run(on rows: any ReadableRows, _ machine: StateMachine) {
-        let found: ProcedureResult? = port?.run(procedure, rows: QuickRows(standalone: rows, machine, at: 1, stepsMax: .max / 2))
+        let found: ProcedureResult? = port?.run(procedure, rows: QuickRows(over: rows, machine, at: 1, level: .newest, stepsMax: .max / 2))
         result.withLock { $0 = found }
     }
 }

@@ -133,6 +133,66 @@ import Testing
         }
     }
 
+    @Test(.timeLimit(.minutes(1))) func twoSpellingsOfALetterAreTwoKeys() async throws {
+        try await withNode { node in
+            let seen = try await node.store.transaction { transaction in
+                transaction.set("\u{E9}", to: "composed")
+                defer { transaction.set("e\u{301}", to: "decomposed") }
+                return try await transaction.getString("e\u{301}")
+            }
+            let values = [seen, try await node.store.getString("\u{E9}"), try await node.store.getString("e\u{301}")]
+            #expect(values == [nil, "composed", "decomposed"])
+        }
+    }
+
+    @Test(.timeLimit(.minutes(1)), arguments: [("z", true), ("a", true), ("a", false)])
+    func aBodyThatHasReadTwoStatesRunsAgain(second: String, throwsError: Bool) async throws {
+        struct Unequal: Error {}
+        try await withNode { node in
+            let areEqual = try await node.store.transaction { transaction in
+                let first = try await transaction.get("a")
+                if first == nil { try await node.store.send("MSET", "a", "1", "z", "1") }
+                let areEqual = try await transaction.get(second) == first
+                if !areEqual, throwsError { throw Unequal() }
+                return areEqual
+            }
+            #expect(areEqual)
+        }
+    }
+
+    @Test(.timeLimit(.minutes(1))) func anyCommandOnKeysIsCarriedOut() async throws {
+        try await withNode { node async throws in
+            let (store, key) = (node.store, [255, 0, 13, 10] as [UInt8])
+            #expect(try await store.send([Array("RPUSH".utf8), key, key, []]) == .integer(2))
+            #expect(try await store.send("KEYS", "*") == .array([.bytes(key)]))
+            #expect(try await store.send([Array("BLPOP".utf8), key, [48]]) == .array([.bytes(key), .bytes(key)]))
+            #expect(try await store.send("BLPOP", "none", "0.01") == .null)
+            let script = "return {redis.call('INCR', 'a'), redis.call('INCRBY', 'z', 2)}"
+            #expect(try await store.send("EVAL", script, "1", "a") == .array([.integer(1), .integer(2)]))
+            for line in ["", "NOTHING", "GET", "MULTI", "SELECT 1", "SUBSCRIBE c", "LPOP a", "EVAL redis.call('INCR','a')error() 1 a"] {
+                let words = line.split(separator: " ").map { Array($0.utf8) }
+                let error = await #expect(throws: DecreeError.self) { try await store.send(words) }
+                #expect(error?.kind == (line.hasPrefix("EVAL") ? .indeterminate : .refused), "\(line)")
+            }
+        }
+    }
+
+    @Test(.timeLimit(.minutes(1))) func aCancelledTaskStopsWaitingAndSendsNothingMore() async throws {
+        try await withNode { node in
+            let store = node.store
+            try await store.send("XGROUP", "CREATE", "s", "g", "0", "MKSTREAM")
+            let task = Task {
+                _ = try? await store.send("XREADGROUP", "GROUP", "g", "c", "BLOCK", "0", "STREAMS", "s", ">")
+                try await store.set("a", to: "late")
+            }
+            while try await store.send("XINFO", "CONSUMERS", "s", "g") == .array([]) {}
+            task.cancel()
+            let error = await #expect(throws: DecreeError.self) { try await task.value }
+            #expect(error?.kind == .unavailable)
+            #expect(try await store.get("a") == nil)
+        }
+    }
+
     @Test(.timeLimit(.minutes(1))) func whatIsNotAllowedIsRefused() async throws {
         try await withNode { node in
             func kind(_ body: () async throws -> Void) async -> DecreeError.Kind? {

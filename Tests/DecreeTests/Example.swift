@@ -20,6 +20,10 @@ func example() async throws {
     }
     logger.info("\(user ?? "nobody") is visitor \(visits)")
 
+    try await store.send("ZINCRBY", "pages", "1", "/home")
+    let score = try await store.send("ZSCORE", "pages", "/home").string
+    logger.info("/home has the score \(score ?? "0")")
+
     // Serves until SIGTERM, then stops the node in order.
     try await ServiceGroup(services: [node], gracefulShutdownSignals: [.sigterm, .sigint], logger: logger).run()
 }

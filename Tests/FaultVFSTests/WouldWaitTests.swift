@@ -56,6 +56,31 @@ import Testing
         #expect((answer == .value(nil)) == (line == "GET key900x"))
     }
 
+    @Test(arguments: [true, false]) func readsOfOtherKeysPassEntriesThatWaitForTheDisk(mayBeInline: Bool) throws {
+        let cached = try #require(inline("GET key3"))
+        machine.vfs.refusal = { .pending(offset: $0) }
+        table.apply([set(2003, "key900", "cold")])
+        table.apply([set(2004, "key2", "new")])
+        thread.runDelayed()
+        #expect(recorder.seen.outcomes.isEmpty)
+        let points = [2004, 2005].map { ReadPoint(slot: Slot($0)) }
+        #expect(points.map { table.answerInline(.request("GET key3"), at: $0) } == [cached, nil])
+        #expect(inline("GET key2") == nil)
+        thread.allowsReads.store(mayBeInline, ordering: .relaxed)
+        for key in ["key3", "key2", "key3"] { table.read([.request("GET \(key)")]) }
+        #expect(recorder.seen.answers.dropFirst() == [cached])
+        machine.vfs.refusal = { _ in nil }
+        thread.runDelayed()
+        #expect(recorder.seen.answers.dropFirst() == [cached, .value(bytes("new")), cached])
+    }
+
+    @Test func anEntryWhosePageNeverComesWaitsForItOnTheThread() {
+        machine.vfs.refusal = { .pending(offset: $0) }
+        table.apply([set(2003, "key900", "cold")])
+        for _ in 0..<600 { thread.runDelayed() }
+        #expect(recorder.seen.outcomes.count == 1)
+    }
+
     @Test func aLongValueIsLeftToTheThread() {
         #expect(inline("GET long") == nil)
         table.read([.request("GET long")])

@@ -23,6 +23,7 @@ import Testing
             case .command(.mutation(.procedure(let procedure))): procedure.position.map { "\($0)" } ?? "script"
             case .command(.mutation(.transaction(let transaction))) where transaction.isReadOnly: "\(transaction.commands.count) logged"
             case .command(.mutation): "write"
+            case .command(.query(.script)): "tried"
             default: "read"
             }
         }
@@ -31,7 +32,8 @@ import Testing
     @Test(arguments: [
         ("SET a 1;GET a;TTL a;SET a 2;GET a", ["write", "2 logged", "write", "1 logged"]),
         ("SET a 1;MULTI;GET a;EXEC;SET a 2", ["write", "1 logged", "write"]),
-        ("EVAL x 1 a;EVAL x 1 a", ["first", "behindProcedures"]),
+        ("EVAL x 1 a;EVAL x 1 a", ["tried", "tried"]), ("SET a 1;LCS a b", ["write"]),
+        ("SET a 1;MULTI;LCS a b;EXEC", ["write", "amongCommands"]),
         ("EVAL x 1 a;EVAL x 1 a;SET a 1;EVAL x 1 a", ["amongCommands", "amongCommands", "write", "amongCommands"]),
         ("EVAL x 1 a;GET a;FCALL f 1 a", ["amongCommands", "1 logged", "amongCommands"]),
         ("SET a 1;PUBLISH c m;SET a 2", ["write", "write"]), ("SET a 1;PUBLISH c m;EVAL x 1 a", ["write"]),
@@ -105,10 +107,64 @@ import Testing
     @Test func aWriteWaitsForScriptsThatHaveGoneTheirOwnWay() throws {
         try client.send(lines("EVAL x 1 a"))
         try client.send(lines("EVAL x 1 a;SET a 1"))
-        #expect(sent == ["first", "behindProcedures"])
+        #expect(sent == ["tried", "tried"])
     }
 
-    @Test(arguments: [(2, 2, "script"), (2, 2000, "first"), (0, 2000, "script")] as [(UInt16, Int, String)])
+    /// Answers a waiting script with a number, and returns what the client gets.
+    @discardableResult private func answer(_ index: Int = 0, with number: Int, isRead: Bool = true) throws -> String {
+        client.service.replies = [.outcome(.value((isRead ? [1, 3] : [0]) + ":\(number)\r\n".utf8))]
+        client.service.answer(index)
+        return try client.received()
+    }
+
+    @Test(arguments: [true, false]) func aScriptThatWritesTakesTheLaterOnesIntoTheLog(isLaterAnsweredFirst: Bool) throws {
+        try client.send(lines("EVAL x 1 a", times: 3))
+        #expect(try answer(with: 1) == ":1\r\n")
+        if isLaterAnsweredFirst { try answer(1, with: 0) }
+        client.service.answer()
+        if !isLaterAnsweredFirst { try answer(with: 0) }
+        #expect(try client.received() == "")
+        #expect(sent.dropFirst(3) == ["amongProcedures", "amongProcedures"])
+        #expect(try answer(with: 2) + answer(with: 3) == lines(":2;:3"))
+    }
+
+    @Test func aScriptThatTurnsOutToWriteOutlivesItsConnection() throws {
+        try client.send(lines("EVAL x 1 a"))
+        client.channel.close(promise: nil)
+        client.channel.embeddedEventLoop.run()
+        client.service.answer()
+        #expect(sent == ["tried", "amongProcedures"])
+    }
+
+    private func teachWriter() throws {
+        try client.send(lines("EVAL w 1 a"))
+        client.service.answer()
+        _ = try client.received()
+        try answer(with: 1, isRead: false)
+    }
+
+    @Test func aWriterIsTriedAgainAfterEightReads() throws {
+        try teachWriter()
+        for _ in 0..<9 {
+            try client.send(lines("EVAL w 1 a"))
+            try answer(with: 1)
+        }
+        #expect(sent.dropFirst(2) == Array(repeating: "amongProcedures", count: 8) + ["tried"])
+    }
+
+    @Test func readingScriptsEnterTheLogOnlyBesideAWriter() throws {
+        try teachWriter()
+        try client.send(lines("EVAL r 1 a"))
+        try client.send(lines("EVAL w 1 a;EVAL r 1 a"))
+        #expect(sent.dropFirst(2) == ["tried", "amongProcedures", "amongProcedures", "amongProcedures"])
+        #expect(try answer(with: 0) + answer(with: 1) + answer(with: 2, isRead: false) == lines(":1;:2"))
+        try client.send(lines("EVAL r 1 a"))
+        #expect(sent.count == 6)
+        try answer(with: 3)
+        #expect(sent.last == "tried")
+    }
+
+    @Test(arguments: [(2, 2, "script"), (2, 2000, "amongProcedures"), (0, 2000, "script")] as [(UInt16, Int, String)])
     func aTransactionThatIsTooLargeWithItsSourcesWaitsForTheLevel(level: UInt16, count: Int, expected: String) throws {
         client.service.knownLevel = level
         let source = Array(repeating: UInt8(ascii: " "), count: 20_000)
@@ -126,8 +182,8 @@ import Testing
         #expect(sent == expected)
     }
 
-    @Test(arguments: [("HGET a f", 2), ("TTL a", 2), ("SINTERCARD 1 a", 1), ("LPOS a x", 1), ("MULTI;HGETALL a;EXEC", 1)])
-    func atAWitnessOnlyLookUpsEnterTheLog(read: String, expected: Int) throws {
+    @Test(arguments: [("HGET a f", 2), ("TTL a", 2), ("HGETALL a", 2), ("MULTI;HGETALL a;EXEC", 2), ("SRANDMEMBER a -99999", 1)])
+    func atAWitnessAReadEntersTheLogUnlessItIsKnownToBeLong(read: String, expected: Int) throws {
         client.service.isWitness = true
         client.service.knownLevel = 5
         try client.send(lines("SET b 1;" + read))

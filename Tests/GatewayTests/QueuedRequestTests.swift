@@ -10,7 +10,7 @@ import Testing
     private func procedure(_ lines: [String]) -> Procedure {
         Procedure(
             requests: lines.map { $0.split(separator: " ").map { Array($0.utf8) } }.map(CopiedArguments.init), isTransaction: true,
-            keys: [], position: .first)
+            keys: [], position: .amongProcedures)
     }
 
     @Test func aProcedureFollowsTheSelectOfItsTransactionAndNotThatOfAScript() throws {

@@ -255,7 +255,7 @@ struct ScriptShard {
         let shard = try ScriptShard(thread: TickingThread(tick: .zero))
         let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).quick)
         let procedure = Procedure(requests: [CopiedArguments(["EVAL", script, "0"].map { Array($0.utf8) })], keys: [])
-        let result = port.run(procedure, rows: QuickRows(standalone: MemoryRows(), StateMachine(), at: 1_000, stepsMax: 10_000))
+        let result = port.run(procedure, rows: QuickRows(over: MemoryRows(), StateMachine(), at: 1_000, level: .newest, stepsMax: 10_000))
         #expect((result?.isStopped == false) == isDone)
     }
 
@@ -264,7 +264,8 @@ struct ScriptShard {
         let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).quick)
         func isDone(_ script: String, stepsMax: Int) -> Bool {
             let procedure = Procedure(requests: [CopiedArguments(["EVAL", script, "0"].map { Array($0.utf8) })], keys: [])
-            return port.run(procedure, rows: QuickRows(standalone: MemoryRows(), StateMachine(), at: 1_000, stepsMax: stepsMax)) != nil
+            return port.run(procedure, rows: QuickRows(over: MemoryRows(), StateMachine(), at: 1_000, level: .newest, stepsMax: stepsMax))
+                != nil
         }
         let calling = "return redis.call('PING')"
         #expect(!isDone(calling, stepsMax: 10_000) && isDone(calling, stepsMax: 1_000_000))
@@ -276,7 +277,8 @@ struct ScriptShard {
         let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).quick)
         let request = CopiedArguments(["EVAL", "return redis.call('PING')", "0"].map { Array($0.utf8) })
         let result = port.run(
-            Procedure(requests: [request], keys: []), rows: QuickRows(standalone: MemoryRows(), StateMachine(), at: 1_000, stepsMax: 10_000)
+            Procedure(requests: [request], keys: []),
+            rows: QuickRows(over: MemoryRows(), StateMachine(), at: 1_000, level: .newest, stepsMax: 10_000)
         )
         #expect((result != nil) == isDone)
     }

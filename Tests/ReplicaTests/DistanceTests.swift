@@ -33,7 +33,7 @@ private final class Datacenters {
         #expect(world.leader?.node == NodeID(rawValue: 1))
         for node in UInt16(1)...3 {
             wait(write("SET k old", at: node))
-            wait(run("push", "queue", at: node))
+            wait(send(.mutation(.procedure(script("push", "queue"))), at: node))
         }
         pass(300)
     }
@@ -50,8 +50,8 @@ private final class Datacenters {
     @discardableResult func write(_ line: String, at node: UInt16) -> Call { send(.mutation(.request(line)), at: node, of: 9) }
     func read(_ line: String, at node: UInt16, of connection: UInt64 = 1) -> Call { send(.query(.request(line)), at: node, of: connection) }
 
-    @discardableResult func run(_ name: String, _ key: String, at node: UInt16, _ position: Procedure.Position = .first) -> Call {
-        send(.mutation(.procedure(script(name, key, position))), at: node, of: 8)
+    @discardableResult func run(_ name: String, _ key: String, at node: UInt16) -> Call {
+        send(.query(.script(ScriptRead(script(name, key)))), at: node, of: 8)
     }
 
     func send(_ command: Command, at node: UInt16, of connection: UInt64 = 1) -> Call {
@@ -118,6 +118,7 @@ struct DistanceTests {
         let cluster = Datacenters(.lease)
         cluster.wait(cluster.write("SET k new", at: 3))
         #expect(cluster.wait(cluster.run("get", "queue", at: 1)).roundTrips < 0.1)
+        #expect(cluster.wait(cluster.run("get", "alias of k", at: 1)).reply == .outcome(ScriptRead.needsEntry))
         #expect(cluster.wait(cluster.run("get", "k", at: 1)).text == "new")
     }
 
@@ -223,16 +224,9 @@ struct DistanceTests {
         var last = cluster.run("get", "k", at: 3)
         for _ in 0..<150 {
             cluster.pass(20)
-            last = cluster.run("get", "k", at: 3, last.reply == nil ? .behindProcedures : .first)
+            last = cluster.run("get", "k", at: 3)
         }
         #expect(cluster.wait(last).roundTrips < 0.1)
-    }
-
-    @Test func aCommandWaitsBehindItsConnectionsScriptAtAHolder() {
-        let cluster = Datacenters(.everywhere)
-        cluster.world[3].tableDelay = 20_000...20_000
-        cluster.run("increment", "n", at: 3)
-        #expect(cluster.wait(cluster.send(.mutation(.request("INCR n")), at: 3, of: 8)).reply == .outcome(.integer(2)))
     }
 
     @Test func aScriptWithoutKeysWaitsForAnOpenEntryThatConcernsAll() {
@@ -275,28 +269,12 @@ struct DistanceTests {
         #expect(cluster.wait(watch).roundTrips < 1.2)
     }
 
-    @Test func aHolderThatClosesPassesOnTheScriptsBehindAConflict() throws {
+    @Test func aScriptThatMeetsAnOpenWriteStaysAtTheHolder() {
         let cluster = Datacenters(.everywhere)
         cluster.write("SET k new", at: 1)
         cluster.pass(40)
-        let first = cluster.run("get", "k", at: 3)
-        cluster.pass(50)
-        cluster.run("get", "k", at: 3, .behindProcedures)
-        let server = try #require(cluster.world[3].life?.server)
-        let count = server.load.writes
-        server.close { _, _, _ in }
-        #expect(first.reply == nil && server.load.writes == count + 1)
-    }
-
-    @Test func aScriptBehindOneThatMetAnOpenWriteReturnsToTheHolder() {
-        let cluster = Datacenters(.everywhere)
-        cluster.write("SET k new", at: 1)
-        cluster.pass(40)
-        let first = cluster.run("get", "k", at: 3)
-        cluster.pass(50)
-        #expect(first.reply == nil)
-        let second = cluster.wait(cluster.run("get", "k", at: 3, .behindProcedures))
-        #expect(first.text == "new" && second.text == "new" && second.roundTrips < 0.9)
+        let call = cluster.wait(cluster.run("get", "k", at: 3))
+        #expect(call.text == "new" && call.roundTrips < 0.9)
     }
 
     @Test func onlyTheFirstPageOfAScanWaitsForAFollowersWrites() {
@@ -310,16 +288,6 @@ struct DistanceTests {
         let cluster = Datacenters(.everywhere)
         for machine in cluster.world.machines { machine.tableDelay = 1_500_000...1_500_000 }
         #expect(cluster.wait(cluster.read("GET k", at: 3)).roundTrips < 1600 / 60)
-    }
-
-    @Test func aScriptThatWritesTakesTheLaterOnesToTheLeader() {
-        let cluster = Datacenters(.everywhere)
-        let calls = [
-            cluster.run("get", "n", at: 3), cluster.run("increment", "n", at: 3, .behindProcedures),
-            cluster.run("get", "n", at: 3, .behindProcedures),
-        ]
-        #expect(calls.map { cluster.wait($0).text } == ["-", "-", "1"])
-        #expect(calls[0].roundTrips < 0.1)
     }
 
     @Test func theLeaderAnswersForAHolderWhoseTableHangs() {

@@ -9,6 +9,22 @@ import DecreeSharding
 func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 func set(_ key: String, _ value: String) -> Mutation { .write(SetString(key: bytes(key), value: bytes(value))) }
 
+private final class MemoryView: RowsView {
+    private let rows: MemoryRows?
+
+    init(_ rows: MemoryRows?) { self.rows = rows }
+
+    private func readable() throws -> MemoryRows { if let rows { rows } else { throw CancellationError() } }
+
+    func row(of key: Key) throws -> FoundRow? { try readable().found(at: key, reading: .max) }
+
+    func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? { try readable().element(at: subkey, of: collection) }
+
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
+        try readable().elements(in: range, of: collection, limit: limit)
+    }
+}
+
 /// A shard server whose ports are controlled by the test. Its group has either one member, which leads by itself, or three. In that case
 /// this is the first, and the test plays the others.
 final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, NetworkPort, TimingPort {
@@ -250,6 +266,12 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? { try? machine.answer(query, from: rows, at: point.time.time) }
 
     func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? { read(rows, machine) }
+
+    var areViewsReadable = true
+
+    func openView() {
+        pending.append { [unowned self] in server.completed(.viewOpened(MemoryView(areViewsReadable ? rows : nil), machine)) }
+    }
 
     func run(_ job: any TableJob) {
         pending.append { [unowned self] in

@@ -13,7 +13,6 @@ struct Scripts: QuickProcedurePort {
     func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {
         let name = String(decoding: procedure.requests[0].all[0], as: UTF8.self)
         let key = procedure.keys[0] == bytes("alias of k") ? bytes("k") : procedure.keys[0]
-        defer { if key == bytes("late") { rows.chargeFinished(1 << 40) } }
         if name == "constant" {
             return ProcedureResult(transaction: Transaction(conditions: [], commands: [], reply: key))
         }
@@ -34,7 +33,7 @@ struct Scripts: QuickProcedurePort {
     }
 }
 
-func script(_ name: String, _ key: String, _ position: Procedure.Position? = .first) -> Procedure {
+func script(_ name: String, _ key: String, _ position: Procedure.Position? = .amongProcedures) -> Procedure {
     Procedure(requests: [CopiedArguments([bytes(name), bytes(name)])], keys: [bytes(key)], position: position)
 }
 
@@ -62,6 +61,14 @@ private final class Leader {
         shard.run(for: .milliseconds(0))
     }
 
+    /// Returns the reply to a script that is sent as a query, unless that has to wait for a commit.
+    func read(_ procedure: Procedure) -> String? {
+        var text: String?
+        shard.server.execute(.query(.script(ScriptRead(procedure))), isLocal: false) { text = Self.text($0) }
+        shard.run(for: .milliseconds(0))
+        return text
+    }
+
     func hear(_ mutation: Mutation, _ sequence: UInt64, after previous: UInt64, answeredBelow: UInt64 = 2) {
         receive(mutation, sequence, after: previous, answeredBelow: answeredBelow)
         shard.run(for: .milliseconds(0))
@@ -86,6 +93,7 @@ private final class Leader {
         case .outcome(.value(let value?)): String(decoding: value, as: UTF8.self)
         case .outcome(.integer(let number)): "\(number)"
         case .outcome(.set): "OK"
+        case .outcome(ScriptRead.needsEntry): "entry"
         case .failed(let failure): "\(failure.parts.code)"
         default: "\(reply)"
         }
@@ -129,48 +137,40 @@ private final class Leader {
         #expect(leader.shard.commands.count == entries + 800 && leader.shard.running.isEmpty)
     }
 
-    @Test func aScriptThatWritesNothingNeedsNoEntry() throws {
-        let leader = try Leader()
+    @Test(arguments: [ReadMode.lease, .quorum]) func onlyAQuickScriptThatWritesNothingIsARead(reads: ReadMode) throws {
+        let leader = try Leader(reads: reads)
         let entries = leader.shard.commands.count
-        leader.shard.heldCommits = []
-        leader.send(.procedure(script("take", "none")), .procedure(script("read", "first", .behindProcedures)))
-        #expect(leader.replies == ["-", "2"])
-        leader.shard.releaseCommits()
-        leader.send(.procedure(script("increment", "first")))
-        #expect(leader.shard.commands.count == entries + 1, "the session has no gap")
-    }
-
-    @Test func aScriptThatWasAReadRunsAtOnceUntilItWrites() throws {
-        let leader = try Leader()
-        func atOnce(_ key: String) -> Outcome? { leader.shard.server.answerInline(script("take", key)) }
-        #expect(atOnce("none") == nil)
-        leader.send(.procedure(script("take", "none")))
-        #expect([atOnce("none"), atOnce("first"), atOnce("none")] == [.value(bytes("-")), nil, nil])
-        #expect(leader.shard.server.leasedTable()?.answer(.get(key: bytes("first"))) == .value(bytes("2")))
-    }
-
-    @Test func onlySlowRunsInARowTakeAScriptFromTheEventLoop() throws {
-        let leader = try Leader()
-        func isAtOnce(_ key: String) -> Bool { leader.shard.server.answerInline(script("read", key)) != nil }
-        leader.send(.procedure(script("read", "first")))
-        #expect((0..<20).allSatisfy { _ in isAtOnce("first") && isAtOnce("late") })
-        #expect((0..<20).count { _ in isAtOnce("late") } == 1)
-    }
-
-    @Test func withoutALeaseNothingIsReadAtOnceAndAScriptGetsAnEntry() throws {
-        let leader = try Leader(reads: .quorum)
-        let entries = leader.shard.commands.count
-        leader.send(.procedure(script("read", "first")))
-        #expect(leader.replies == ["2"])
-        #expect(leader.shard.commands.count == entries + 1)
-        #expect(leader.shard.server.leasedTable()?.answer(.get(key: bytes("first"))) == nil)
+        let scripts = [script("take", "none"), script("take", "first"), script("slow", "first"), script("read", "first")]
+        #expect(scripts.map(leader.read) == ["-", "entry", "entry", "2"])
+        #expect(leader.shard.commands.count == entries)
+        let inline: [Outcome?] = reads == .lease ? [.value(bytes("-")), nil, nil, .value(bytes("2"))] : [nil, nil, nil, nil]
+        #expect(scripts.map(leader.shard.server.answerInline) == inline)
+        #expect((leader.shard.server.leasedTable() == nil) == (reads == .quorum))
     }
 
     @Test func aScriptWithoutAnEntryShowsNoUnappliedWrite() throws {
         let leader = try Leader()
         leader.shard.heldCommits = []
-        leader.send(set("first", "new"), .procedure(script("read", "first")))
-        #expect(leader.replies == ["2"])
+        leader.send(set("first", "new"))
+        #expect(leader.read(script("read", "first")) == "2")
+    }
+
+    @Test func aScriptThatMeetsALockOrLacksItsTextNeedsAnEntry() throws {
+        let leader = try Leader()
+        let id = TransactionID(number: 1, coordinator: 7)
+        leader.hear(.twoPhase(.lock(id, Footprint([bytes("k")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
+        var unknown = script("read", "first")
+        unknown.sources = [Procedure.Source(hash: [1], text: nil)]
+        #expect([script("read", "alias of k"), unknown].map(leader.read) == ["entry", "entry"])
+    }
+
+    @Test func anOlderLeaderGetsNoScriptAsAQuery() throws {
+        let shard = try LoneShard(supportedLevel: .v5)
+        shard.quick = Scripts()
+        shard.run()
+        var reply: ServiceReply?
+        shard.server.execute(.query(.script(ScriptRead(script("read", "k")))), isLocal: false) { reply = $0 }
+        #expect(reply == .outcome(ScriptRead.needsEntry))
     }
 
     @Test func aScriptThatReadsWaitsForTheWritesOfItsPipeline() throws {
@@ -183,23 +183,12 @@ private final class Leader {
     }
 
     /// Another leader's time may be a little behind.
-    @Test func aScriptThatReadsAmongCommandsGetsAnEntry() throws {
-        let leader = try Leader()
-        let entries = leader.shard.commands.count
-        leader.shard.heldCommits = []
-        leader.send(set("a", "1"))
-        leader.receive(.procedure(script("read", "first", .amongCommands).firstAttempt), 2, after: 0)
-        leader.shard.run(for: .milliseconds(5))
-        for write in leader.shard.heldCommits.take() ?? [] { leader.shard.commit(write) }
-        leader.shard.run(for: .milliseconds(0))
-        #expect(leader.shard.commands.count == entries + 2)
-    }
-
     @Test func aScriptThatFindsAKeyExpiredBeforeTheLogSaysSoNeedsAnEntry() throws {
         let leader = try Leader()
         leader.send(.request("SET brief 1 PX 5"))
         leader.shard.now = leader.shard.now + .milliseconds(10)
         leader.shard.heldCommits = []
+        #expect(leader.read(script("read", "brief")) == "entry")
         leader.send(.procedure(script("read", "brief")))
         #expect(leader.replies == ["OK"])
         leader.shard.releaseCommits()
@@ -209,28 +198,26 @@ private final class Leader {
     @Test func aScriptThatIsSentAgainGetsTheOutcomeOfItsFirstAttempt() throws {
         let leader = try Leader()
         let take = script("take", "first")
-        leader.hear(.procedure(take.firstAttempt), 2, after: 0)
-        leader.hear(.procedure(take), 2, after: 0)
-        leader.hear(.procedure(take.firstAttempt), 2, after: 0)
+        for _ in 0..<2 { leader.hear(.procedure(take), 2, after: 0) }
         #expect(leader.outcomes(2) == [.value(bytes("2")), .value(bytes("2"))])
     }
 
     @Test func aRetryOfAReadDoesNotSeeTheWriteBehindIt() throws {
         let leader = try Leader()
-        let read = script("read", "first", .behindProcedures)
-        leader.hear(.procedure(read.firstAttempt), 2, after: 0)
+        let read = script("read", "first")
+        leader.hear(.procedure(read), 2, after: 0)
         leader.hear(set("first", "later"), 3, after: 2)
         leader.hear(.procedure(read), 2, after: 0)
-        #expect(leader.outcomes(2) == [.unlogged(bytes("2")), .value(bytes("2")), .value(bytes("2"))])
+        #expect(leader.outcomes(2) == [.value(bytes("2")), .value(bytes("2"))])
         #expect(leader.outcomes(3) == [.set(isApplied: true, previous: nil)])
     }
 
     @Test func aRetryOfAReadGoesThroughTheLog() throws {
         let leader = try Leader()
-        leader.hear(.procedure(script("take", "k").firstAttempt), 2, after: 0)
+        leader.hear(.procedure(script("take", "k")), 2, after: 0)
         leader.send(set("k", "1"))
         leader.hear(.procedure(script("take", "k")), 2, after: 0)
-        #expect(leader.outcomes(2) == [.unlogged(bytes("-")), .value(bytes("-"))])
+        #expect(leader.outcomes(2) == [.value(bytes("-")), .value(bytes("-"))])
     }
 
     @Test func aPipelinedReadKeepsItsOutcomeUpToASize() throws {
@@ -330,7 +317,7 @@ private final class Leader {
         leader.hear(.twoPhase(.lock(id, Footprint([bytes("k")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
         let first = Mutation.procedure(script("conflict", "other"))
         leader.receive(first, 3, after: 0)
-        leader.receive(.procedure(script("increment", "k", .behindProcedures)), 4, after: 3)
+        leader.receive(.procedure(script("increment", "k")), 4, after: 3)
         leader.shard.whileApplying = { leader.shard.soon { leader.receive(first, 3, after: 0) } }
         leader.shard.run(for: .milliseconds(0))
         leader.send(.request("INCR n"), .procedure(script("increment", "first")))

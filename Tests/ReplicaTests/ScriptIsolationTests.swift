@@ -99,6 +99,13 @@ private final class Leader: ProcedurePort {
         return outcome
     }
 
+    func openView() throws -> ScriptView {
+        var view: ScriptView?
+        current?.rows.openView { view = $0 }
+        shard.releaseCommits()
+        return try #require(view)
+    }
+
     func finish(_ mutations: Mutation..., written: [ProcedureResult.KeyRow] = [], isStopped: Bool = false) {
         guard let run = current.take() else { return }
         let effects = Transaction(conditions: [], expected: run.expected, commands: mutations.map { .mutation($0) }, reply: [1])
@@ -144,6 +151,67 @@ private final class Leader: ProcedurePort {
         #expect(leader.answered == ["neighbour", "later"])
         leader.finish()
         #expect(leader.answered == ["neighbour", "later", "script", "behind"])
+    }
+
+    @Test func aViewHasTheEarlierWritesAndHoldsUpNoLaterOnes() throws {
+        let leader = try Leader()
+        leader.send("first", set("other", "0"))
+        leader.sendScript("script", key: "k")
+        leader.shard.heldCommits = []
+        leader.send("earlier", set("other", "1"))
+        let view = try leader.openView()
+        leader.send("later", set("other", "2"))
+        #expect(try view.row(of: bytes("other")).row == row("1"))
+        #expect(leader.answered == ["first", "earlier", "later"])
+        #expect(leader.answer(.count) == nil, "the table's keys may not be those of the view")
+        leader.giveUp()
+        _ = try leader.openView()
+        #expect(leader.answer(.count) == .integer(1), "the second attempt has all keys")
+    }
+
+    @Test func aViewShowsNoLockedKey() throws {
+        let leader = try Leader()
+        leader.lock("other", number: 1)
+        leader.sendScript("script", key: "k")
+        let view = try leader.openView()
+        #expect(throws: (any Error).self) { try view.row(of: bytes("other")) }
+        leader.abandon()
+        leader.lock("third", number: 2)
+        #expect(leader.answered == ["lock 1"])
+    }
+
+    @Test func aViewShowsNoElementsOfACollectionThatHasExpiredSince() throws {
+        let leader = try Leader()
+        leader.send("push", push("list"))
+        leader.send("expire", .request("PEXPIRE list 500"))
+        leader.sendScript("script", key: "list")
+        let list = try #require(try leader.find("list")?.first??.collection())
+        leader.shard.run(for: .milliseconds(600))
+        leader.send("time", push("other"))
+        let view = try leader.openView()
+        #expect(throws: (any Error).self) { try view.elements(in: .all, of: list.id, limit: 1) }
+    }
+
+    @Test func aScriptWhoseViewFailsRunsAgainWithoutOne() throws {
+        let leader = try Leader()
+        leader.shard.areViewsReadable = false
+        leader.sendScript("script", key: "k")
+        #expect(leader.current?.rows.tripsBeforeView == ShardLimits().tripsBeforeView)
+        _ = try? leader.openView().row(of: bytes("k"))
+        leader.giveUp()
+        #expect(leader.current?.rows.tripsBeforeView == .max)
+    }
+
+    /// The last script has a session of its own, in which nothing is answered meanwhile.
+    @Test(arguments: [nil, UInt64(1)]) func aBacklogOfScriptsFailsNone(connection: UInt64?) throws {
+        let leader = try Leader()
+        for number in 0..<15 { leader.sendScript("\(number)", key: "k\(number)", at: .amongCommands, connection: connection) }
+        leader.sendScript("last", key: "k", at: .amongProcedures)
+        for _ in 0...15 {
+            leader.shard.run(for: .milliseconds(1000))
+            leader.finish()
+        }
+        #expect(Array(leader.outcomes.values) == Array(repeating: .value([1]), count: 16))
     }
 
     @Test func aKeyThatAScriptReadsLateIsClaimedToo() throws {

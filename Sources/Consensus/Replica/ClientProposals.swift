@@ -90,10 +90,6 @@ final class ClientProposals {
         loopback.send(.outcome(session: command.session, sequence: command.sequence, command.outcome), to: origin)
     }
 
-    func answer(_ call: ProcedureCall, unlogged reply: Bytes) {
-        loopback.send(.outcome(session: call.id.session, sequence: call.id.sequence, .unlogged(reply)), to: call.origin)
-    }
-
     func refuse(session: SessionID, sequence: UInt64, _ refusal: Refusal, to origin: NodeID) {
         loopback.send(.refused(session: session, sequence: sequence, refusal), to: origin)
     }

@@ -119,7 +119,7 @@ final class ClientQueries {
         switch result {
         case .read(let id, let outcome): answer(id, with: outcome)
         case .readRefused(let id, let refusal): refuse(id, refusal)
-        case .applied, .refused, .unlogged: break
+        case .applied, .refused: break
         }
     }
 }

@@ -85,6 +85,8 @@ package protocol TablePort: InlineTable {
     func dropLongReads(through number: UInt64)
     /// Runs the job on the table's thread, in order with entries and reads; answered by `jobDone`.
     func run(_ job: any TableJob)
+    /// Answered by `viewOpened`, in order with entries.
+    func openView()
     /// Asks for keys that have expired at this time, for the leader to have them deleted; answered by `expiry`. Each key is named once.
     /// From the first such call on, `expiry` also reports a key that expires earlier than was said last.
     /// With `fromStart` the table names earlier keys again. Each new ballot needs that, since the last one may not have deleted them.
@@ -100,8 +102,18 @@ package protocol TablePort: InlineTable {
 
 /// Work that reads a table's rows with plain calls. It keeps its own results.
 package protocol TableJob: Sendable {
+    /// The keys that the job will probably read. The table fetches them first.
+    var keys: [Key] { get }
+
     /// Must not keep `rows`: the table's next write would copy all that it has in memory. Throws only the errors of `rows`.
     func run(on rows: any ReadableRows, _ machine: StateMachine) throws
+}
+
+/// A table's rows as they were at one moment, for any thread. It keeps the table's file open.
+package protocol RowsView: AnyObject, Sendable {
+    func row(of key: Key) throws -> FoundRow?
+    func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes?
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]
 }
 
 extension TablePort {
@@ -295,6 +307,8 @@ package enum StorageEvent: Sendable {
     case parts(PartChanges)
     case expiry(TableExpiry)
     case jobDone
+    /// The view is nil if the file can't be opened once more.
+    indirect case viewOpened((any RowsView)?, StateMachine)
     /// The table answers nothing more, for this reason. The replica has to be closed and opened again, which checks or rebuilds the table.
     case tableDamaged(String)
     /// A checkpoint has made the table durable up to here. Its rows do not need the log any more.

@@ -47,6 +47,9 @@ final class Replica {
     let expiry: KeyExpiry
 
     private var requests: [ReplicaRequest] = []
+    private var viewCompletions: [((any RowsView)?, StateMachine) -> Void] = []
+    /// When the table last applied a step of a long command.
+    private(set) var stepAppliedAt: Instant = .zero
     var onAnswer: (ReplicaAnswer) -> Void = { _ in }
 
     init(
@@ -181,7 +184,7 @@ final class Replica {
                 limits.add(to: &command, of: origin, in: group.configuration, at: status.level)
             }
         }
-        sessions.proposed(sequence, of: session, isLogged: call == nil)
+        sessions.proposed(sequence, of: session)
         proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command, call: call))
         timing.requestIteration()
     }
@@ -293,6 +296,12 @@ final class Replica {
     func read(_ query: Query, waitingFor wait: DeferredCommands.Wait, completion: @escaping (ServiceReply) -> Void) {
         guard reads.count < limits.readsMax else { return refuseAsBusy(.local(completion)) }
         startAlone(query, ReadQueue.Read(reader: .local(completion), arrivedAt: timing.now, ballot: nil), at: ReadTime(wait: wait))
+    }
+
+    /// The view has all entries that the table has been given.
+    func openView(completion: @escaping ((any RowsView)?, StateMachine) -> Void) {
+        viewCompletions.append(completion)
+        table.openView()
     }
 
     private func start(_ query: Query, _ read: ReadQueue.Read) {
@@ -467,6 +476,7 @@ final class Replica {
             steps.isWanted = isWanted
             timing.requestIteration()
         case .parts: retryLocked()
+        case .viewOpened(let view, let machine): viewCompletions.removeFirst()(view, machine)
         case .hashed, .rowsHashed, .tableDurable, .snapshotSealed, .snapshotLacksRoom, .snapshotOffered, .snapshotRead, .snapshotStored,
             .snapshotRefused, .jobDone, .tableDamaged:
             break
@@ -483,6 +493,7 @@ final class Replica {
             switch command.kind {
             case .step:
                 steps.stepApplied()
+                stepAppliedAt = timing.now
                 retryLocked()
                 timing.requestIteration()
             case .changes: break

@@ -17,8 +17,6 @@ enum ReplicaRequest {
 enum ReplicaAnswer {
     case applied(AppliedCommand, isLeader: Bool)
     case refused(NodeID, SessionID, UInt64, Refusal)
-    /// A procedure's reply that needs no entry.
-    case unlogged(ProcedureCall, Bytes)
     case read(QueryID, Outcome)
     case readRefused(QueryID, Refusal)
 }

@@ -62,6 +62,11 @@ package enum ServiceFailure: Hashable, Sendable {
         .diskFull("the disks of shard \(shard) have no room: nothing was written; reads and deletes go on, make room")
     }
 
+    package static func cancelled(mayHaveWritten: Bool) -> ServiceFailure {
+        guard mayHaveWritten else { return .unavailable("the task was cancelled: nothing has happened") }
+        return .indeterminate("the task was cancelled before the answer came: the write may have happened")
+    }
+
     /// The group has not reached this level.
     package static func below(_ level: FeatureLevel) -> ServiceFailure {
         .unavailable("this command can be used once every node runs decree \(level.release) or newer: decree status says which do not")

@@ -6,15 +6,8 @@ struct SessionOrder {
     private struct Progress {
         var lastProposed: UInt64 = 0
         var lastApplied: UInt64 = 0
-        /// The last command that has an entry, or will get one.
-        var lastLogged: UInt64 = 0
         /// The commands that have had to wait, until they are applied. Later ones pass them, so the other numbers say nothing about them.
         var overtaken: Set<UInt64> = []
-
-        mutating func add(_ sequence: UInt64, isLogged: Bool) {
-            lastProposed = sequence
-            if isLogged { lastLogged = sequence }
-        }
     }
 
     private var ballot: Ballot?
@@ -46,29 +39,19 @@ struct SessionOrder {
         return sessions[index].lastProposed == previous || isInFlight(previous, of: session)
     }
 
-    /// A procedure may need no entry.
-    mutating func proposed(_ sequence: UInt64, of session: SessionID, isLogged: Bool) {
+    mutating func proposed(_ sequence: UInt64, of session: SessionID) {
         if position(of: session) == nil {
             positions[session] = sessions.count
             sessions.append(Progress())
         }
-        change(session) { $0.add(sequence, isLogged: isLogged) }
+        change(session) { $0.lastProposed = sequence }
     }
 
     private mutating func change(_ session: SessionID, _ body: (inout Progress) -> Void) {
         if let index = position(of: session) { body(&sessions[index]) }
     }
 
-    /// A procedure has turned out to need an entry.
-    mutating func logged(_ sequence: UInt64, of session: SessionID) { change(session) { $0.lastLogged = max($0.lastLogged, sequence) } }
-
     mutating func waits(_ id: CommandID) { change(id.session) { $0.overtaken.insert(id.sequence) } }
-
-    mutating func answeredWithoutEntry(_ id: CommandID) { change(id.session) { $0.overtaken.remove(id.sequence) } }
-
-    func hasUnapplied(_ session: SessionID) -> Bool {
-        positions[session].map { sessions[$0].lastLogged > sessions[$0].lastApplied || !sessions[$0].overtaken.isEmpty } ?? false
-    }
 
     mutating func applied(_ command: AppliedCommand) {
         let sequence: UInt64 = command.sequence

@@ -9,10 +9,12 @@ extension ShardLimits {
     func add(to command: inout [UInt8], of origin: NodeID, in configuration: Configuration?, at level: FeatureLevel) {
         let hasTable = configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
         // A pipeline's reads may answer as much as other reads. A limit below that of tables tells the leader to compute a long answer.
-        let isRead: Bool = !hasTable && level >= .v5 && SessionCommand.isReadOnly(command)
+        let isRead: Bool = level >= .v5 && SessionCommand.isReadOnly(command)
         let bytesMax = hasTable ? Outcome.bytesMax + Outcome.excessBytes : isRead ? remoteAnswerBytesMax - 1 : remoteOutcomeBytesMax
+        // A long read begins again on another thread, so every replica wastes this work on it.
+        let workMax = isRead ? stepWorkMax / 2 + 1 : entryWorkMax
         SessionCommand.add(
-            answerBytesMax: UInt32(clamping: bytesMax), workMax: entryWorkMax, rules: EntryRules(level: level.rawValue), to: &command)
+            answerBytesMax: UInt32(clamping: bytesMax), workMax: workMax, rules: EntryRules(level: level.rawValue), to: &command)
     }
 
     /// Whether a command of this size can be sent and replicated. An entry that no message can carry would stop its shard.

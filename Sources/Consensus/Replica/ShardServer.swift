@@ -9,6 +9,8 @@ import DecreeSharding
 package final class ShardServer: CommandExecutor {
     /// If the staleness bound is below this, idle leaders send as many heartbeats as busy ones.
     private static let stalenessOfIdle = TimeSpan.milliseconds(1000)
+    /// About 50 µs of a script. The event loop serves nobody else meanwhile.
+    private static let inlineStepsMax = 5000
 
     package private(set) var settings: Settings
     private let replica: Replica
@@ -24,7 +26,6 @@ package final class ShardServer: CommandExecutor {
     private let procedurePort: (any ProcedurePort)?
     private let proposals: ClientProposals
     private let queries: ClientQueries
-    private let localProcedures: LocalProcedures?
     private let changes: ChangeReporting
     private let operatorTasks: OperatorTasks
     private var replacement = AutomaticReplacement()
@@ -94,9 +95,6 @@ package final class ShardServer: CommandExecutor {
         transactions = TransactionRecovery(shard: settings.shard.name, timing: timing, requestTimeout: settings.cluster.requestTimeout)
         proposals = ClientProposals(settings, replica, transactions, procedures: procedures, table: table, loopback: loopback)
         queries = ClientQueries(settings, replica, transactions, backups, changes, clients: clients, loopback: loopback)
-        localProcedures = procedures.flatMap { [replica, clients] port in
-            port.quick.map { LocalProcedures(port: $0, port.history, replica, table: table, clients: clients) }
-        }
         operatorTasks = OperatorTasks(
             shard: settings.shard.name, replica, hashes, backups, transactions, changes, clients: clients, timing: timing)
         connectParts()
@@ -190,7 +188,10 @@ package final class ShardServer: CommandExecutor {
             proposals.take(
                 from: node, session: session, sequence: sequence, previous: previous, command: command,
                 holdsScripts: claim?.holdsScripts == true, barredKeys: senders.barredKeys)
-        case .query(let token, let query, let connection):
+        case .query(let token, var query, let connection):
+            if case .script(let sent) = query, let procedure = procedurePort?.addingTexts(to: sent.procedure) {
+                query = .script(makeRead(of: procedure, stepsMax: .max))
+            }
             if settings.otherNodes.contains(node) { queries.tellLevel(to: node) }
             queries.take(query, token: token, from: node, connection: connection)
         case .outcome, .refused, .waiting, .level, .answer, .queryRefused, .answerTooLarge, .changes: clients.received(message, from: node)
@@ -215,7 +216,7 @@ package final class ShardServer: CommandExecutor {
         case .snapshotSealed, .snapshotLacksRoom, .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused:
             snapshots.completed(event)
         case .jobDone:
-            if localProcedures?.finishJob() != true { proposals.procedures?.jobDone() }
+            proposals.procedures?.jobDone()
             carryOutRequests()
         case .parts(let changes):
             transactions.changed(changes)
@@ -230,7 +231,7 @@ package final class ShardServer: CommandExecutor {
                 durable: slot, tableBytes: replica.table.byteCount, neededSlots: snapshots.neededSlots + backups.neededSlots,
                 of: replica.group, at: timing.now)
         case .ledgerCommitted, .ledgerEntries, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
-            .expiry, .roomChanged, .snapshotInstalled:
+            .expiry, .roomChanged, .snapshotInstalled, .viewOpened:
             break
         }
         deliverLocal()
@@ -264,7 +265,6 @@ package final class ShardServer: CommandExecutor {
             execute(command, isLocal: false, connection: connection, completion: completion)
         }
         snapshots.leads(replica.status.leads != nil)
-        if claim?.holdsScripts == true { localProcedures?.forwardAll() } else { localProcedures?.runNext() }
         deliverLocal()
         proposals.advanceWaits()
         replica.endIteration()
@@ -312,7 +312,6 @@ package final class ShardServer: CommandExecutor {
         include(replica.proposals.waiting.deadline)
         include(levelGate.deadline)
         include(clients.deadline)
-        include(localProcedures?.deadline)
         include(queries.blockedClients?.deadline)
         include(changes.deadline)
         include(senders.deadline)
@@ -355,7 +354,7 @@ package final class ShardServer: CommandExecutor {
                 self?.clients.execute(command, of: connection, completion: completion)
                 self?.timing.requestIteration()
             }
-        } else if localProcedures?.takes(command, of: connection, completion: completion) != true {
+        } else {
             clients.execute(command, of: connection, completion: completion)
         }
         // The table reads for some clients while the event loop still takes requests of others.
@@ -370,8 +369,22 @@ package final class ShardServer: CommandExecutor {
     package func leasedTable() -> LeasedTable? { replica.leasedTable }
 
     package func answerInline(_ procedure: Procedure) -> Outcome? {
-        guard replica.status.leads != nil, !levelGate.holds(.mutation(.procedure(procedure)), replica.status) else { return nil }
-        return proposals.procedures?.answerInline(procedure)
+        guard replica.status.level >= .v4, let point = replica.leasedTable?.point, point.time.time > 0 else { return nil }
+        let read = makeRead(of: procedure, stepsMax: Self.inlineStepsMax)
+        let needed = ReadPoint(slot: replica.horizon.slot(for: procedure.keys), time: point.time)
+        let outcome = replica.table.readInline(at: needed) { rows, machine in
+            let time = machine.clockOffset.shardTime(of: max(point.time.time, replica.horizon.time))
+            return try? read.run(rows, machine, time).outcome
+        }
+        return outcome == ScriptRead.needsEntry ? nil : outcome
+    }
+
+    private func makeRead(of procedure: Procedure, stepsMax: Int) -> ScriptRead {
+        guard let port = procedurePort?.quick, claim?.holdsScripts != true, replica.expiry.clockLead != nil else {
+            return ScriptRead(procedure)
+        }
+        let stepsMax = min(stepsMax, replica.limits.procedureStepsMax)
+        return ScriptRead(procedure, port: port, below: replica.horizon, level: replica.status.level, stepsMax: stepsMax)
     }
 
     private func answer(_ answer: ReplicaAnswer) {
@@ -379,7 +392,6 @@ package final class ShardServer: CommandExecutor {
         case .applied(let command, let isLeader):
             if command.kind == .late { senders.longCommandHasEnded() }
             proposals.applied(command, isLeader: isLeader)
-        case .unlogged(let call, let reply): proposals.answer(call, unlogged: reply)
         case .refused(let origin, let session, let sequence, let refusal):
             proposals.refuse(session: session, sequence: sequence, refusal, to: origin)
         case .read(let id, let outcome): queries.answer(id, with: outcome)
@@ -432,7 +444,6 @@ package final class ShardServer: CommandExecutor {
         lateCommands = []
         senders.followLeader(nil)
         for completion in replica.reads.localCompletions { completion(.failed(.replicaRemoved)) }
-        localProcedures?.close()
         operatorTasks.close()
         while let (command, connection, completion) = levelGate.removeFirst() { forward(command, connection, completion) }
         while lateCommands?.isEmpty == false, let (command, connection, completion) = lateCommands?.removeFirst() {

@@ -109,7 +109,7 @@ package struct AwaitedCompletions: Hashable, Sendable {
         case .ledgerEntries, .hashed, .rowsHashed, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep, .parts,
             .expiry, .tableDurable, .roomChanged,
             .snapshotSealed, .snapshotLacksRoom, .snapshotOffered,
-            .snapshotRead, .snapshotStored, .snapshotInstalled, .snapshotRefused, .jobDone, .tableDamaged:
+            .snapshotRead, .snapshotStored, .snapshotInstalled, .snapshotRefused, .jobDone, .viewOpened, .tableDamaged:
             true
         }
     }

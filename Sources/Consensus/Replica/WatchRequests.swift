@@ -27,7 +27,7 @@ final class WatchRequests {
             if outcome == .failed(.locked) { readInLog(keys, for: id) } else { complete(outcome, of: keys, for: id) }
             return true
         case .readRefused(let id, _): _ = takeKeys(of: id)
-        case .applied, .refused, .unlogged: break
+        case .applied, .refused: break
         }
         return false
     }

@@ -13,6 +13,8 @@ package protocol CommandPort: AnyObject, Sendable {
     func denial(of arguments: Arguments, in database: Database, user: String, logs: Bool) -> RequestError?
     /// For a command whose role is `node`.
     func reply(to arguments: Arguments) -> Reply
+    /// How `MONITOR` shows a script's command, without the time.
+    func monitorLine(of arguments: Arguments, in database: Database) -> String
     /// How many subscribers would get the message now.
     func receiverCount(of publication: Publication) -> Int
 }

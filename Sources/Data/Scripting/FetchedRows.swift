@@ -12,21 +12,27 @@ final class FetchedRows {
     private(set) var known: [Key: FetchedRow] = [:]
     /// The collections of which all elements are here.
     private var whole: [UInt64: [Element]] = [:]
+    private var tripsBeforeView: Int
+    private var view: ScriptView?
     private(set) var waitedTime: TimeAmount = .zero
     /// Whether a key has been taken for absent without a read. The run is then thrown away.
     private(set) var hasGuessed: Bool = false
 
-    init(_ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, thread: any ScriptThread) {
+    init(_ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, tripsBeforeView: Int, thread: any ScriptThread) {
+        self.tripsBeforeView = tripsBeforeView
         self.rows = rows
         featureLevel = level
         self.thread = thread
     }
 
+    deinit { view?.close() }
+
     /// Fetches the keys that are not known yet, in one trip.
     func fetch(_ keys: [Key]) throws {
         let missing: [Key] = keys.filter { known[$0] == nil }
         guard !missing.isEmpty else { return }
-        let found: [FetchedRow] = try wait { [rows] in rows.value.find(missing, completion: $0) }
+        countTrip()
+        let found: [FetchedRow] = try view.map { try missing.map($0.row) } ?? wait { [rows] in rows.value.find(missing, completion: $0) }
         for (key, row) in zip(missing, found) {
             known[key] = row
             hasGuessed = hasGuessed || row.isGuess
@@ -41,7 +47,14 @@ final class FetchedRows {
         return keys.first.flatMap { known[$0]?.time }
     }
 
+    func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
+        if let view { return try view.element(at: subkey, of: collection) }
+        return try elements(in: ElementRange(from: subkey, to: subkey.appending(0)), of: collection, limit: 1).first?.value
+    }
+
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
+        countTrip()
+        if let view { return try view.elements(in: range, of: collection, limit: limit) }
         guard let all = whole[collection] else {
             guard let found = [Element](try answer(.elements(of: collection, range, limit: limit))) else { throw RowsUnavailable() }
             return found
@@ -51,6 +64,11 @@ final class FetchedRows {
     }
 
     func answer(_ query: Query) throws -> Outcome { try wait { [rows] in rows.value.answer(query, completion: $0) } }
+
+    private func countTrip() {
+        tripsBeforeView -= 1
+        if tripsBeforeView == 0 { view = try? wait { [rows] in rows.value.openView(completion: $0) } }
+    }
 
     private func wait<Value: Sendable>(_ ask: @escaping @Sendable (@escaping (Value?) -> Void) -> Void) throws -> Value {
         let askedAt: NIODeadline = thread.now

@@ -11,43 +11,68 @@ package struct ProcedureReply {
     }
 
     /// To be published once the effects are durable.
-    package private(set) var publications: [Publication] = []
-    package private(set) var reads: Reads?
-    package private(set) var reply: [UInt8] = []
+    package internal(set) var publications: [Publication] = []
+    /// For each publication of a transaction, the index of its request. Empty below feature level 6.
+    package internal(set) var origins: [Int] = []
+    package internal(set) var reads: Reads?
+    /// The procedure was quick, and has written nothing.
+    package internal(set) var couldBeRead = false
+    /// What `MONITOR` shows of its scripts: lines that each end with a line feed.
+    package internal(set) var calls: Bytes = []
+    package internal(set) var reply: [UInt8] = []
 }
 
-/// The byte form: count of notes, each with its kind u8; then the reply. A message (0, or 1 if it is sharded) has its channel and payload.
-/// The reads (2, from feature level 3 on) have the tracker u64 and a list of keys.
+/// The byte form: count of notes, each with its `Kind` u8; then the reply.
 extension ProcedureReply: ByteForm {
-    private static let readsKind: UInt8 = 2
+    private enum Kind: UInt8 {
+        /// The channel and the payload follow.
+        case message, shardedMessage
+        /// From feature level 3 on. The tracker u64 and a list of keys follow.
+        case reads
+        /// Only for `Procedure.notes`. Nothing, a list of varints, and counted bytes follow.
+        case couldBeRead, origins, calls
+    }
 
     package var byteCount: Int { reply.count + 1 }
 
     package func write(to writer: inout ByteWriter) {
-        writer.writeVarint(UInt64(publications.count + (reads == nil ? 0 : 1)))
+        let otherCount = [reads != nil, couldBeRead, !origins.isEmpty, !calls.isEmpty].count { $0 }
+        writer.writeVarint(UInt64(publications.count + otherCount))
         for publication in publications {
             writer.write(flag: publication.isSharded)
             writer.write(counted: publication.channel)
             writer.write(counted: publication.payload)
         }
         if let reads {
-            writer.write(Self.readsKind)
+            writer.write(Kind.reads.rawValue)
             writer.write(reads.tracker)
             writer.write(list: reads.keys)
+        }
+        if couldBeRead { writer.write(Kind.couldBeRead.rawValue) }
+        if !origins.isEmpty {
+            writer.write(Kind.origins.rawValue)
+            writer.write(list: origins) { $0.writeVarint(UInt64($1)) }
+        }
+        if !calls.isEmpty {
+            writer.write(Kind.calls.rawValue)
+            writer.write(counted: calls)
         }
         writer.write(raw: reply)
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
-        var reads: Reads?
-        let notes: [Publication?] = try reader.readList { (reader) throws(CodingError) in
-            let kind: UInt8 = try reader.read()
-            guard kind == Self.readsKind else {
-                return Publication(channel: try reader.readCounted(), payload: try reader.readCounted(), isSharded: kind == 1)
+        for _ in 0..<(try reader.readCount()) {
+            guard let kind = Kind(rawValue: try reader.read()) else { throw .malformed("a note of a procedure's reply") }
+            switch kind {
+            case .message, .shardedMessage:
+                let channel = try reader.readCounted()
+                publications.append(Publication(channel: channel, payload: try reader.readCounted(), isSharded: kind != .message))
+            case .reads: reads = Reads(tracker: try reader.read(), keys: try reader.readList())
+            case .couldBeRead: couldBeRead = true
+            case .origins: origins = try reader.readList { (item) throws(CodingError) in Int(clamping: try item.readVarint()) }
+            case .calls: calls = try reader.readCounted()
             }
-            reads = Reads(tracker: try reader.read(), keys: try reader.readList())
-            return nil
         }
-        self.init(publications: notes.compactMap { $0 }, reads: reads, reply: try reader.read(raw: reader.remaining))
+        reply = try reader.read(raw: reader.remaining)
     }
 }

@@ -27,10 +27,10 @@ final class ProcedureRun {
     private let found: FoundRows
     private var rows: StagedRows
     private var writes: [Command] = []
-    private var publications: [Publication] = []
+    private var answer = ProcedureReply()
     /// Only for a client that tracks keys.
     private var readKeys: Set<Key> = []
-    /// The approximate size of `writes` and `publications`.
+    /// The approximate size of `writes` and of the publications.
     private var effectByteCount: Int = 0
     private var deletesAll = false
     /// For each database that a run across shards has emptied by itself: how many keys `rows` had added to it by then.
@@ -55,6 +55,8 @@ final class ProcedureRun {
 
     /// Without its key. The longest is a collection's row.
     private static let expectedRowBytesMax: Int = 512
+    /// `MONITOR` shows so much of a procedure's commands. They enter the log with its reply.
+    private static let shownBytesMax = 64 << 10
     // A step is about one instruction of Lua.
     private static let requestSteps: Int = 300
     /// For a read whose work may grow faster than its rows. It is more than a script may use on the event loop.
@@ -93,6 +95,9 @@ final class ProcedureRun {
         for (index, request) in procedure.requests.enumerated() {
             let own: Bytes = request.with { carryOut($0, version: version) }.bytes(as: version)
             if reply.isEmpty { reply = own } else { reply += own }
+            if procedure.isTransaction, procedure.notes.contains(.run) {
+                answer.origins += repeatElement(index, count: answer.publications.count - answer.origins.count)
+            }
             // A procedure that has come to its end is not stopped for its time.
             if index + 1 < procedure.requests.count { _ = shouldStop(after: Self.requestSteps) }
             if isUnavailable { return nil }
@@ -112,10 +117,11 @@ final class ProcedureRun {
     }
 
     private func result(answering reply: Bytes) -> ProcedureResult {
-        let reads = procedure.tracker.map { ProcedureReply.Reads(tracker: $0, keys: readKeys.sorted { $0.precedes($1) }) }
-        let answer = ProcedureReply(publications: publications, reads: reads, reply: reply)
-        let effects = Transaction(conditions: procedure.watched, commands: writes, reply: answer.bytes)
         let isQuick: Bool = source.quick != nil
+        answer.reads = procedure.tracker.map { ProcedureReply.Reads(tracker: $0, keys: readKeys.sorted { $0.precedes($1) }) }
+        answer.couldBeRead = isQuick && writes.isEmpty && procedure.notes.contains(.run)
+        answer.reply = reply
+        let effects = Transaction(conditions: procedure.watched, commands: writes, reply: answer.bytes)
         let result = ProcedureResult(
             transaction: effects, found: (found.all, source.featureLevel), written: isQuick || deletesAll ? [] : rows.changedRows,
             changes: isQuick && !writes.isEmpty ? rows.changes : nil)
@@ -194,7 +200,7 @@ final class ProcedureRun {
             effectByteCount += arguments[1].count + arguments[2].count
             try checkMemory(effectByteCount)
             let publication: Publication = try Publication(request: arguments, isSharded: isSharded)
-            publications.append(publication)
+            answer.publications.append(publication)
             // The log has the script's effects, so no other replica has to arrive at the same count.
             return .integer(Int64(engine.commands.receiverCount(of: publication)))
         }
@@ -455,6 +461,9 @@ extension ProcedureRun: ScriptCaller {
         if let denial = denial(of: arguments, logs: !wasDenied && !source.hasGuessed) {
             wasDenied = true
             throw denial
+        }
+        if procedure.notes.contains(.calls), answer.calls.count < Self.shownBytesMax {
+            answer.calls += "\(engine.commands.monitorLine(of: arguments, in: database))\n".utf8
         }
         return try perform(role, arguments, version)
     }

@@ -25,8 +25,7 @@ enum RowSource {
     func row(of key: Key) throws -> FoundRow? { try quick?.row(of: key) ?? fetched?.known[key]?.row }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        if let quick { return try quick.element(at: subkey, of: collection) }
-        return try elements(in: ElementRange(from: subkey, to: subkey.appending(0)), of: collection, limit: 1).first?.value
+        try quick?.element(at: subkey, of: collection) ?? fetched?.element(at: subkey, of: collection)
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {

@@ -199,7 +199,7 @@ package struct Interpreter: Hashable, Sendable {
         case .keySet: return .integers([Int64(clamping: rows.largestID), Int64(clamping: rows.count)])
         case .absentKeys: return .value(absentKeys.bytes)
         // `StateMachine` or the leader answers these, except within a transaction.
-        case .deferredOutcomes, .part, .logEnd: return .values([])
+        case .deferredOutcomes, .part, .logEnd, .script: return .values([])
         }
     }
 

@@ -1,18 +1,28 @@
-package import DecreeCommands
+import DecreeCommands
 package import DecreeRESP
 package import DecreeRows
 
 /// Requests that the shard's leader carries out before the log has them: scripts, and transactions with scripts in them. The log gets a
 /// transaction with their effects.
 package struct Procedure: Hashable, Sendable {
-    /// What else its connection has under way. That decides on its session, and on the order that it has to keep.
+    /// What else its connection has in flight. That decides on its session.
     package enum Position: UInt8, Sendable {
-        /// Nothing comes before it.
-        case first = 1
-        /// It follows other procedures.
-        case behindProcedures = 2
+        /// Its pipeline has only procedures.
+        case amongProcedures = 2
         /// Its pipeline has plain commands too, so it shares their session.
         case amongCommands = 3
+    }
+
+    /// The notes of feature level 6 that the client's node wants in the reply.
+    package struct Notes: OptionSet, Hashable, Sendable {
+        package let rawValue: UInt8
+
+        package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+        /// Whether it could have been a read, and which request has published each message.
+        package static let run = Notes(rawValue: 4)
+        /// The commands of its scripts, for `MONITOR`.
+        package static let calls = Notes(rawValue: 8)
     }
 
     /// A script that `EVALSHA` names in the requests.
@@ -55,10 +65,9 @@ package struct Procedure: Hashable, Sendable {
     package let keys: [[UInt8]]
     /// Whose rights the commands of scripts need. Nil if there is no limit to them.
     package let user: [UInt8]?
-    /// Nil below feature level 3. The byte form then has neither `sources` nor `isFirstAttempt`.
+    /// Nil below feature level 3. The byte form then has neither `sources` nor `notes`.
     package var position: Position?
-    /// No leader has got it before. Only then may it be answered without an entry.
-    package private(set) var isFirstAttempt: Bool = false
+    package var notes: Notes = []
     /// Stands for a client that tracks keys. The reply then names it, and the keys that have been read. Nil below feature level 3.
     package var tracker: UInt64?
     /// Its transaction changes the database, or has a command of feature level 4. Below that level, a leader would carry out only the other
@@ -81,16 +90,18 @@ package struct Procedure: Hashable, Sendable {
         self.position = position
     }
 
-    /// The hash of its script, or the name of its function. Nil for a transaction.
-    package var name: Bytes? { isTransaction ? nil : sources.first?.hash ?? requests.first?.with { $0.count > 1 ? $0.copy(1) : nil } }
-
-    /// What a leader is sent first. If it lacks a script, it refuses, and the next attempt has the sources.
-    package var firstAttempt: Procedure {
-        var procedure = self
-        procedure.isFirstAttempt = true
-        procedure.sources = sources.map { Source(hash: $0.hash, text: nil) }
-        return procedure
+    /// The hash of its script, or the name of its function or command. Nil for a transaction.
+    package var name: Bytes? {
+        guard !isTransaction else { return nil }
+        return sources.first?.hash
+            ?? requests.first?.with { words in
+                let callsFunction = words.count > 1 && (words.isWord(0, "FCALL") || words.isWord(0, "FCALL_RO"))
+                return words.copy(callsFunction ? 1 : 0)
+            }
     }
+
+    /// Leaves only the scripts' hashes. A replica that lacks a script refuses it, and the next attempt has the texts.
+    package mutating func dropTexts() { sources = sources.map { Source(hash: $0.hash, text: nil) } }
 
     /// The form that release 0.2.0 reads, in which each call has its script's source.
     package var withSourcesInRequests: Procedure {
@@ -99,6 +110,7 @@ package struct Procedure: Hashable, Sendable {
         procedure.sources = []
         procedure.position = nil
         procedure.tracker = nil
+        procedure.notes = []
         procedure.requests = requests.map { copy in
             let request: [Bytes] = copy.all
             guard request[0].starts(with: "EVALSHA".utf8), request.count > 1, let text = texts[request[1]] ?? nil else { return copy }
@@ -109,8 +121,10 @@ package struct Procedure: Hashable, Sendable {
 }
 
 /// The byte form: flags u8 (bit 0 transaction, bits 1 to 6 the database, bit 7 feature level 3), version u8, the optional user, keys, watched
-/// keys as in a transaction, count of requests, and each as a list. With bit 7 there follow the position u8, flags u8 (bit 0 the first
-/// attempt, bit 1 a tracker), that tracker u64, count of sources, and for each its hash and its optional text.
+/// keys as in a transaction, count of requests, and each as a list. With bit 7 there follow the position u8, flags u8 (bit 1 a
+/// tracker, bits 2 and 3 the notes), that tracker u64, count of sources, and for each its hash and its optional text.
+///
+/// Releases up to 0.5.0 allow an answer without an entry by the position 1, and by bit 0 of the second flags. Both are ignored.
 extension Procedure {
     private static let thirdLevelFlag: UInt8 = 0x80
 
@@ -131,7 +145,7 @@ extension Procedure {
         writer.write(list: requests) { $1.write(to: &$0) }
         guard let position else { return }
         writer.write(position.rawValue)
-        writer.write(UInt8(isFirstAttempt ? 1 : 0) | (tracker == nil ? 0 : 2))
+        writer.write(notes.rawValue | (tracker == nil ? 0 : 2))
         if let tracker { writer.write(tracker) }
         writer.write(list: sources) { writer, source in
             writer.write(counted: source.hash)
@@ -151,11 +165,12 @@ extension Procedure {
             watched: watched, requests: requests, database: database, isTransaction: flags & 1 == 1, replyVersion: version, keys: keys,
             user: user)
         guard flags & Self.thirdLevelFlag != 0 else { return }
-        position = Position(rawValue: try reader.read())
+        let number: UInt8 = try reader.read()
+        position = number == 1 ? .amongProcedures : Position(rawValue: number)
         guard position != nil else { throw .malformed("the position of a procedure") }
         let options: UInt8 = try reader.read()
-        guard options < 4 else { throw .malformed("the flags of a procedure") }
-        isFirstAttempt = options & 1 != 0
+        guard options < 16 else { throw .malformed("the flags of a procedure") }
+        notes = Notes(rawValue: options).intersection([.run, .calls])
         if options & 2 != 0 { tracker = try reader.read() }
         sources = try reader.readList { (item) throws(CodingError) in Source(hash: try item.readCounted(), text: try item.readOptional()) }
     }
@@ -180,9 +195,4 @@ extension CopiedArguments {
         for _ in 0..<count { byteCount += try reader.readView(reader.readCount()).count }
         self.init(count: count, byteCount: byteCount) { _, copy in (try? checked.readView(checked.readCount())).map(copy) }
     }
-}
-
-extension Outcome {
-    /// A procedure's reply that no entry holds. It counts only as the answer to a first and only attempt.
-    package static func unlogged(_ reply: Bytes) -> Outcome { .values([reply]) }
 }

@@ -48,14 +48,11 @@ package enum Query: ByteForm, Sendable {
     case deferredOutcomes([CommandID])
     /// A read of a transaction across shards.
     indirect case part(PartRead)
+    /// The procedure's reply as a value, or `ScriptRead.needsEntry`.
+    indirect case script(ScriptRead)
 
-    package var isLookUp: Bool {
-        switch self {
-        case .get: true
-        case .read(let read): read is any LookUp
-        default: false
-        }
-    }
+    /// Whether its operands alone make it too much work for the table's thread.
+    package var isLong: Bool { if case .read(let read) = self { read.isLong } else { false } }
 
     package static let version: UInt8 = 1
 
@@ -91,6 +88,8 @@ package enum Query: ByteForm, Sendable {
         case logEnd = 36
         /// Needs feature level 4.
         case keyCounts = 40
+        /// Below feature level 6, the shard's client answers it itself.
+        case script = 41
     }
 
     private var kind: UInt8 {
@@ -116,6 +115,7 @@ package enum Query: ByteForm, Sendable {
         case .logEnd: kind = .logEnd
         case .deferredOutcomes: kind = .deferredOutcomes
         case .part: kind = .part
+        case .script: kind = .script
         }
         return kind.rawValue
     }
@@ -135,7 +135,7 @@ package enum Query: ByteForm, Sendable {
     /// Whether the holder of a read lease must leave the query to the leader, which does more for it than to read its table.
     package var needsLeader: Bool {
         switch self {
-        case .get, .scan, .count, .databaseSizes, .keyCounts, .randomKey, .transaction, .libraries, .transfers: false
+        case .get, .scan, .count, .databaseSizes, .keyCounts, .randomKey, .transaction, .libraries, .transfers, .script: false
         case .read(let read): read is AwaitElements || read is StopAwaiting
         case .part(let read): read.holder != nil || read.isForWrite
         default: true
@@ -160,6 +160,7 @@ package enum Query: ByteForm, Sendable {
         case .read(let read): read.routedKeys
         case .modifiedSlots(let keys), .rows(let keys): .several(keys)
         case .transaction(let transaction): transaction.keys
+        case .script(let read): read.procedure.keys.isEmpty ? .none : .several(read.procedure.keys)
         case .scan, .count, .databaseSizes, .keyCounts, .randomKey, .libraries, .movingRows, .transfers, .elements, .preconditions, .keySet,
             .absentKeys, .logEnd, .deferredOutcomes, .part:
             .none
@@ -177,6 +178,7 @@ package enum Query: ByteForm, Sendable {
         case .preconditions: Preconditions.byteCountMax + 2
         case .deferredOutcomes(let ids): 16 * ids.count + 5
         case .part(let read): read.byteCount
+        case .script(let read): read.procedure.byteCount + 2
         case .count, .databaseSizes, .keyCounts, .randomKey, .libraries, .transfers, .keySet, .absentKeys, .logEnd: 11
         }
     }
@@ -212,6 +214,7 @@ package enum Query: ByteForm, Sendable {
             writer.write(Int64(limit))
         case .preconditions(let preconditions): preconditions.write(to: &writer)
         case .part(let read): read.write(to: &writer)
+        case .script(let read): read.procedure.write(to: &writer)
         case .deferredOutcomes(let ids):
             writer.write(list: ids) { writer, id in
                 writer.write(id.session.rawValue)
@@ -222,7 +225,7 @@ package enum Query: ByteForm, Sendable {
     }
 
     static func hasTransaction(_ bytes: Bytes) -> Bool {
-        [Kind.transaction, .part].contains { bytes.starts(with: [version, $0.rawValue]) }
+        [Kind.transaction, .part, .script].contains { bytes.starts(with: [version, $0.rawValue]) }
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
@@ -272,6 +275,7 @@ package enum Query: ByteForm, Sendable {
         case .preconditions: self = .preconditions(try Preconditions(from: &reader))
         case .keySet: self = .keySet
         case .part: self = .part(try PartRead(from: &reader))
+        case .script: self = .script(ScriptRead(try Procedure(from: &reader)))
         case .absentKeys: self = .absentKeys
         case .logEnd: self = .logEnd
         case .deferredOutcomes:
@@ -299,6 +303,7 @@ extension Query: Hashable {
         case (.elements(let a, let b, let c), .elements(let d, let e, let f)): (a, b, c) == (d, e, f)
         case (.preconditions(let left), .preconditions(let right)): left == right
         case (.part(let left), .part(let right)): left == right
+        case (.script(let left), .script(let right)): left.procedure == right.procedure
         case (.movingRows(let left), .movingRows(let right)): left == right
         case (.deferredOutcomes(let left), .deferredOutcomes(let right)): left == right
         default: left.kind == right.kind && left.keys == right.keys

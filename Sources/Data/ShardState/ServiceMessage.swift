@@ -62,6 +62,7 @@ extension ServiceMessage {
     package var neededLevel: UInt16 {
         switch self {
         case .waiting, .level: 4
+        case .query(_, .script, _): 6
         default: 1
         }
     }

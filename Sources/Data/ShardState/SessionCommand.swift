@@ -134,12 +134,6 @@ extension SessionCommand: ByteForm {
     /// Whether the command has the form of version 2.
     package static func hasLongKey(_ bytes: [UInt8]) -> Bool { bytes.first == longKeyVersion }
 
-    /// Reads that one field. The command has been decoded or encoded before, so its bytes are complete.
-    package static func answeredBelow(in bytes: [UInt8]) -> UInt64 {
-        let offset = 20 + (Int(bytes[2]) << 8 | Int(bytes[3]))
-        return bytes.withUnsafeBytes { UInt64(littleEndian: $0.loadUnaligned(fromByteOffset: offset, as: UInt64.self)) }
-    }
-
     /// Reads that one field; nil if it is empty.
     package static func firstKey(in bytes: [UInt8]) -> Key? {
         let count = bytes.count > 4 ? Int(bytes[2]) << 8 | Int(bytes[3]) : 0
@@ -165,7 +159,7 @@ extension SessionCommand: ByteForm {
 
     /// Whether it is a transaction that only reads.
     package static func isReadOnly(_ bytes: [UInt8]) -> Bool {
-        bytes.count > 1 && bytes[1] == Mutation.Kind.transaction.rawValue && !needsRoom(bytes)
+        bytes.count > 1 && bytes[1] == Mutation.Kind.transaction.rawValue && firstKey(in: bytes) == nil && !needsRoom(bytes)
     }
 
     /// Whether it is the lock or the prepare of a transaction across shards.

@@ -279,6 +279,7 @@ package struct StateMachine: Hashable, Sendable {
         case .deferredOutcomes(let ids): .values(deferred.outcomes(of: ids))
         case .part(let read) where deferred.lock(read): .failed(deferred.parts.stall(read.footprint) ? .undecided : .conflict)
         case .part(let read): try read.answer(from: rows, at: time, interpreter)
+        case .script(let read): try read.run(rows, self, time).outcome
         default: try interpreter.answer(query, from: rows, at: time)
         }
     }

@@ -24,6 +24,15 @@ public struct DecreeError: Error, Hashable, Sendable, CustomStringConvertible {
 
     init(_ failure: ExitFailure) { self.init(failure.isUnavailable ? .unavailable : .refused, failure.description) }
 
+    /// From the error that a Redis client would get.
+    init(reply text: String) {
+        switch text.prefix(while: { $0 != " " }) {
+        case "INDETERMINATE": self.init(.indeterminate, text)
+        case "UNAVAILABLE", "BUSY", "DISKFULL", "TRYAGAIN": self.init(.unavailable, text)
+        default: self.init(.refused, text)
+        }
+    }
+
     init(_ failure: ServiceFailure) {
         switch failure {
         case .noShard(let text), .crossShard(let text), .tooLarge(let text): self.init(.refused, text)

@@ -16,24 +16,29 @@ public struct DecreeTransaction: Sendable {
     }
 
     private let store: DecreeStore
-    /// Each key that has been read, and the slot that wrote it.
-    private var read: [String: WatchedKey] = [:]
-    private var writes: [String: Write] = [:]
+    /// Each key that has been read, and the slot that wrote it. Keys are bytes, since Swift takes two spellings of "é" for one string.
+    private var read: [[UInt8]: WatchedKey] = [:]
+    private var writes: [[UInt8]: Write] = [:]
+    /// Two reads of one key have differed. The transaction has to fail, also if the key is absent again by then.
+    private var hasSeenChange = false
 
     init(_ store: DecreeStore) { self.store = store }
 
     /// The value of a key, or nil if there is no such key. It is what the transaction itself has set, if it has.
     public mutating func get(_ key: String) async throws(DecreeError) -> [UInt8]? {
-        if let write = writes[key] { return write.value }
+        if let write = writes[Array(key.utf8)] { return write.value }
         let bytes = try store.bytes(of: key)
         let both = Transaction(conditions: [], commands: [.query(.modifiedSlots(keys: [bytes])), .query(.get(key: bytes))])
         guard case .transaction(let outcomes?) = try await store.execute(.query(.transaction(both))), outcomes.count == 2,
-            case .integers(let slots) = outcomes[0], case .value(let value) = outcomes[1], let slot = slots.first.flatMap({ $0 })
+            case .integers(let slots) = outcomes[0], let slot = slots.first.flatMap({ $0 }).map(UInt64.init(bitPattern:))
         else { throw DecreeStore.unexpected }
-        // If two reads of the key differ, the transaction has to fail, also if the key is absent again by then.
-        let isSame = read[key]?.isUnchanged(UInt64(bitPattern: slot)) ?? true
-        read[key] = WatchedKey(key: bytes, modifiedSlot: isSame ? UInt64(bitPattern: slot) : .max)
-        return value
+        let earlier = read.updateValue(WatchedKey(key: bytes, modifiedSlot: slot), forKey: bytes)
+        if earlier?.isUnchanged(slot) == false { hasSeenChange = true }
+        switch outcomes[1] {
+        case .value(let value): return value
+        case .failed(let failure): throw DecreeError(failure)
+        default: throw DecreeStore.unexpected
+        }
     }
 
     /// The value of a key as text, or nil if there is no such key. Bytes that are not UTF-8 are replaced.
@@ -43,7 +48,7 @@ public struct DecreeTransaction: Sendable {
 
     /// Sets a key at the end of the transaction. With `expiresIn` it is deleted after that time.
     public mutating func set(_ key: String, to value: some Sequence<UInt8>, expiresIn: Duration? = nil) {
-        writes[key] = Write(value: Array(value), timeToLive: TimeToLive(expiresIn))
+        writes[Array(key.utf8)] = Write(value: Array(value), timeToLive: TimeToLive(expiresIn))
     }
 
     /// Sets a key to a text at the end of the transaction. With `expiresIn` it is deleted after that time.
@@ -52,14 +57,21 @@ public struct DecreeTransaction: Sendable {
     }
 
     /// Deletes a key at the end of the transaction.
-    public mutating func delete(_ key: String) { writes[key] = Write(value: nil, timeToLive: .unlimited) }
+    public mutating func delete(_ key: String) { writes[Array(key.utf8)] = Write(value: nil, timeToLive: .unlimited) }
 
     /// Returns false, and changes nothing, if a key has changed since it was read.
     func commit() async throws(DecreeError) -> Bool {
         var commands: [Command] = []
-        for (key, write) in writes.sorted(by: { $0.key < $1.key }) {
-            commands.append(.mutation(write.mutation(of: try store.bytes(of: key, value: write.value ?? []))))
+        for (key, write) in writes.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
+            commands.append(.mutation(write.mutation(of: try store.checked(key, value: write.value ?? []))))
         }
+        return try await commit(commands)
+    }
+
+    func hasReadOneState() async throws(DecreeError) -> Bool { try await commit([]) }
+
+    private func commit(_ commands: [Command]) async throws(DecreeError) -> Bool {
+        guard !hasSeenChange else { return false }
         // A single read is atomic anyway.
         guard !commands.isEmpty || read.count > 1 else { return true }
         let transaction = Transaction(conditions: read.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }, commands: commands)

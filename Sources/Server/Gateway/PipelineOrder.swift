@@ -1,4 +1,5 @@
 import DecreeInvariants
+import DecreeReplica
 import DecreeRouting
 import DecreeShardState
 import DequeModule
@@ -31,6 +32,8 @@ package struct PipelineOrder {
         case log([Read])
         case read([Read])
         case run(PendingScript, at: Procedure.Position?)
+        case tryAsRead(PendingScript)
+        case answer(PendingScript, ServiceReply)
         case runAcrossShards(PendingScript)
         case publish(Publication, sequence: Int)
     }
@@ -39,13 +42,15 @@ package struct PipelineOrder {
     static let readsOfEntryMax: Int = 8
     /// Every replica computes the answers of a log's entries, and holds them until its batch ends.
     private static let loggedBytesMax: Int = 8 << 20
-    /// A leader runs scripts one after the other. More of one client would use up their timeouts in its queue, and those of other clients.
+    /// A leader runs scripts one after the other. More of one client would keep those of others waiting for too long.
     private static let proceduresMax: Int = 96
 
     private(set) var kind: Kind = .query
     /// The commands that have begun and are not answered. The held ones are among them.
     package private(set) var inFlight: Int = 0
     private var procedureCount: Int = 0
+    /// How many of the procedures need an entry. They take their neighbours into the log.
+    private var writerCount = 0
     private var loggedReadCount: Int = 0
     /// The reply sequence of the last command that has begun.
     private var lastSequence: Int = 0
@@ -57,6 +62,8 @@ package struct PipelineOrder {
 
     private var reads: [Read] = []
     private var scripts: Deque<PendingScript> = []
+    /// The scripts that are in flight as reads. They come before the held ones.
+    private var tried: Deque<PendingScript> = []
     private var publications: Deque<(publication: Publication, sequence: Int)> = []
     /// A command across shards and its later neighbours. They wait until all earlier commands are answered.
     private var crossShard: [PipelinedCommand] = []
@@ -98,8 +105,33 @@ package struct PipelineOrder {
         inFlight -= 1
     }
 
-    mutating func scriptBegan() { procedureCount += 1 }
-    mutating func scriptEnded() { procedureCount -= 1 }
+    mutating func began(_ script: PendingScript) {
+        procedureCount += 1
+        if script.state == .needsEntry { writerCount += 1 }
+    }
+
+    mutating func ended(_ script: PendingScript) {
+        procedureCount -= 1
+        if script.state == .needsEntry { writerCount -= 1 }
+        invariant(0 <= writerCount && writerCount <= procedureCount, "a script ends once")
+    }
+
+    /// `reply` is nil if the script has turned out to need an entry.
+    mutating func readEnded(_ script: PendingScript, with reply: ServiceReply?) {
+        guard script.state == .probablyReads else { return }
+        if let reply { script.state = .hasRead(reply) } else { recallTried() }
+    }
+
+    /// A read has no effect, so its answer can be ignored. In the session, the scripts keep their order with the one that writes.
+    private mutating func recallTried() {
+        while let script = tried.popLast() {
+            script.state = .needsEntry
+            writerCount += 1
+            scripts.prepend(script)
+        }
+    }
+
+    mutating func spendReadCredit() { remoteReadCredit = max(remoteReadCredit - 1, 0) }
     mutating func loggedReadsEnded(count: Int) { loggedReadCount -= count }
     mutating func inputEnded() { if inFlight == 0 { remoteReadCredit = 1 } }
 
@@ -110,7 +142,7 @@ package struct PipelineOrder {
 
     mutating func hold(_ query: Query) {
         reads.append((query, lastSequence))
-        remoteReadCredit = max(remoteReadCredit - 1, 0)
+        spendReadCredit()
     }
 
     mutating func hold(_ script: PendingScript) { scripts.append(script) }
@@ -136,12 +168,23 @@ package struct PipelineOrder {
 
     // MARK: Steps
 
+    mutating func takeScriptStep() -> Step? {
+        guard procedureCount > 0 else { return nil }
+        if case .hasRead(let reply)? = tried.first?.state { return .answer(tried.removeFirst(), reply) }
+        if kind == .mutation || writerCount > 0 {
+            recallTried()
+            let position: Procedure.Position = kind == .mutation ? .amongCommands : .amongProcedures
+            return scripts.popFirst().map { .run($0, at: position) }
+        }
+        // Like other reads, they wait behind logged reads.
+        guard procedureCount == tried.count + scripts.count, let script = scripts.popFirst() else { return nil }
+        tried.append(script)
+        return .tryAsRead(script)
+    }
+
     /// Returns what has to be sent before the next write, one step with each call.
     mutating func takeStepBeforeWrite() -> Step? {
-        if let script = scripts.popFirst() {
-            let isFirst: Bool = inFlight == scripts.count + 1
-            return .run(script, at: kind == .mutation ? .amongCommands : isFirst ? .first : .behindProcedures)
-        }
+        if let step = takeScriptStep() { return step }
         guard !reads.isEmpty else { return nil }
         loggedReadCount += reads.count
         return .log(exchange(&reads, with: []))
@@ -149,7 +192,6 @@ package struct PipelineOrder {
 
     /// Returns what is due while no further request can be taken. All replies before `firstOwed` have been written.
     mutating func takeStep(firstOwed: Int) -> Step? {
-        if !scripts.isEmpty { return takeStepBeforeWrite() }
         if strayed?.sequence == firstOwed { return strayed.take().map(Step.runAcrossShards) }
         if publications.first?.sequence == firstOwed { return .publish(publications.removeFirst().publication, sequence: firstOwed) }
         guard !reads.isEmpty else { return nil }

@@ -14,6 +14,8 @@ struct QueuedTransaction {
         /// Another command that does not concern keys. It is carried out then too, and may depend on the connection's state or change it.
         case other(CopiedArguments)
         case reply(Reply)
+        /// A script's reply, and the messages that have yet to be sent.
+        case script(Reply, [Publication])
 
         var usesConnection: Bool { if case .other = self { true } else { false } }
         /// Whether it is carried out when the shard's answer comes.

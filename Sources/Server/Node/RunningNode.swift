@@ -102,8 +102,13 @@ package final class RunningNode: Sendable {
     }
 
     /// Executes a command from this process, for any key of the cluster.
-    package func execute(_ command: Command) async -> ServiceReply {
-        await runtime.execute(command, at: .shards)
+    package func execute(_ command: Command) async -> ServiceReply { await execute(LocalCommands.Request.command(command)) }
+
+    /// Executes an `EmbeddedRequest`.
+    package func execute(words: [[UInt8]]) async -> ServiceReply { await execute(.words(words)) }
+
+    private func execute(_ request: LocalCommands.Request) async -> ServiceReply {
+        Task.isCancelled ? .failed(.cancelled(mayHaveWritten: false)) : await runtime.execute(request)
     }
 
     /// Hands leadership over, answers the requests in flight and closes the files. Later calls do nothing.

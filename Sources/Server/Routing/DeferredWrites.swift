@@ -19,6 +19,8 @@ struct DeferredWrites {
 
     private var writes: [CommandID: Write] = [:]
     private let timeout: TimeSpan
+    /// The leader knows nothing of long reads, which a table answers one after the other. So an answer confirms the writes behind it.
+    private var lastAnswer: (id: CommandID, at: Instant)?
     /// When the leader is next asked for them.
     private(set) var deadline: Instant = .distantFuture
 
@@ -47,14 +49,22 @@ struct DeferredWrites {
         case .failed(.deferred): writes[id]?.confirmedUntil = now + timeout
         // These are about a copy of the command.
         case .failed(.noSession), .failed(.alreadyAnswered), .failed(.outOfOrder), .failed(.sessionFull), .failed(.locked): break
-        default: return writes.removeValue(forKey: id)?.pending.completion
+        default:
+            guard let write = writes.removeValue(forKey: id) else { break }
+            lastAnswer = (min(id, lastAnswer?.id ?? id), now)
+            return write.pending.completion
         }
         return nil
     }
 
-    /// Call it at the deadline. Returns the writes to ask for, those to cancel, and the completions of those that are lost.
+    /// Returns the writes to ask for, those to cancel, and the completions of those that are lost.
     mutating func review(at now: Instant) -> (open: [CommandID], overdue: [CommandID], lost: [Completion]) {
         let ids: [CommandID] = writes.keys.sorted()
+        if let (answered, time) = lastAnswer.take() {
+            for (id, write) in writes where id.session == answered.session && id > answered {
+                writes[id]?.confirmedUntil = max(write.confirmedUntil, time + timeout)
+            }
+        }
         let lost: [Completion] = ids.filter { writes[$0]?.confirmedUntil ?? now <= now }.compactMap {
             writes.removeValue(forKey: $0)?.pending.completion
         }

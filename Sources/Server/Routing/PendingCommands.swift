@@ -37,6 +37,14 @@ final class PendingWrite {
         if case .procedure = mutation { outcome == .transaction(nil) } else { false }
     }
 
+    /// What a leader at this level is sent next.
+    func nextAttempt(at level: FeatureLevel) -> Mutation {
+        guard case .procedure(var procedure) = mutation else { return mutation }
+        if sentCount == 0 { procedure.dropTexts() }
+        if level < .v6 { procedure.notes = [] }
+        return .procedure(procedure)
+    }
+
     var procedure: Procedure? { if case .procedure(let procedure) = mutation { procedure } else { nil } }
     var isLock: Bool { if case .twoPhase(let step) = mutation { step.isLock } else { false } }
 

@@ -286,6 +286,7 @@ package final class Router: CommandService {
         _ command: Command, _ keys: [Key], _ ordinals: [Int], other: Int, isLocal: Bool, _ connection: ConnectionID,
         completion: @escaping (ServiceReply) -> Void
     ) {
+        if case .query(.script) = command { return completion(.outcome(ScriptRead.needsEntry)) }
         let cluster: ClusterDescription = cluster
         let executors: [any CommandExecutor] = lanes
         if let wait = FanOutWait(command, ordinals: ordinals) { return wait.execute(at: executors, clock: clock, completion: completion) }

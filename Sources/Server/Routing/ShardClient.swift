@@ -12,6 +12,8 @@ import DecreeSharding
 final class ShardClient {
     /// The delay before a retry after a refusal.
     private static let retryDelay = TimeSpan.milliseconds(10)
+    /// The oldest script may wait at the leader for so many timeouts. The leader ends a wait for locks before that, with a definite error.
+    private static let scriptTimeoutsMax: Int64 = 12
 
     private enum Session {
         case none
@@ -55,8 +57,11 @@ final class ShardClient {
     /// How far a run may go beyond its first active write. A leader that refuses one write refuses all that were sent after it, and they
     /// are sent again. So after a refusal few are sent, and one more with each answer.
     private var window = UInt64.max
-    /// When the last command was sent that needs an entry, and so keeps the session alive.
     private var lastSentAt = Instant.zero
+    /// When the oldest write was last answered, and when the leader last said that it waits. A timeout counts from the later of the two, so that
+    /// a backlog fails no write.
+    private var advancedAt = Instant.zero
+    private var confirmedAt = Instant.zero
     private var deferred: DeferredWrites
     let queries: PendingQueries
     private var retryAt: Instant?
@@ -156,12 +161,8 @@ final class ShardClient {
             guard session.isOpen || write.isOpening else { return }
             let previous: (message: UInt64, command: UInt64) = run.send(write, in: writes, at: featureLevel)
             if number < run.takenBelow, write.openAttempts > 0 { continue }
-            var mutation = write.mutation
-            if write.sentCount == 0, let procedure = write.procedure, procedure.position != nil, now < lastSentAt + keepAliveInterval {
-                mutation = .procedure(procedure.firstAttempt)
-            } else {
-                lastSentAt = now
-            }
+            let mutation = write.nextAttempt(at: featureLevel)
+            lastSentAt = now
             write.openAttempts += 1
             write.sentCount += 1
             write.sentAt = now
@@ -188,6 +189,8 @@ final class ShardClient {
             guard session == self.session.id, sender == leader, sequence < run.next, let write = writes[sequence] else { return }
             write.isWaiting = true
             write.sentAt = timing.now
+            let waitEnd = max(write.deadline, advancedAt) + requestTimeout * Self.scriptTimeoutsMax
+            if sequence == firstWaiting, write.procedure != nil { confirmedAt = min(write.sentAt, waitEnd) }
             sendRun()
         case .refused(let session, let sequence, let refusal):
             if session == self.session.id { refused(sequence, refusal, by: sender) }
@@ -225,15 +228,12 @@ final class ShardClient {
             run.takenBelow = 0
             retryLater()
         case .failed(.deferred):
-            _ = writes.remove(sequence)
+            remove(answered: sequence)
             if let id = session.id { deferred.add(write, as: CommandID(session: id, sequence: sequence), at: timing.now) }
-            growWindow()
         case .failed(.alreadyAnswered):
             writes.remove(sequence)?.completion?(.failed(failures.indeterminate))
-        case .values(let reply) where write.procedure != nil: finish(sequence, write, unlogged: reply.first ?? nil)
         case .value(Procedure.diskFullReply) where write.procedure != nil:
-            _ = writes.remove(sequence)
-            growWindow()
+            remove(answered: sequence)
             write.completion?(.failed(failures.diskFull))
         case _ where write.wasOvertaken(outcome):
             _ = writes.remove(sequence)
@@ -242,12 +242,11 @@ final class ShardClient {
             write.isWaiting = false
             _ = writes.append(write)
         case .done, .set, .value, .values, .integer, .integers, .page, .type, .transaction, .items, .failed:
-            _ = writes.remove(sequence)
+            remove(answered: sequence)
             if write.isOpening, let id = session.id {
                 session = .open(id)
                 run = SessionRun(from: writes.base)
             }
-            growWindow()
             write.completion?(.outcome(outcome))
         }
     }
@@ -284,22 +283,16 @@ final class ShardClient {
         if queries.isHeldBack { queries.release(to: queryDestination) { writes[$0] != nil } }
     }
 
-    /// The leader has answered a procedure as a read. Another attempt may write, so then only the log's answer counts. An earlier command of
-    /// the same connection may be sent again, and would take effect after this one.
-    private func finish(_ sequence: UInt64, _ write: PendingWrite, unlogged reply: Bytes?) {
-        guard write.sentCount == 1 else { return }
-        let isNext: Bool = sequence == writes.base || write.predecessor.map { writes[$0] == nil } == true
-        guard write.procedure?.position == .first || isNext else { return retryLater() }
-        finish(sequence, .value(reply))
-    }
-
     private func shrinkWindow() {
         guard retryAt == nil else { return }
         run.skipInactive(in: writes)
         window = max(1, min(window, max(run.next, run.firstActive) - run.firstActive) / 2)
     }
 
-    private func growWindow() {
+    private func remove(answered sequence: UInt64) {
+        let isOldest = sequence == writes.base
+        let isOfClient = writes.remove(sequence)?.deadline != .distantFuture
+        if isOldest, isOfClient, !writes.isEmpty { advancedAt = timing.now }
         guard window < .max else { return }
         window = window < UInt64(limits.writesMax) ? window + 1 : .max
     }
@@ -413,7 +406,10 @@ final class ShardClient {
     }
 
     /// Deadlines ascend with the numbers, except for the session's own commands, which have none.
-    private var firstExpiry: Instant { firstWaiting.flatMap { writes[$0]?.deadline } ?? .distantFuture }
+    private var firstExpiry: Instant {
+        guard let number = firstWaiting, let write = writes[number] else { return .distantFuture }
+        return max(write.deadline, max(advancedAt, confirmedAt) + requestTimeout)
+    }
 
     private var firstWaiting: UInt64? {
         var number = writes.base
@@ -461,8 +457,7 @@ final class ShardClient {
 
     private func expire(_ now: Instant) {
         let waited = "\(Int(requestTimeout.milliseconds)) ms"
-        while let number = firstWaiting, let write = writes[number], write.deadline <= now {
-            _ = writes.remove(number)
+        while firstExpiry <= now, let number = firstWaiting, let write = writes.remove(number) {
             let failure: ServiceFailure =
                 write.openAttempts > 0
                 ? failures.indeterminate

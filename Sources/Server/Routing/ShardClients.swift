@@ -50,6 +50,7 @@ package final class ShardClients: ClientPort {
                 guard let self, featureLevel >= .v4, case .outcome = reply else { return completion(reply) }
                 main.query(.keyCounts, of: connection, completion: completion)
             }
+        case .query(.script) where featureLevel < .v6: completion(.outcome(ScriptRead.needsEntry))
         case .query(let query): main.query(query, of: connection, completion: completion)
         }
     }

@@ -52,7 +52,7 @@ extension Cluster {
 
     /// The log lines that report a crash.
     func crashLines() -> [String] {
-        let signs = ["invariant violated", "Fatal error", "Crash:", "Segmentation fault", "Program crashed"]
+        let signs = ["invariant violated", "Fatal error", "Crash:", "Segmentation fault", "Program crashed", "access (a "]
         return nodes.flatMap { node in
             logText(of: node).split(separator: "\n").filter { line in signs.contains { line.contains($0) } }.map { "\(node.name): \($0)" }
         }

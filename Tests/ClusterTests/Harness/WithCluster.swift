@@ -13,7 +13,7 @@ func withCluster(
                 try body(cluster)
                 continuation.resume(returning: nil)
             } catch {
-                cluster.fail("\(error)")
+                cluster.fail((["\(error)"] + cluster.crashLines()).joined(separator: "\n"))
                 continuation.resume(returning: error)
             }
         }

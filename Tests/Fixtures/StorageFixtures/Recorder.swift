@@ -77,7 +77,7 @@ package final class Recorder: Sendable {
                     case .tableDamaged(let line):
                         seen.damages.append(line)
                         seen.failures.append(StorageError(.damaged, line))
-                    case .jobDone, .answeredLate, .wantsStep, .parts: break
+                    case .jobDone, .viewOpened, .answeredLate, .wantsStep, .parts: break
                     }
                 }
                 if case .ledgerCommitted = event { self.receipt.signal() }

@@ -157,6 +157,8 @@ final class SimulatedTable: TablePort {
         }
     }
 
+    func openView() { life.perform { [life] in life.server.completed(.viewOpened(nil, StateMachine())) } }
+
     func check(_ missing: MissingRows) {}
     func hashRows(at slot: Slot) {}
 }

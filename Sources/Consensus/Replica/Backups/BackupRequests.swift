@@ -106,7 +106,7 @@ final class BackupRequests {
         switch answer {
         case .read(let read, _): (id, reply) = (read, .count(Int(clamping: replica.status.chosenUpTo.rawValue)))
         case .readRefused(let read, _): (id, reply) = (read, .notLeader(replica.status.leads == nil ? replica.status.leader : nil))
-        case .applied, .refused, .unlogged: return false
+        case .applied, .refused: return false
         }
         guard let completion = ends.removeValue(forKey: id) else { return false }
         completion(reply)

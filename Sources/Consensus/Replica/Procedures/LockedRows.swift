@@ -6,9 +6,9 @@ import DecreeShardState
 /// A shard's rows, as one run of a slow script reads them at the leader.
 ///
 /// The script claims each key before it reads it, so later writes wait. A read waits for the earlier writes that are still on their way to the
-/// table. So all reads are of one state.
+/// table. So all reads are of one state. A script that reads much gets a view of that state, and claims no further keys.
 final class LockedRows: ProcedureRows {
-    enum Failure {
+    enum Failure: Error {
         /// Something that no claim holds back has changed what the script has read, such as expiry.
         case conflict
         /// A long command or a transaction across shards has a key.
@@ -19,6 +19,7 @@ final class LockedRows: ProcedureRows {
         case moved([Key])
         /// This replica can't read its table, or the script has been answered already.
         case unavailable
+        case unreadableView
     }
 
     /// A script that goes on meeting other keys gets all keys: each wait costs a commit, and each key a search among the proposals.
@@ -36,6 +37,7 @@ final class LockedRows: ProcedureRows {
     /// By the collection's number.
     private var collections: [UInt64: (key: Key, row: FoundRow)] = [:]
     private var waitCount: Int = 0
+    private var view: ScriptView?
     /// Ends the call that is under way without an answer.
     private var abort: (() -> Void)?
     /// Repeats the call that waits for earlier writes.
@@ -52,6 +54,7 @@ final class LockedRows: ProcedureRows {
     func fail(_ reason: Failure) {
         failure = failure ?? reason
         retry = nil
+        view.take()?.close()
         abort.take()?()
     }
 
@@ -59,6 +62,41 @@ final class LockedRows: ProcedureRows {
     var expectedRows: [ExpectedRow] { found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) } }
 
     func tableHasAdvanced() { retry.take()?() }
+
+    // MARK: The view
+
+    private var waiter: WaitQueue.Waiter? { replica?.proposals.waiting.running }
+
+    /// Below feature level 3, no exclusive attempt would follow a conflict.
+    var tripsBeforeView: Int {
+        guard let replica, replica.status.level >= .v3, waiter?.mayUseView == true else { return .max }
+        return replica.limits.tripsBeforeView
+    }
+
+    func openView(completion: @escaping (ScriptView?) -> Void) {
+        guard let completion = begin(completion) else { return }
+        openView(after: replica?.proposals.lastWriter(of: .allKeys(isExclusive: false)), completion)
+    }
+
+    private func openView(after writer: ProposalSummary?, _ completion: @escaping (ScriptView?) -> Void) {
+        guard let replica else { return fail(.unavailable) }
+        if let writer, replica.proposals.contains(writer) {
+            retry = { [self] in openView(after: writer, completion) }
+            return
+        }
+        replica.openView { [self] rows, machine in
+            guard failure == nil else { return }
+            view = rows.map { ScriptView($0, machine, at: preconditions.time, collections: collections) }
+            completion(view)
+        }
+    }
+
+    func runHasEnded() {
+        guard let reason = view?.failure else { return }
+        // Otherwise each run could meet a new lock on another of its many keys.
+        if case .locked = reason { claim(.allKeys(isExclusive: true)) }
+        fail(reason)
+    }
 
     // MARK: Rows
 
@@ -127,6 +165,8 @@ final class LockedRows: ProcedureRows {
         switch query {
         case .elements(let collection, _, _): readElements(query, of: collection, completion)
         case .scan, .count, .databaseSizes, .randomKey:
+            // The table may have got keys that the view lacks.
+            guard view == nil || waiter?.summary.footprint.usesWholeDatabase == true else { return fail(.conflict) }
             claim(.allKeys(isExclusive: true))
             afterWrites(to: .allKeys(isExclusive: false)) { [self] in
                 read(.keySet, and: query) { [self] keySet, outcome in if recordDigest(of: keySet, \.keySet) { completion(outcome) } }

@@ -25,8 +25,6 @@ final class LogTail {
         var lastFlush: Int = -1
         /// The commands of `entries`.
         var ids: Set<CommandID> = []
-        /// Each session's highest procedure that has run without effects.
-        var passedUpTo: [SessionID: UInt64] = [:]
         /// For each key, the index of the last lock or prepare that names it.
         var lastLocks: [Key: Int] = [:]
         var lastLockOfAllKeys: Int = -1
@@ -81,17 +79,12 @@ final class LogTail {
     var time: UInt64 { log.time }
 
     /// Whether a command will be carried out. A duplicate is not, and neither is a command behind one that is not.
-    /// The leader has answered some of the session's procedures up to `unloggedUpTo` without an entry.
-    func isNext(_ id: CommandID, after previous: UInt64, answeredBelow: UInt64, unloggedUpTo: UInt64) -> Bool {
+    func isNext(_ id: CommandID, after previous: UInt64, answeredBelow: UInt64) -> Bool {
         guard let kept = machine.sessions.session(id.session)?.kept else { return false }
         let base: UInt64 = max(kept.base, answeredBelow)
         guard id.sequence >= base, kept[id.sequence] == nil, !log.ids.contains(id) else { return false }
         return previous < base || kept[previous] != nil || log.ids.contains(CommandID(session: id.session, sequence: previous))
-            || previous <= max(log.passedUpTo[id.session] ?? 0, unloggedUpTo)
     }
-
-    /// The procedure has run, and has no effects.
-    func pass(_ id: CommandID) { log.passedUpTo[id.session] = max(id.sequence, log.passedUpTo[id.session] ?? 0) }
 
     /// Even a command that is not carried out advances the log's time.
     func append(_ command: SessionCommand, as bytes: [UInt8], number: UInt64, isCarriedOut: Bool) {

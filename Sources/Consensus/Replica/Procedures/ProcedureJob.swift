@@ -9,8 +9,6 @@ final class ProcedureJob: TableJob {
     enum Verdict: Sendable {
         /// The log gets this command.
         case entry([UInt8])
-        /// It has written nothing, and has seen only applied rows. If that does not make it a read, the log gets `orElse`.
-        case read(reply: Bytes, orElse: @Sendable () -> SessionCommand)
         /// It has to run on its own thread. The commands that follow it were left out.
         case slow
         /// Some of these keys are locked, or will be. The commands that follow it were left out.
@@ -24,12 +22,8 @@ final class ProcedureJob: TableJob {
         let level: FeatureLevel
         /// The table has been given the proposals below this number.
         let appliedBelow: UInt64
-        /// The table has been given all that is chosen.
-        let isTableCurrent: Bool
-        let horizon: ReadHorizon
         /// The disks are full.
         let refusesWrites: Bool
-        let unloggedUpTo: [SessionID: UInt64]
         /// The commands whose conditions or predecessors have failed.
         let conflicts: Set<CommandID>
     }
@@ -65,7 +59,9 @@ final class ProcedureJob: TableJob {
         result = Mutex(Result(tail: tail))
     }
 
-    /// To be called after `jobDone`.
+    var keys: [Key] { items.flatMap { $0.call?.procedure.keys ?? [] } }
+
+    /// Returns the verdicts, of which there are none before `jobDone`.
     func takeResult() -> Result { result.withLock { $0.take() } ?? Result(tail: .empty) }
 
     func run(on rows: any ReadableRows, _ machine: StateMachine) throws {
@@ -98,11 +94,12 @@ private struct Run {
                 let verdict: Verdict = try run(call, number: item.number)
                 switch verdict {
                 case .slow, .locked: leftOut.insert(call.id)
-                case .entry, .read: break
+                case .entry: break
                 }
                 verdicts[item.number] = verdict
             } else if let command = try? SessionCommand(bytes: item.command), !isLeftOut(command.id, after: command.previous) {
-                let isCarriedOut: Bool = command.session == .none || isNext(command.id, command.previous, command.answeredBelow)
+                let isCarriedOut =
+                    command.session == .none || tail.isNext(command.id, after: command.previous, answeredBelow: command.answeredBelow)
                 tail.append(command, as: item.command, number: item.number, isCarriedOut: isCarriedOut)
             }
         }
@@ -115,14 +112,10 @@ private struct Run {
         return true
     }
 
-    private func isNext(_ id: CommandID, _ previous: UInt64, _ answeredBelow: UInt64) -> Bool {
-        tail.isNext(id, after: previous, answeredBelow: answeredBelow, unloggedUpTo: job.moment.unloggedUpTo[id.session] ?? 0)
-    }
-
     private mutating func run(_ call: ProcedureCall, number: UInt64) throws -> Verdict {
         let offset: ClockOffset = tail.machine.clockOffset
         let time = max(offset.shardTime(of: max(job.moment.time, tail.time)), tail.table.base.time)
-        guard isNext(call.id, call.previous, call.answeredBelow) else {
+        guard tail.isNext(call.id, after: call.previous, answeredBelow: call.answeredBelow) else {
             return append(call.entry(call.noEffects(), Preconditions(time: time), offset, at: .v3), number: number, isCarriedOut: false)
         }
         // The forecast was wrong for it once, and might be again.
@@ -131,22 +124,16 @@ private struct Run {
         {
             return .slow
         }
-        let (found, rows) = try run(call.procedure, at: time, showsOnlyApplied: false)
+        let rows = QuickRows(tail, at: time, level: job.moment.level, stepsMax: job.stepsMax)
+        let found = try rows.run(call.procedure, with: job.port)
+        usedSteps += job.stepsMax - rows.stepsLeft
         guard let result = found else {
             return (rows.failure as? KeysLocked).map { wait(call, for: $0.keys, number: number) } ?? .slow
         }
-        if let reply = try reply(asRead: call.procedure, result.effects, rows) {
-            tail.pass(call.id)
-            return .read(reply: reply) { [preconditions = rows.preconditions] in
-                call.entry(result.transaction, preconditions, offset, at: .v3)
-            }
-        }
         // A refusal would cost the session's later commands a retry, and among them may be the deletes that make room.
         if job.moment.refusesWrites, !result.effects.isReadOnly, call.procedure.position != nil {
-            tail.pass(call.id)
-            let entry = call.entry(
-                Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply), Preconditions(time: time), offset, at: .v3)
-            return call.procedure.isFirstAttempt ? .read(reply: Procedure.diskFullReply) { entry } : .entry(entry.bytes)
+            let refusal = Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply)
+            return append(call.entry(refusal, Preconditions(time: time), offset, at: .v3), number: number)
         }
         let entry = call.entry(result.transaction, rows.preconditions, offset, at: job.moment.level)
         if !tail.areAllKeysFree || tail.takesLocks, case let used = Footprint(.mutation(entry.mutation)),
@@ -170,31 +157,5 @@ private struct Run {
         let bytes: [UInt8] = entry.bytes
         tail.append(entry, as: bytes, number: number, isCarriedOut: isCarriedOut)
         return .entry(bytes)
-    }
-
-    /// Nil if the procedure needs an entry. An unapplied command may yet fail, so a reply without an entry must not rest on one.
-    private mutating func reply(asRead procedure: Procedure, _ effects: Transaction, _ rows: QuickRows) throws -> Bytes? {
-        // Among plain commands it nearly always gets an entry, and the forecast has to know that entry's time.
-        if procedure.position == .amongCommands { return nil }
-        guard procedure.isFirstAttempt, job.moment.isTableCurrent, effects.isReadOnly, rows.isLinearizable else { return nil }
-        guard rows.usesUnapplied else { return effects.reply }
-        // Those commands are other connections', and not answered yet. So the procedure may as well come before them.
-        guard procedure.position == .first, case (let earlier?, let applied) = try run(procedure, at: rows.time, showsOnlyApplied: true)
-        else { return nil }
-        return earlier.effects.isReadOnly && applied.isLinearizable ? earlier.effects.reply : nil
-    }
-
-    /// The result is nil if the procedure has not come to its end.
-    private mutating func run(_ procedure: Procedure, at time: UInt64, showsOnlyApplied: Bool) throws
-        -> (ProcedureResult?, QuickRows)
-    {
-        let rows = QuickRows(
-            tail, at: time, level: job.moment.level, horizon: job.moment.horizon, showsOnlyApplied: showsOnlyApplied, stepsMax: job.stepsMax
-        )
-        let result = job.port.run(procedure, rows: rows)
-        if let failure = rows.failure, !(failure is NeedsOwnThread || failure is KeysLocked) { throw failure }
-        usedSteps += job.stepsMax - tail.table.stepsLeft
-        // The reply of a stopped procedure has no conditions, and a forecast must not be its cause.
-        return (rows.failure == nil && result?.isStopped == false ? result : nil, rows)
     }
 }

@@ -30,6 +30,13 @@ package protocol ProcedurePort: ScriptPort {
 
 extension ProcedurePort {
     package func use(keys: [KeyRange]) {}
+
+    /// Returns the procedure with the texts of its scripts; nil if this node lacks one.
+    func addingTexts(to sent: Procedure) -> Procedure? {
+        var procedure = sent
+        procedure.sources = sent.sources.map { Procedure.Source(hash: $0.hash, text: text(of: $0)) }
+        return procedure.sources.allSatisfy { $0.text != nil } ? procedure : nil
+    }
 }
 
 /// Carries out procedures on the table's thread.
@@ -43,10 +50,19 @@ package protocol QuickProcedurePort: Sendable {
 package protocol ProcedureRows: AnyObject {
     /// The group's level, which decides what some commands do.
     var featureLevel: UInt16 { get }
+    var tripsBeforeView: Int { get }
     /// The completion gets nil if the rows can't be read now.
     func find(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void)
     /// Answers for the elements of a collection that `find` has returned, for all keys, for libraries and for watched keys. Nil as for `find`.
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void)
+    /// The view takes the place of `find`, and of the questions for elements. The completion gets nil if there is none.
+    func openView(completion: @escaping (ScriptView?) -> Void)
+}
+
+extension ProcedureRows {
+    package var tripsBeforeView: Int { .max }
+
+    package func openView(completion: @escaping (ScriptView?) -> Void) { completion(nil) }
 }
 
 package struct FetchedRow: Sendable {

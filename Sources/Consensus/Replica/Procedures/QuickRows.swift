@@ -1,5 +1,5 @@
 package import DecreeCommands
-import DecreePaxos
+package import DecreePaxos
 package import DecreeRows
 package import DecreeShardState
 
@@ -16,12 +16,8 @@ package final class QuickRows {
     private(set) var preconditions: Preconditions
     /// Whether an unapplied command names a key that the procedure has used.
     private(set) var usesUnapplied: Bool = false
-    /// Whether a key or field that the procedure has used expires between the log's time and its own. Another leader might still find it.
-    private var usesExpiry: Bool = false
-    /// Whether another replica may have shown a write to something that the procedure has used.
-    private var missesOpenWrite: Bool = false
-    /// The table has what is chosen as of this horizon.
-    private let horizon: ReadHorizon
+    /// Called for each key that the procedure uses.
+    var onRow: ((Key, FoundRow?) -> Void)?
     /// The level under which its writes enter the log.
     package let featureLevel: UInt16
     /// `NeedsOwnThread`, `KeysLocked`, or an error of the table.
@@ -29,30 +25,20 @@ package final class QuickRows {
 
     private let tail: LogTail
 
-    /// With `showsOnlyApplied` the unapplied commands are ignored.
-    init(_ tail: LogTail, at time: UInt64, level: FeatureLevel, horizon: ReadHorizon, showsOnlyApplied: Bool, stepsMax: Int) {
+    init(_ tail: LogTail, at time: UInt64, level: FeatureLevel, stepsMax: Int) {
         featureLevel = level.rawValue
-        self.horizon = horizon
         self.tail = tail
         self.time = time
         preconditions = Preconditions(time: time)
         tail.table.time = time
         tail.table.stepsLeft = stepsMax
-        tail.table.showsOnlyBase = showsOnlyApplied
     }
 
     /// Over rows that no unapplied command concerns.
-    convenience init(
-        over rows: any ReadableRows, _ machine: consuming StateMachine, at time: UInt64, level: FeatureLevel, horizon: ReadHorizon,
-        stepsMax: Int
+    package convenience init(
+        over rows: any ReadableRows, _ machine: consuming StateMachine, at time: UInt64, level: FeatureLevel, stepsMax: Int
     ) {
-        let tail = LogTail(.empty, over: rows, machine, stepsMax: stepsMax)
-        self.init(tail, at: time, level: level, horizon: horizon, showsOnlyApplied: false, stepsMax: stepsMax)
-    }
-
-    /// Over rows that belong to no group. No other replica has shown a write, and no older release has to apply one.
-    package convenience init(standalone rows: any ReadableRows, _ machine: consuming StateMachine, at time: UInt64, stepsMax: Int) {
-        self.init(over: rows, machine, at: time, level: .newest, horizon: ReadHorizon(), stepsMax: stepsMax)
+        self.init(LogTail(.empty, over: rows, machine, stepsMax: stepsMax), at: time, level: level, stepsMax: stepsMax)
     }
 
     /// A step is about one instruction of Lua.
@@ -61,13 +47,15 @@ package final class QuickRows {
     /// For the last steps of a read that has come to its end. To run it again would cost more than to keep its result.
     package func chargeFinished(_ steps: Int) { try? tail.table.charge(steps) }
 
-    /// Whether a procedure that has only read applied rows needs no entry, as long as the replica has its lease.
-    var isLinearizable: Bool { !usesExpiry && !missesOpenWrite && !isOpen(EmptyCollection()) }
-
-    private func isOpen(_ keys: some Sequence<Key>) -> Bool { horizon.slot(for: keys) > horizon.chosenUpTo }
-
     var stepsLeft: Int { tail.table.stepsLeft }
-    var isOverBudget: Bool { stepsLeft < 0 }
+
+    /// Returns the procedure's result; nil if it has not come to its end. Throws the errors of the table.
+    func run(_ procedure: Procedure, with port: any QuickProcedurePort) throws -> ProcedureResult? {
+        let result = port.run(procedure, rows: self)
+        if let failure, !(failure is NeedsOwnThread || failure is KeysLocked) { throw failure }
+        // The reply of a stopped procedure has no conditions, and a forecast must not be its cause.
+        return failure == nil && result?.isStopped == false ? result : nil
+    }
 
     /// The row may have expired at `time`.
     package func row(of key: Key) throws -> FoundRow? {
@@ -76,14 +64,12 @@ package final class QuickRows {
             guard tail.areAllKeysFree || !tail.machine.deferred.write(key) else {
                 throw KeysLocked(keys: Footprint([key], isExclusive: true))
             }
-            if isOpen(CollectionOfOne(key)) { missesOpenWrite = true }
-            if !tail.table.showsOnlyBase, case let hashed = HashedKey(key), tail.concerns(hashed) {
+            if case let hashed = HashedKey(key), tail.concerns(hashed) {
                 usesUnapplied = true
                 try tail.stage(hashed)
             }
-            guard let row = try tail.table.row(of: key) else { return nil }
-            if isDue(row.expiresAt, at: time) { usesExpiry = true }
-            if case .collection(let hash) = row.content, hash.kind == .hash, isDue(hash.details.first, at: time) { usesExpiry = true }
+            let row = try tail.table.row(of: key)
+            onRow?(key, row)
             return row
         }
     }
@@ -107,7 +93,6 @@ package final class QuickRows {
                 return outcome
             case .modifiedSlots(let keys)
             where !keys.map(HashedKey.init).contains(where: tail.concerns) && !tail.machine.deferred.lock(query):
-                if isOpen(keys) { missesOpenWrite = true }
                 return try tail.machine.answer(query, from: tail.table)
             default: throw NeedsOwnThread()
             }

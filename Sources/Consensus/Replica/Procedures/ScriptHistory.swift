@@ -7,12 +7,14 @@ package final class ScriptHistory: Sendable {
     package struct Record: Sendable {
         /// Nil before the first answer. Later commands of a pipeline are sent only behind a script that has never left its shard.
         package var staysInShard: Bool?
-        /// How many more runs across shards have to write nothing before the script counts as a reader there.
-        package var missingReads: Int = 1
-        /// How many slow runs a reading script may still have on the leader's event loop. Nil if it is not tried there.
-        var slowRunsLeft: Int?
-        /// At the holder of a read lease, a script that was no read skips twice as many calls each time.
-        var backOff: (length: Int, callsLeft: Int)?
+        /// How many more runs have to write nothing before the script counts as a reader. Nil before the first answer.
+        package private(set) var missingReads: Int?
+
+        private static let readsAfterWrite = 8
+
+        package var isReader: Bool { missingReads == 0 }
+
+        package mutating func addRun(isRead: Bool) { missingReads = isRead ? max((missingReads ?? 0) - 1, 0) : Self.readsAfterWrite }
     }
 
     private static let countMax: Int = 4096

@@ -24,6 +24,7 @@ final class SlowProcedures {
     private let requestTimeout: TimeSpan
     /// The thread is busy while this is set, also after the script has been answered.
     private var run: Run?
+    private var runAnsweredAt: Instant = .zero
     /// Called after each run.
     var onFinish: () -> Void = {}
     /// Whether the conditions of this command's last attempt have failed.
@@ -42,7 +43,6 @@ final class SlowProcedures {
 
     private var waiting: WaitQueue { replica.proposals.waiting }
 
-    /// Call this in each event loop iteration.
     func advance() {
         guard let run else { return startNext() }
         if waiting.running === run.waiter { run.rows.tableHasAdvanced() } else { run.rows.fail(.unavailable) }
@@ -59,10 +59,18 @@ final class SlowProcedures {
             case .running, .behind(.earlierCommand), .behind(.copy): break
             case .retrying where !waiter.isSlow: break
             default:
-                guard now - waiter.since >= requestTimeout / 5 * 4 || now - (waiter.lockedSince ?? now) >= requestTimeout / 2 else { break }
+                guard isOverdue(waiter, at: now) else { break }
                 refuse(waiter, "BUSY the script has waited too long for \(waiter.state.reason.rawValue): nothing happened")
             }
         }
+    }
+
+    /// A wait counts only from the last sign that the work before it goes on. A backlog is no reason to fail.
+    private func isOverdue(_ waiter: Waiter, at now: Instant) -> Bool {
+        let progressAt = max(runAnsweredAt, replica.stepAppliedAt)
+        guard let lockedSince = waiter.lockedSince else { return now - max(waiter.since, progressAt) >= requestTimeout / 5 * 4 }
+        // That work may have nothing to do with the script's locks.
+        return now - max(lockedSince, progressAt) >= requestTimeout / 2 || now - lockedSince >= requestTimeout * 10
     }
 
     private func startNext() {
@@ -82,7 +90,10 @@ final class SlowProcedures {
 
     private func finished(with result: ProcedureResult?) {
         guard let run = run.take() else { return }
-        if waiting.running === run.waiter { settle(run, run.rows.failure == nil ? result : nil) }
+        if waiting.running === run.waiter {
+            run.rows.runHasEnded()
+            settle(run, run.rows.failure == nil ? result : nil)
+        }
         replica.proposals.admitWaiters()
         onFinish()
         replica.timing.requestIteration()
@@ -104,6 +115,9 @@ final class SlowProcedures {
         case .conflict?:
             run.waiter.isExclusive = true
             waiting.set(.retrying, of: run.waiter)
+        case .unreadableView?:
+            run.waiter.mayUseView = false
+            waiting.set(.retrying, of: run.waiter)
         case .locked?, .unavailable?, nil: waiting.set(.awaitsLocks, of: run.waiter)
         case .undecided?: refuse(run.waiter, CommandFailure.undecided.errorText)
         case .moved(let keys)?: propose(run.call.noEffects(naming: keys), of: run, onlyTime)
@@ -111,6 +125,7 @@ final class SlowProcedures {
     }
 
     private func propose(_ effects: Transaction, of run: Run, _ preconditions: Preconditions, written: [Key: FoundRow?] = [:]) {
+        runAnsweredAt = replica.timing.now
         let entry: [UInt8] = run.call.entry(effects, preconditions, run.clockOffset, at: replica.status.level).bytes
         guard let refusal = replica.refusal(of: entry) else { return finish(run.waiter, with: entry, written: written) }
         refuse(run.waiter, replica.errorText(of: refusal))
@@ -122,7 +137,6 @@ final class SlowProcedures {
     }
 
     private func finish(_ waiter: Waiter, with entry: [UInt8], written: [Key: FoundRow?]) {
-        replica.sessions.logged(waiter.proposal.sequence, of: waiter.proposal.session)
         if replica.proposals.finish(waiter, with: entry, written: written) { onReorder() }
         replica.timing.requestIteration()
     }

@@ -20,8 +20,6 @@ final class StagedTable: Rows {
     private(set) var memory: Memory
     var time: UInt64 = 0
     var stepsLeft: Int = 0
-    /// Reads ignore what is staged.
-    var showsOnlyBase: Bool = false
 
     // A step is about one instruction of Lua.
     private static let rowSteps: Int = 100
@@ -57,7 +55,7 @@ final class StagedTable: Rows {
     /// Also a row that has expired after the base's time.
     func row(of key: Key) throws -> FoundRow? {
         try charge(Self.rowSteps)
-        if !showsOnlyBase, !memory.rows.isEmpty, let row = memory.rows[HashedKey(key)] { return row }
+        if !memory.rows.isEmpty, let row = memory.rows[HashedKey(key)] { return row }
         guard let row = try base.found(at: key, reading: .max) else { return nil }
         // Pages have their digest at hand, and a change copies few of them.
         if case .string(.flat(let value)) = row.content { try charge(value.count / Self.bytesOfStep) }
@@ -87,7 +85,7 @@ final class StagedTable: Rows {
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
         try charge(Self.rowSteps)
-        if !showsOnlyBase, let change = memory.elements[collection]?[subkey] { return change }
+        if let change = memory.elements[collection]?[subkey] { return change }
         guard collection < ExpectedRow.firstProvisionalID, let value = try base.element(at: subkey, of: collection) else { return nil }
         try charge(value.count / Self.bytesOfStep)
         return value
@@ -97,7 +95,7 @@ final class StagedTable: Rows {
         try charge(Self.rowSteps)
         // A page that is cut short here uses up the steps.
         let limit = min(limit, stepsLeft / Self.elementSteps + 1)
-        let layers = showsOnlyBase ? [] : memory.elements[collection].map { [$0] } ?? []
+        let layers = memory.elements[collection].map { [$0] } ?? []
         let found = try LayeredElements(layers).elements(in: range, limit: limit) { range, limit in
             collection < ExpectedRow.firstProvisionalID ? try base.elements(in: range, of: collection, limit: limit) : []
         }

@@ -1,12 +1,12 @@
-import DecreePaxos
-import DecreeRows
+package import DecreePaxos
+package import DecreeRows
 import DecreeShardState
 import DequeModule
 import Synchronization
 
-/// The entries of one ballot that another replica may have shown, while this one does not know them to be chosen
-/// (docs/internals/distance.md, "Reads below the horizon"). The replica's event loop changes them, and any thread may ask.
-final class OpenWrites: Sendable {
+/// The entries that a client may have seen, and that a table lacks (docs/internals/distance.md, "Reads below the horizon"). Reads of other keys
+/// need not wait for them. Any thread may ask.
+package final class OpenWrites: Sendable {
     /// To decode a longer entry would hold up the reader's event loop.
     private static let decodedBytesMax: Int = 256 << 10
 
@@ -44,8 +44,10 @@ final class OpenWrites: Sendable {
 
     private let state: Mutex<State> = Mutex(State())
 
+    package init() {}
+
     /// `entries` follow those of earlier calls.
-    func add(_ entries: [SlottedEntry], forgettingUpTo chosen: Slot) {
+    package func add(_ entries: [SlottedEntry], forgettingUpTo chosen: Slot) {
         state.withLock { state in
             state.forget(upTo: chosen)
             state.undecoded += entries
@@ -53,7 +55,7 @@ final class OpenWrites: Sendable {
     }
 
     /// No entry after the returned slot writes one of these keys.
-    func lastWriter(of keys: some Sequence<Key>) -> Slot {
+    package func lastWriter(of keys: some Sequence<Key>) -> Slot {
         state.withLock { state in
             state.decode()
             return keys.reduce(state.floor) { max($0, state.lastWriters[$1] ?? .none) }

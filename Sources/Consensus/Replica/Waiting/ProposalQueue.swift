@@ -9,8 +9,6 @@ final class ProposalQueue {
     /// What becomes of a procedure in the queue.
     enum Resolution {
         case entry([UInt8])
-        /// It is answered, and leaves the queue.
-        case gone
         /// It moves to `waiting`, and so do the commands that follow it. It has met these keys.
         case waits(WaitQueue.State, met: Footprint = Footprint())
         /// It stays as it is.
@@ -20,10 +18,9 @@ final class ProposalQueue {
     let waiting: WaitQueue
     /// Those that have their slots.
     private var proposed: Deque<(slot: Slot, proposal: Proposal)> = []
-    /// What `take` has returned last. Each is nil if it is an answer from `unlogged`.
-    private var taken: [Proposal?] = []
+    /// What `take` has returned last.
+    private var taken: [Proposal] = []
     private var queued: Deque<Proposal> = []
-    var unlogged: UnloggedReads = UnloggedReads()
     /// Called for each write whose wait ends, before it is queued.
     var renewTime: (inout [UInt8]) -> Void = { _ in }
     private var lastNumber: UInt64 = 0
@@ -89,16 +86,11 @@ final class ProposalQueue {
         commands.reserveCapacity(min(countMax, queued.count))
         var room = byteRoom
         while commands.count < countMax, room > 0, hasWork {
-            if !unlogged.isEmpty, let answer = unlogged.takeEntry(before: queued[0]) {
-                commands.append(answer.command)
-                taken.append(nil)
-            } else {
-                let proposal = queued.removeFirst()
-                queuedByteCount -= proposal.command.count
-                commands.append(proposal.command)
-                taken.append(proposal)
-            }
-            room -= commands[commands.count - 1].count
+            let proposal = queued.removeFirst()
+            queuedByteCount -= proposal.command.count
+            room -= proposal.command.count
+            commands.append(proposal.command)
+            taken.append(proposal)
         }
         invariant(queuedByteCount >= 0 && runnableCount >= 0, "each proposal leaves the queue once")
         return commands
@@ -107,14 +99,14 @@ final class ProposalQueue {
     /// The nodes whose clients wait for the commands that were taken last.
     var takenOrigins: [NodeID] {
         var nodes: [NodeID] = []
-        for case let proposal? in taken where !nodes.contains(proposal.origin) { nodes.append(proposal.origin) }
+        for proposal in taken where !nodes.contains(proposal.origin) { nodes.append(proposal.origin) }
         return nodes
     }
 
     /// `entries` begin with the commands that were taken last.
     func assign(_ entries: [SlottedEntry]) {
         invariant(entries.count >= taken.count, "each command that was taken gets a slot")
-        for case (let proposal?, let entry) in zip(taken, entries) { proposed.append((entry.slot, proposal)) }
+        for (proposal, entry) in zip(taken, entries) { proposed.append((entry.slot, proposal)) }
         taken.removeAll(keepingCapacity: true)
     }
 
@@ -123,7 +115,6 @@ final class ProposalQueue {
     /// Forgets everything, and returns what had no slot.
     func removeAll() -> [Proposal] {
         proposed = []
-        unlogged = UnloggedReads()
         queuedByteCount = 0
         runnableCount = 0
         return exchange(&queued, with: []) + waiting.removeAll()
@@ -162,7 +153,6 @@ final class ProposalQueue {
             switch proposal.call.map({ resolution(proposal, $0) }) ?? .open {
             case .open: append(proposal)
             case .waits(let state, let met): waiting.hold(script: &proposal, state, met: met)
-            case .gone: waiting.remove(script: proposal.id)
             case .entry(let command):
                 waiting.remove(script: proposal.id)
                 append(
@@ -221,6 +211,11 @@ final class ProposalQueue {
         for index in queued.indices.reversed() { if let found = writer(&queued[index]) { return found } }
         for index in proposed.indices.reversed() { if let found = writer(&proposed[index].proposal) { return found } }
         return nil
+    }
+
+    /// Whether the table has yet to be given a command that `lastWriter` has returned.
+    func contains(_ writer: ProposalSummary) -> Bool {
+        proposed.contains { $0.proposal.summary === writer } || queued.contains { $0.summary === writer }
     }
 
     /// Ends a script's wait with this entry. It goes before the quick scripts that have not run, since those may need its keys.

@@ -51,9 +51,6 @@ package protocol ReadOperation: DataOperation {
     var isLong: Bool { get }
 }
 
-/// A read of only the keys or members that it names. Its work does not grow with a collection.
-package protocol LookUp: ReadOperation {}
-
 /// An operation that goes through the log. Every replica must come to the same result, so it uses only its operands, the rows and the context.
 package protocol WriteOperation: DataOperation {
     /// If it throws `WrongKind`, it does so before its first change. Any other error but `AnswerTooLarge` comes from `rows`,

@@ -2,7 +2,7 @@ import DecreeRESP
 import DecreeRows
 
 /// Returns the number of elements, as clients count them.
-struct Count: LookUp {
+struct Count: ReadOperation {
     var key: Key = []
     var kind: Collection.Kind = .hash
 

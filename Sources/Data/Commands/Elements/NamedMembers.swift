@@ -2,7 +2,7 @@ import DecreeRESP
 import DecreeRows
 
 /// Returns something for each name: the value of a field, the score of a member, or for a set 1 if it has the member and otherwise 0.
-struct GetMembers: LookUp {
+struct GetMembers: ReadOperation {
     var key: Key = []
     var kind: Collection.Kind = .hash
     var members: [Bytes] = []

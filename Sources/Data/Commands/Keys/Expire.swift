@@ -142,7 +142,7 @@ struct GetAndExpire: WriteOperation {
 }
 
 /// Returns a key's TTL in milliseconds: -1 if it does not expire, and -2 if it does not exist.
-package struct GetTimeToLive: LookUp {
+package struct GetTimeToLive: ReadOperation {
     package var key: Key
     /// Asks for the time at which the key expires instead.
     package var isInstant: Bool

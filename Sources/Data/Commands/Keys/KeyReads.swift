@@ -2,7 +2,7 @@ import DecreeRESP
 package import DecreeRows
 
 /// Counts the keys that exist. A key named twice counts twice.
-package struct CountExisting: LookUp, SplitsByShard {
+package struct CountExisting: ReadOperation, SplitsByShard {
     package var keys: [Key]
 
     package init(keys: [Key] = []) { self.keys = keys }
@@ -35,7 +35,7 @@ package struct CountExisting: LookUp, SplitsByShard {
 }
 
 /// Returns the name of a key's type.
-struct GetType: LookUp {
+struct GetType: ReadOperation {
     var key: Key = []
 
     static let commands: [DataCommand] = .single(

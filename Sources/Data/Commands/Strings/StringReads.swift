@@ -2,7 +2,7 @@ import DecreeRESP
 package import DecreeRows
 
 /// Returns the value of each key. A collection counts as absent.
-package struct GetStrings: LookUp, SplitsByShard {
+package struct GetStrings: ReadOperation, SplitsByShard {
     package var keys: [Key]
 
     package init(keys: [Key] = []) { self.keys = keys }
@@ -31,7 +31,7 @@ package struct GetStrings: LookUp, SplitsByShard {
 }
 
 /// Returns the length of a value.
-struct GetLength: LookUp {
+struct GetLength: ReadOperation {
     var key: Key = []
 
     static let commands: [DataCommand] = .single(
@@ -48,7 +48,7 @@ struct GetLength: LookUp {
 }
 
 /// Returns a part of a value. Nil only if the key does not exist.
-struct GetRange: LookUp {
+struct GetRange: ReadOperation {
     var key: Key = []
     var range: ValueRange = ValueRange()
 
@@ -139,6 +139,9 @@ struct CompareStrings: ReadOperation {
 
     var code: OperationCode { .kind(13) }
     var isLinear: Bool { false }
+    // The work is the product of the two lengths, and the rows count only their sum.
+    var isLong: Bool { true }
+    var hasProcedureFallback: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .read)

@@ -20,5 +20,9 @@ package struct LongRead: Sendable {
     package let command: SessionCommand
     let interpreter: Interpreter
 
+    package var scope: KeyScope {
+        if case .transaction(let reads) = command.mutation { KeyScope(readBy: .transaction(reads)) } else { .everything }
+    }
+
     package func outcome(from rows: some ReadableRows) throws -> Outcome { try interpreter.answer(pipelined: command, from: rows) }
 }

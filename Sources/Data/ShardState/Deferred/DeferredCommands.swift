@@ -114,7 +114,7 @@ package struct DeferredCommands: Sendable {
         case .count: return changeKeySet(of: .first, wait)
         case .databaseSizes, .keyCounts: return changeKeySet(of: nil, wait)
         case .read(let wait as AwaitElements) where wait.isHint: return false
-        case .part: return false
+        case .part, .script: return false
         default:
             let footprint = Footprint(.query(query))
             guard wait == .runningWriters else { return overlap(footprint) }

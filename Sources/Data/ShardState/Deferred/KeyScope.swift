@@ -38,7 +38,8 @@ package enum KeyScope: Sendable {
 extension Query {
     fileprivate var namesItsKeys: Bool {
         switch self {
-        case .get, .read, .modifiedSlots: true
+        // A script checks any further key when it reads it.
+        case .get, .read, .modifiedSlots, .script: true
         case .transaction(let transaction):
             transaction.commands.allSatisfy { if case .query(let part) = $0 { part.namesItsKeys } else { false } }
         case .part(let read):

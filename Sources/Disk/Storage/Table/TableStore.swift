@@ -24,8 +24,6 @@ package final class TableStore: TablePort, Sendable {
     private let isReleasePlanned = Atomic(false)
     /// Set while the table's thread only polls for pages, and so frees the table within microseconds.
     private let isPolling = Atomic(false)
-    /// Entries that wait for the executor, and whose rows nobody has asked for yet.
-    private let upcoming = Mutex<[[SlottedEntry]]>([])
 
     /// How long inline reads may keep the file's locks.
     private static let releaseDelay = TimeSpan.milliseconds(5)
@@ -70,17 +68,9 @@ package final class TableStore: TablePort, Sendable {
         // An election alone must not give a thousand idle tables a share of the caches.
         if entries.contains(where: { if case .command = $0.entry.content { true } else { false } }) { noteUse() }
         guard !entries.isEmpty, !applyInline(entries) else { return }
-        upcoming.withLock { $0.append(entries) }
         executor.enqueue { [self] in
-            let runs: [[SlottedEntry]] = upcoming.withLock { runs in
-                defer { runs.removeAll(keepingCapacity: true) }
-                return runs.count > 1 ? runs : []
-            }
             isPolling.store(false, ordering: .relaxed)
-            runWithFollowUp { (table, after) throws(StorageError) in
-                if !runs.isEmpty, !table.isWaiting { table.fetchAhead(runs.joined()) }
-                try perform([.apply(entries)], &table, &after)
-            }
+            take([.apply(entries)])
         }
     }
 
@@ -141,12 +131,14 @@ package final class TableStore: TablePort, Sendable {
         executor.enqueue { [self] in take([.job(job)]) }
     }
 
+    package func openView() { executor.enqueue { [self] in take([.openView]) } }
+
     /// Answers on the caller's thread if all queries are brief, and no other work waits.
     private func answerAllInline(_ queries: [Query], at time: ReadTime) -> Bool {
         guard queries.count <= AppliedTable.inlineCountMax else { return false }
         return executor.readIfIdle {
             let answers = borrowTable { table -> [Outcome]? in
-                guard table.waitingReads.isEmpty else { return nil }
+                guard table.waitingReads.isEmpty, !table.backlog.hasReads else { return nil }
                 var answers: [Outcome] = []
                 answers.reserveCapacity(queries.count)
                 for query in queries {
@@ -167,7 +159,7 @@ package final class TableStore: TablePort, Sendable {
             let after = table.perform { (table) throws(StorageError) -> TableFollowUp? in
                 guard table.fitsInline(entries) else { return nil }
                 var after = TableFollowUp()
-                try perform([.apply(entries)], &table, &after)
+                try apply(entries, isAnswered: true, &table, &after)
                 // Taking a batch frees the one before, which is not brief.
                 if table.isBatchDue { after.continuations.append { [self] in executor.enqueue { [self] in takeBacklog() } } }
                 after.needsInterval = table.beginsInterval()
@@ -244,7 +236,7 @@ package final class TableStore: TablePort, Sendable {
     /// Call it on the executor. It continues with the work that had to wait.
     func takeBacklog() {
         guard !table.isClosing else { return }
-        runWithFollowUp { (table, after) throws(StorageError) in try perform(table.takeBacklog(), &table, &after) }
+        runWithFollowUp { (table, after) throws(StorageError) in try perform(table.backlog.takeAll(), &table, &after) }
     }
 
     /// Runs `body`, and then its follow-up work. The handlers that it calls may enqueue more work at once.
@@ -255,7 +247,7 @@ package final class TableStore: TablePort, Sendable {
             if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
             try body(&table, &after)
             try table.releaseLocks()
-            isPolling.store(table.waitingReads.obstacle == .disk, ordering: .relaxed)
+            isPolling.store(table.waitingReads.obstacle == .disk || table.backlog.yield?.missing.isEmpty == false, ordering: .relaxed)
             if let parts = table.takePartChanges() { after.add(parts) }
             appliedKeyCount.store(table.keyCount, ordering: .relaxed)
             after.continuations += table.takeFlushes().map { done in { [writer] in writer.executor.enqueue(done) } }
@@ -267,16 +259,29 @@ package final class TableStore: TablePort, Sendable {
             }
             // The batch does not count any more, so memory has room again.
             if !after.batches.isEmpty, !table.isWaiting {
-                try perform(table.takeBacklog(), &table, &after)
+                try perform(table.backlog.takeAll(), &table, &after)
                 try table.releaseLocks()
             }
             after.needsInterval = table.beginsInterval()
+            if let delay = table.planPoll() { after.continuations.append { [self] in resume(after: delay, poll) } }
             // Before `applied`, so that the leader proposes no step too many.
             if let wants = table.takeWantsStep() { after.events.insert(.wantsStep(wants), at: 0) }
             for (read, view) in table.recorder.longReads.takeAdded() { after.continuations.append { [self] in answer(read, from: view) } }
             return after
         }
         if let after { finish(after) }
+    }
+
+    private func poll() {
+        runWithFollowUp { (table, after) throws(StorageError) in
+            table.poll()
+            if !table.isWaiting { try perform(table.backlog.takeAll(), &table, &after) }
+        }
+    }
+
+    private func resume(after delay: TimeSpan, _ body: @escaping @Sendable () -> Void) {
+        let work: @Sendable () -> Void = { [table] in if !table.isClosing { body() } }
+        if delay == .zero { executor.enqueue(work) } else { executor.enqueue(after: delay, work) }
     }
 
     private func answer(_ read: LongReadViews.Read, from view: TableView) {
@@ -311,7 +316,7 @@ package final class TableStore: TablePort, Sendable {
     private func batchIsWritten() {
         runWithFollowUp { (table, after) throws(StorageError) in
             table.batchIsWritten()
-            try perform(table.takeBacklog(), &table, &after)
+            try perform(table.backlog.takeAll(), &table, &after)
         }
     }
 
@@ -327,9 +332,10 @@ package final class TableStore: TablePort, Sendable {
 
     private func perform(_ works: [TableWork], _ table: inout AppliedTable, _ after: inout TableFollowUp) throws(StorageError) {
         for (index, work) in works.enumerated() {
-            guard !table.isWaiting, table.backlog.isEmpty else {
-                table.backlog += works[index...]
-                return
+            if table.isFree { table.requestKeys(of: works[index...]) }
+            guard table.isFree || table.letsPass(work) else {
+                table.backlog.append(work)
+                continue
             }
             switch work {
             case .apply(let entries): try apply(entries, isAnswered: true, &table, &after)
@@ -356,6 +362,7 @@ package final class TableStore: TablePort, Sendable {
             case .job(let job):
                 try table.run(job)
                 after.events.append(.jobDone)
+            case .openView: after.events.append(table.openView())
             case .findExpired(let time, let fromStart, let onlyDebt):
                 after.events.append(.expiry(try table.findExpired(at: time, fromStart: fromStart, onlyDebt: onlyDebt)))
             case .rolledForward(let slot): after.events.append(.applied(upTo: slot, []))
@@ -378,8 +385,7 @@ package final class TableStore: TablePort, Sendable {
     /// After a long read the next ones wait too, even if they have not come yet: the executor may have hundreds of them before the next entry.
     private func endReadSlice(_ applied: inout AppliedTable, _ after: inout TableFollowUp) {
         guard let delay = applied.endReadSlice() else { return }
-        let resume: @Sendable () -> Void = { [self] in if !table.isClosing { take([.waitingReads]) } }
-        after.continuations.append { [executor] in delay == .zero ? executor.enqueue(resume) : executor.enqueue(after: delay, resume) }
+        after.continuations.append { [self] in resume(after: delay) { [self] in take([.waitingReads]) } }
     }
 
     private func apply(
@@ -415,6 +421,7 @@ enum TableWork: Sendable {
     case waitingReads
     case dropReads(keeping: Int)
     case job(any TableJob)
+    case openView
     case findExpired(UInt64, fromStart: Bool, onlyDebt: Bool)
     /// Everything that a start has left is applied.
     case rolledForward(to: Slot)

@@ -240,7 +240,7 @@ struct ActionDispatcher {
 }
 
 extension ServiceRequest {
-    fileprivate var keys: [Key] {
+    var keys: [Key] {
         if case .command(let command) = self { command.keys.all } else if case .localQuery(let query) = self { query.keys.all } else { [] }
     }
 }

@@ -21,8 +21,7 @@ struct CommandSender {
         guard handler.order.takesOthers, case let keys = keys(), let first = keys.first else { return false }
         // Below feature level 5, a leader would limit the answer for a node without a table as it does that of a write.
         let needed: FeatureLevel = service.hasTable(for: first) ? .v3 : .v5
-        // Every replica computes the answer for such a node, so long reads would hold up the whole shard.
-        guard service.hasTable(for: first) || handler.order.remoteReadCredit > 0 && query?.isLookUp == true else { return false }
+        guard query?.isLong != true, service.hasTable(for: first) || handler.order.remoteReadCredit > 0 else { return false }
         return service.featureLevel(of: first) >= needed.rawValue && service.placement(of: keys) == .oneShard
     }
 
@@ -41,12 +40,13 @@ struct CommandSender {
 
     func sendHeldBeforeWrite() { while let step = handler.order.takeStepBeforeWrite() { perform(step) } }
 
-    /// Commands across shards go even after the connection has closed: a client need not wait for the replies to its writes.
+    /// Scripts and commands across shards go even after the connection has closed: a client need not wait for the replies to its writes.
     func sendDue() {
         guard handler.order.inFlight > 0 else { return }
         if let commands = handler.order.takeCrossShard(isPlainRead: { service.isPlainRead($0) }) {
             service.execute(inOrder: commands, connection: connection)
         }
+        while let step = handler.order.takeScriptStep() { perform(step) }
         while handler.isOpen, let step = handler.order.takeStep(firstOwed: handler.replies.ring.head) { perform(step) }
     }
 
@@ -61,7 +61,11 @@ struct CommandSender {
         case .run(let script, let position):
             script.procedure.position = position
             send(.command(.mutation(.procedure(script.procedure))), for: script)
-        case .runAcrossShards(let script): send(.needsOtherShard(script.procedure), for: script)
+        case .tryAsRead(let script): tryAsRead(script)
+        case .answer(let script, let reply): received(reply, for: script)
+        case .runAcrossShards(let script):
+            script.isAcrossShards = true
+            send(.needsOtherShard(script.procedure), for: script)
         case .publish(let publication, let sequence):
             handler.completed(sequence, withOwnReply: .integer(Int64(gateway.publish(publication))))
         }
@@ -95,13 +99,20 @@ struct CommandSender {
 
     /// Answers, sends or holds a procedure that has begun.
     func run(_ script: PendingScript) {
-        handler.order.scriptBegan()
-        if !keepsOrder(of: script.procedure), let older = olderForm(of: script.procedure) {
+        let record = gateway.scripts.history[script.procedure.name]
+        let keepsOrder = keepsOrder(of: script.procedure)
+        script.procedure.notes = gateway.procedureNotes
+        script.isNew = record.missingReads == nil
+        script.isAcrossShards = handler.order.kind == .alone && service.placement(of: script.procedure.keys) != .oneShard
+        if keepsOrder, !script.isAcrossShards, record.isReader || script.isNew { script.state = .probablyReads }
+        handler.order.began(script)
+
+        if !keepsOrder, let older = olderForm(of: script.procedure) {
             sendHeldBeforeWrite()
             send(.command(.mutation(.procedure(older))), for: script)
         } else if handler.order.kind == .mutation {
             perform(.run(script, at: .amongCommands))
-        } else if handler.order.inFlight == 1, let (outcome, shard) = service.answerInline(script.procedure) {
+        } else if record.isReader, handler.order.inFlight == 1, let (outcome, shard) = service.answerInline(script.procedure) {
             handler.routed(script.sequence, to: shard)
             received(.outcome(outcome), for: script)
         } else {
@@ -111,7 +122,7 @@ struct CommandSender {
 
     /// Sends the procedure that a read has turned out to need. Later writes of the connection wait for its answer.
     func run(fallback script: PendingScript) {
-        handler.order.scriptBegan()
+        handler.order.began(script)
         perform(.run(script, at: nil))
     }
 
@@ -120,6 +131,21 @@ struct CommandSender {
         let older = procedure.withSourcesInRequests
         let fits = Command.mutation(.procedure(older)).byteCount <= gateway.limits.commandBytesMax
         return fits || service.featureLevel(of: procedure.keys.first) == 0 ? older : nil
+    }
+
+    private func tryAsRead(_ script: PendingScript) {
+        var procedure = script.procedure
+        procedure.position = .amongProcedures
+        if !script.isNew { procedure.dropTexts() }
+        let shard = service.execute(.command(.query(.script(ScriptRead(procedure)))), connection: connection) { reply in
+            switch reply {
+            // A second attempt would wait for the shard as long again.
+            case .outcome(.value), .failed(.unavailable): handler.order.readEnded(script, with: reply)
+            default: handler.order.readEnded(script, with: nil)
+            }
+            if handler.isOpen { handler.scheduleProcessing() } else { sendDue() }
+        }
+        handler.routed(script.sequence, to: shard)
     }
 
     private func send(_ request: ServiceRequest, for script: PendingScript) {
@@ -145,20 +171,23 @@ struct CommandSender {
     }
 
     private func finish(_ script: PendingScript, with reply: ServiceReply) {
-        handler.order.scriptEnded()
+        handler.order.ended(script)
         guard case .outcome(.value(let bytes?)) = reply, let answer = try? ProcedureReply(bytes: bytes) else {
             if case .failed = reply, let client = handler.client { gateway.scriptHasFailed(client) }
             return handler.completed(script.sequence, reply, isQuery: false)
         }
+        // A coordinator records its own runs.
+        if !script.isAcrossShards { gateway.scripts.history.update(script.procedure.name) { $0.addRun(isRead: answer.couldBeRead) } }
+        gateway.show(callsOf: answer)
         if let reads = answer.reads { handler.replies.ring.waitingSlot(script.sequence)?.tracked?.scriptKeys = reads.keys }
         let wasHolding: Bool = handler.replies.holdPushes()
         defer { if !wasHolding { handler.replies.releasePushes() } }
-        for publication in answer.publications { _ = gateway.publish(publication) }
         handler.order.estimate.observe(answer.reply.count)
-        guard let own = script.ownParts, let items = WrittenReplies.items(of: answer.reply), items.count == own.count else {
-            return handler.completed(script.sequence, .reply(.written(answer.reply)), isQuery: false)
+        let parts = script.parts(of: answer)
+        if parts == nil || answer.origins.isEmpty {
+            for publication in answer.publications { _ = gateway.publish(publication) }
         }
-        let parts: [QueuedTransaction.Part] = zip(own, items).map { $0 ?? .reply(.written($1)) }
+        guard let parts else { return handler.completed(script.sequence, .reply(.written(answer.reply)), isQuery: false) }
         TransactionExecutor(handler: handler).completed(script.sequence, .outcome(.transaction([])), of: parts, isQuery: false)
     }
 }

@@ -60,6 +60,7 @@ struct TransactionExecutor {
             guard !commands.isEmpty || !watched.isEmpty else {
                 return completed(sequence, .outcome(.transaction([])), of: parts, isQuery: true)
             }
+            if isLogged, !writes { handler.order.spendReadCredit() }
             let command: Command = isLogged ? .mutation(.transaction(transaction)) : .query(.transaction(transaction))
             handler.sender.execute(.command(command), sequence) {
                 completed(sequence, writes ? $0 : $0.ofLoggedRead, of: parts, isQuery: !writes)
@@ -99,10 +100,14 @@ struct TransactionExecutor {
         // The requests without keys run now, after the commit.
         let replies: [TransactionReply] = parts.indices.map { index -> TransactionReply in
             switch parts[index] {
-            case .command(_, let form): .outcome(form)
-            case .reply(let reply): .known(reply)
-            case .publication(let publication): .known(.integer(Int64(gateway.publish(publication))))
-            case .other(let request): .known(request.with { arguments in interpreter.reply(to: arguments) { missing.append((index, $0)) } })
+            case .command(_, let form): return .outcome(form)
+            case .reply(let reply): return .known(reply)
+            case .publication(let publication): return .known(.integer(Int64(gateway.publish(publication))))
+            case .script(let reply, let publications):
+                for publication in publications { _ = gateway.publish(publication) }
+                return .known(reply)
+            case .other(let request):
+                return .known(request.with { arguments in interpreter.reply(to: arguments) { missing.append((index, $0)) } })
             }
         }
         func finish(_ replies: [TransactionReply]) { handler.completed(sequence, .transaction(outcomes, replies), isQuery: isQuery) }

@@ -33,6 +33,10 @@ final class ScriptCommandTable: CommandPort {
             ? .verbatim(FixedInfo.forScripts(shared.settings.clusterMode)) : PubSubCommands.reply(to: arguments, shared)
     }
 
+    func monitorLine(of arguments: Arguments, in database: Database) -> String {
+        Gateway.monitorLine(of: arguments, in: database, from: "lua")
+    }
+
     func receiverCount(of publication: Publication) -> Int {
         guard let shared else { return 0 }
         return shared.clients.withLock { $0.subscriptions.receivers(of: publication.topic).reduce(0) { $0 + $1.subscribers.count } }

@@ -1,5 +1,7 @@
 import DecreeRESP
 import DecreeRows
+import DecreeScripting
+import DecreeShardState
 import Synchronization
 
 /// `MONITOR`: shows each command of this node's clients as it comes.
@@ -16,13 +18,26 @@ extension Gateway {
     }
 
     func show(_ arguments: Arguments, of client: ClientState) {
+        show(Self.monitorLine(of: arguments, in: client.database, from: client.remoteAddress))
+    }
+
+    var procedureNotes: Procedure.Notes { hasMonitors ? [.run, .calls] : .run }
+
+    func show(callsOf answer: ProcedureReply) {
+        guard hasMonitors else { return }
+        for line in answer.calls.split(separator: UInt8(ascii: "\n")) { show(String(decoding: line, as: UTF8.self)) }
+    }
+
+    private func show(_ line: String) {
         let microseconds = wallClockMicroseconds()
         let fraction = String(1_000_000 + microseconds % 1_000_000).dropFirst()
+        withClients { $0.send(.simple("\(microseconds / 1_000_000).\(fraction) \(line)"), to: $0.monitors) }
+    }
+
+    static func monitorLine(of arguments: Arguments, in database: Database, from source: String) -> String {
         // Long arguments are shortened as in the slow log.
-        let words = SlowLog.withoutSecrets(RequestCopies().copy(arguments).arguments).map(Self.quoted)
-        let line =
-            "\(microseconds / 1_000_000).\(fraction) [\(client.database.number) \(client.remoteAddress)] \(words.joined(separator: " "))"
-        withClients { $0.send(.simple(line), to: $0.monitors) }
+        let words = SlowLog.withoutSecrets(RequestCopies().copy(arguments).arguments).map(quoted)
+        return "[\(database.number) \(source)] \(words.joined(separator: " "))"
     }
 
     private static func quoted(_ bytes: [UInt8]) -> String {

@@ -20,14 +20,14 @@ struct MapTable: Sendable {
     func read() async throws(ExitFailure) -> ClusterMap? {
         var read: MapRead = MapRead(known: nil, isLocal: false)
         while true {
-            let reply: ServiceReply = await runtime.execute(read.command, at: .map(isLocal: read.isLocal))
+            let reply: ServiceReply = await runtime.execute(.map(read.command, isLocal: read.isLocal))
             if case .done(let map) = try read.received(reply, noteBackup: runtime.facts.noteBackup) { return map }
         }
     }
 
     /// A compare-and-swap: returns false, and changes nothing, if the map has left the epoch of `former`.
     func replace(_ former: ClusterMap?, with next: ClusterMap) async throws(ExitFailure) -> Bool {
-        try MapRows.isReplaced(await runtime.execute(MapRows.replacement(of: former, with: next), at: .map(isLocal: false)))
+        try MapRows.isReplaced(await runtime.execute(.map(MapRows.replacement(of: former, with: next), isLocal: false)))
     }
 
     /// `time` is in milliseconds since 1970. The other nodes find it with their next look at the map.
@@ -35,12 +35,12 @@ struct MapTable: Sendable {
         guard time > runtime.facts.backupTime ?? 0 else { return }
         runtime.facts.noteBackup(until: time)
         let write: SetString = SetString(key: Array(MapRows.backupKey.utf8), value: Array(String(time).utf8))
-        let reply: ServiceReply = await runtime.execute(.mutation(.write(write)), at: .map(isLocal: false))
+        let reply: ServiceReply = await runtime.execute(.map(.mutation(.write(write)), isLocal: false))
         if case .failed = reply { throw MapRows.failure(reply) }
     }
 
     func users(isLocal: Bool) async throws(ExitFailure) -> String? {
-        let reply: ServiceReply = await runtime.execute(MapRows.query([Self.usersKey]), at: .map(isLocal: isLocal))
+        let reply: ServiceReply = await runtime.execute(.map(MapRows.query([Self.usersKey]), isLocal: isLocal))
         return try MapRows.values(of: [Self.usersKey], in: reply)[Self.usersKey]
     }
 
@@ -50,7 +50,7 @@ struct MapTable: Sendable {
         let transaction: Transaction = Transaction(
             conditions: [], expected: [ExpectedRow(key: key, content: former.map { .string(Array($0.utf8)) }, expiresAt: nil)],
             commands: [.mutation(.write(SetString(key: key, value: Array(next.utf8))))])
-        switch await runtime.execute(.mutation(.transaction(transaction)), at: .map(isLocal: false)) {
+        switch await runtime.execute(.map(.mutation(.transaction(transaction)), isLocal: false)) {
         case .outcome(let outcome): return .success(outcome != .transaction(nil))
         case .failed(let failure): return .failure(RequestError(failure.errorText))
         }
@@ -63,7 +63,7 @@ struct MapTable: Sendable {
         while true {
             switch step {
             case .execute(let command, let isLocal):
-                let reply: ServiceReply = await runtime.execute(command, at: .map(isLocal: isLocal))
+                let reply: ServiceReply = await runtime.execute(.map(command, isLocal: isLocal))
                 step = poller.received(reply, noteBackup: runtime.facts.noteBackup)
             case .pause(let span, let map):
                 if let map { found(map) }

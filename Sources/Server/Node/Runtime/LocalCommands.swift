@@ -1,5 +1,7 @@
+import DecreeGateway
 import DecreeReplica
 import DecreeRouting
+import DecreeRows
 import DecreeShardState
 import NIOCore
 
@@ -9,34 +11,48 @@ final class LocalCommands {
     private static let waitingMax = 65_536
 
     private let router: Router
-    private var waiting: [UInt64: EventLoopPromise<ServiceReply>] = [:]
-    private var lastNumber: UInt64 = 0
+    private let gateway: Gateway
+    private var waiting: [UInt64: (answer: EventLoopPromise<ServiceReply>, cancel: () -> Void)] = [:]
 
-    enum Target: Sendable {
-        case shards
-        case map(isLocal: Bool)
+    enum Request: Sendable {
+        case command(Command)
+        case words([Bytes])
+        case map(Command, isLocal: Bool)
     }
 
-    init(_ router: Router) { self.router = router }
+    init(_ router: Router, _ gateway: Gateway) {
+        self.router = router
+        self.gateway = gateway
+    }
 
-    func execute(_ command: Command, at target: Target, answer: EventLoopPromise<ServiceReply>) {
+    /// No other request has the same `number`.
+    func execute(_ request: Request, number: UInt64, answer: EventLoopPromise<ServiceReply>) {
         guard waiting.count < Self.waitingMax else {
             return answer.succeed(.failed(.busy("\(waiting.count) commands of this process have no answer yet: nothing has happened")))
         }
-        lastNumber += 1
-        let number = lastNumber
-        waiting[number] = answer
-        let completion: (ServiceReply) -> Void = { [self] in waiting.removeValue(forKey: number)?.succeed($0) }
-        switch target {
-        case .shards: router.execute(.command(command), completion: completion)
-        case .map(let isLocal): router.map?.execute(command, isLocal: isLocal, completion: completion)
+        waiting[number] = (answer, {})
+        let completion: (ServiceReply) -> Void = { [self] in waiting.removeValue(forKey: number)?.answer.succeed($0) }
+        switch request {
+        case .command(let command):
+            let writes = if case .mutation = command { true } else { false }
+            waiting[number]?.cancel = { completion(.failed(.cancelled(mayHaveWritten: writes))) }
+            router.execute(.command(command), completion: completion)
+        case .words(let words):
+            let embedded = EmbeddedRequest(words, gateway, completion: completion)
+            waiting[number]?.cancel = embedded.cancel
+        case .map(let command, let isLocal): router.map?.execute(command, isLocal: isLocal, completion: completion)
         }
+    }
+
+    func cancel(_ number: UInt64) {
+        guard let request = waiting[number] else { return }
+        request.cancel()
     }
 
     /// Fails the commands that are still in flight.
     func stop() {
         let left = waiting.sorted { $0.key < $1.key }
         waiting = [:]
-        for (_, answer) in left { answer.succeed(.failed(.indeterminate("the node has stopped before it had an answer"))) }
+        for (_, request) in left { request.answer.succeed(.failed(.indeterminate("the node has stopped before it had an answer"))) }
     }
 }

@@ -64,7 +64,7 @@ final class NodeRuntime {
         gateway.pubSub?.use(nodes: cluster.nodes.map(\.id))
         shards.table.gateway = gateway
         ports = transport.map { ($0, GatewayServer(gateway, group: group, encryption: parts.encryption) { log.warning("clients: \($0)") }) }
-        localCommands = LocalCommands(router)
+        localCommands = LocalCommands(router, gateway)
         mailbox = parts.mailboxes[loop.index]
         self.loop = loop
         self.node = node

@@ -18,6 +18,7 @@ final class NodeRuntimeHandle: Sendable {
     private static let stopTimeout = TimeAmount.seconds(5)
 
     private let group: MultiThreadedEventLoopGroup
+    private let lastRequest = Atomic<UInt64>(0)
     private let loops: LoopSet
     private let runtimes: [NIOLoopBound<NodeRuntime>]
     private let parts: NodeParts
@@ -71,25 +72,38 @@ final class NodeRuntimeHandle: Sendable {
         return handle
     }
 
-    func execute(_ command: Command, at target: LocalCommands.Target) async -> ServiceReply {
+    func execute(_ request: LocalCommands.Request) async -> ServiceReply {
+        let number = lastRequest.add(1, ordering: .relaxed).newValue
         // Under the lock, so that no command comes to an event loop that has ended.
-        let answer = groups.withLock { groups -> EventLoopFuture<ServiceReply>? in
+        let begun = groups.withLock { groups -> (NIOLoopBound<NodeRuntime>, EventLoopFuture<ServiceReply>)? in
             guard let groups else { return nil }
-            let runtime = if case .shards = target { runtime(for: command, groups) } else { first }
+            let runtime = runtime(for: request, groups)
             let answer = runtime.eventLoop.makePromise(of: ServiceReply.self)
             runtime.eventLoop.execute {
                 runtime.value.loop.takePosted()
-                runtime.value.localCommands.execute(command, at: target, answer: answer)
+                runtime.value.localCommands.execute(request, number: number, answer: answer)
             }
-            return answer.futureResult
+            return (runtime, answer.futureResult)
         }
-        guard let answer else { return .failed(.unavailable("this node has stopped: nothing has happened")) }
-        do { return try await answer.get() } catch { return .failed(.indeterminate("\(error)")) }
+        guard let (runtime, answer) = begun else { return .failed(.unavailable("this node has stopped: nothing has happened")) }
+        return await withTaskCancellationHandler {
+            do { return try await answer.get() } catch { return .failed(.indeterminate("\(error)")) }
+        } onCancel: {
+            groups.withLock { groups in
+                if groups != nil { runtime.eventLoop.execute { runtime.value.localCommands.cancel(number) } }
+            }
+        }
     }
 
     /// Any loop would do. The one that owns the first key need not pass the command on.
-    private func runtime(for command: Command, _ groups: NodeGroups) -> NIOLoopBound<NodeRuntime> {
-        guard runtimes.count > 1, let key = command.keys.all.first, let ordinal = groups.cluster.ordinal(owning: key) else { return first }
+    private func runtime(for request: LocalCommands.Request, _ groups: NodeGroups) -> NIOLoopBound<NodeRuntime> {
+        let key: [UInt8]? =
+            switch request {
+            case .command(let command): command.keys.all.first
+            case .words(let words): words.dropFirst().first
+            case .map: nil
+            }
+        guard runtimes.count > 1, let key, let ordinal = groups.cluster.ordinal(owning: key) else { return first }
         return runtimes[groups.owners[groups.ordinal(groups.cluster.shards[ordinal].id)]]
     }
 

@@ -42,8 +42,6 @@ final class Coordinator {
 
     /// A leader ends locks and recovers prepares that have not been renewed for a second.
     private static let tickInterval: TimeSpan = .milliseconds(250)
-    /// A script that has written counts as a reader again after this many runs that have not.
-    private static let readsAfterWrite: Int = 8
 
     let port: any CrossShardPort
     let clock: RouterClock
@@ -125,11 +123,11 @@ final class Coordinator {
 
     // MARK: Scripts that only read
 
-    func isReader(_ command: Command) -> Bool { command.scriptName.map { port.history[$0].missingReads == 0 } ?? false }
+    func isReader(_ command: Command) -> Bool { command.scriptName.map { port.history[$0].isReader } ?? false }
 
     func record(_ command: Command, hasWritten: Bool) {
         guard let name = command.scriptName else { return }
-        port.history.update(name) { $0.missingReads = hasWritten ? Self.readsAfterWrite : max($0.missingReads - 1, 0) }
+        port.history.update(name) { $0.addRun(isRead: !hasWritten) }
     }
 
     /// Once a script is known to read, its calls need not wait for each other.

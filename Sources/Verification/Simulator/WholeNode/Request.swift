@@ -11,6 +11,8 @@ struct Request {
         case scriptInTransaction
         /// A script that may use keys of several shards. A node takes it out of its pipeline, so the other scripts have another text.
         case crossShardScript
+        /// A script that seldom writes, so that nodes try it as a read.
+        case readingScript
         /// It begins with a command that concerns no keys.
         case transactionWithEcho
 
@@ -74,7 +76,7 @@ struct Request {
             switch way {
             case .plain: []
             case .transaction, .transactionWithEcho: [.transaction]
-            case .script, .loadedScript, .crossShardScript: [.script]
+            case .script, .loadedScript, .crossShardScript, .readingScript: [.script]
             case .function: [.function]
             case .scriptInTransaction: [.script, .transaction]
             }
@@ -86,6 +88,7 @@ struct Request {
         var arguments: [String] { ["\(keys.count)"] + keys + commands.flatMap { ["\($0.count)"] + $0 } }
         return switch way {
         case .plain: commands
+        case .readingScript: [["EVAL", "-- reading\n" + Self.callEach] + arguments]
         case .transaction: [["MULTI"]] + commands + [["EXEC"]]
         case .transactionWithEcho: [["MULTI"], ["ECHO", "echo"]] + commands + [["EXEC"]]
         case .script: [["EVAL", Self.callEach] + arguments]

@@ -54,7 +54,7 @@ final class AppendWorkload: NodeWorkload {
             let since = program.now
             try program.sleep { acknowledged.count > count || !program.simulation.isUnderLoad }
             guard program.now - since >= Settings().electionTimeout else { continue }
-            try read(program, connection, Request(readCommand, program.random.pick([.plain, .script])))
+            try read(program, connection, Request(readCommand, program.random.pick([.plain, .readingScript])))
         }
     }
 
@@ -95,7 +95,12 @@ final class AppendWorkload: NodeWorkload {
         guard appends.count < 250 else { return }
         // Below feature level 3, scripts keep neither their IDs nor their order.
         let hasScripts = space.run.hasNewestLevel()
-        let shared = !hasScripts ? .transaction : program.random.isTrue(perMille: 300) ? space.run.way(program) : nil
+        var shared = !hasScripts ? .transaction : program.random.isTrue(perMille: 300) ? space.run.way(program) : nil
+        // After so many reads, the node is surprised by the script's next write.
+        if shared == .script {
+            shared = .readingScript
+            _ = try connection.send(Array(repeating: Request(["GET", counter], .readingScript), count: 8))
+        }
         // Nil stands for a read.
         let areReads = (0..<program.random.pick([1, 1, 2, 3, 6])).map { _ in program.random.isTrue(perMille: 300) }
         // Only a read between two writes can find a later one when it is sent again.

@@ -280,6 +280,12 @@ extension ShardLife: LedgerPort, TablePort {
     func dropLongReads(through number: UInt64) { stores?.table.dropLongReads(through: number) }
     func run(_ job: any TableJob) { stores?.table.run(job) }
 
+    func openView() {
+        simulation.count("script reads a view")
+        node.fileCheck(tablePath).readerOpened(framesMax: simulation.limits.storage.tableFramesMax)
+        stores?.table.openView()
+    }
+
     func answerInline(_ query: Query, at point: ReadPoint) -> Outcome? {
         let outcome: Outcome? = stores?.table.answerInline(query, at: point)
         if outcome != nil, wasGrantedReads { simulation.statistics.holderReads += 1 }

@@ -51,6 +51,7 @@ struct SimulationLimits {
         if seed >= 10_000, !seed.isMultiple(of: 2) { cacheBytes = random.pick([4 << 30, 40_000]) }
         // With few steps, the longer scripts or all of them run on their own thread.
         shard.procedureStepsMax = random.pick([1_000_000, 1_000_000, 1_000_000, 1_500, 1_500, 1])
+        shard.tripsBeforeView = [1, 2, 3, 5, 24][Int(seed % 5)]
     }
 
     /// Production allows a message twice the bytes of a command.

@@ -47,8 +47,10 @@ struct AppliedTable: ~Copyable {
     /// Set while the copy for a snapshot waits for its last batch. It gets that batch's slot.
     var snapshotSeal: (@Sendable (Slot) -> Void)?
     private var expiry = ExpiryReports()
-    /// Work that arrived while nothing could be applied, in order.
-    var backlog: [TableWork] = []
+    var backlog = TableBacklog()
+    /// The keys of the entries up to this slot have been asked of the disk, and so have those of the next job.
+    private var fetchedUpTo: Slot = .none
+    private var isJobFetched = false
     var waitingReads = WaitingReads()
     private let readWorkMax: Int
     private(set) var recorder: ApplyRecorder
@@ -89,7 +91,9 @@ struct AppliedTable: ~Copyable {
         recorder.refusals = replayed.refusals
         recorder.owesAllParts = !replayed.memory.machine.deferred.parts.all.isEmpty
         memory.schedule.start(isReplaying: isReplaying)
-        if let last = rest.last { backlog = [.replay(rest), .rolledForward(to: last.slot)] }
+        guard let last = rest.last else { return }
+        backlog.append(.replay(rest))
+        backlog.append(.rolledForward(to: last.slot))
     }
 
     mutating func fitCaches(byteCount: Int, isIdle: Bool) throws(StorageError) {
@@ -123,11 +127,24 @@ struct AppliedTable: ~Copyable {
     }
 
     /// Whether entries and queries have to wait in the backlog.
-    var isWaiting: Bool { isPaused || (isBatchInFlight && isFull) }
+    var isWaiting: Bool { isPaused || backlog.yield != nil || (isBatchInFlight && isFull) }
 
-    mutating func takeBacklog() -> [TableWork] {
-        defer { backlog = [] }
-        return backlog
+    /// Whether no earlier work waits.
+    var isFree: Bool { !isWaiting && backlog.isEmpty }
+
+    /// Whether the work may be done now, although earlier work waits.
+    func letsPass(_ work: TableWork) -> Bool {
+        guard backlog.yield != nil, !isPaused else { return false }
+        return switch work {
+        case .waitingReads: true
+        case .dropReads: !backlog.hasReads
+        case .read(let queries, let time): !backlog.hasReads && queries.allSatisfy { letsPass($0, at: ReadPoint(time: time)) }
+        default: false
+        }
+    }
+
+    private func letsPass(_ query: Query, at point: ReadPoint) -> Bool {
+        !isPaused && backlog.letsPass(query, at: point, applied: appliedUpTo)
     }
 
     /// For a tool that replays the log.
@@ -159,11 +176,11 @@ struct AppliedTable: ~Copyable {
     private static let inlineQueryBytesMax: Int = 2048
 
     /// Whether applying the entries takes only microseconds, and needs no file.
-    func fitsInline(_ entries: [SlottedEntry]) -> Bool { !isWaiting && backlog.isEmpty && entries.allSatisfy { fitsInline($0.entry) } }
+    func fitsInline(_ entries: [SlottedEntry]) -> Bool { isFree && entries.allSatisfy { fitsInline($0.entry) } }
 
     /// What `answers` would give. Nil if other work has to come first, or if the read is too long (`InlineView`).
     mutating func inlineAnswer(_ query: Query, at point: ReadPoint) -> Outcome? {
-        guard hasReached(point), !memory.machine.deferred.lock(query) else { return nil }
+        guard hasReached(point) || letsPass(query, at: point), !memory.machine.deferred.lock(query) else { return nil }
         let time: ReadTime = inShardTime(point.time)
         if case .get(let key) = query {
             guard memory.machine.transfers.serves(key) else { return .failed(.keysElsewhere) }
@@ -174,7 +191,8 @@ struct AppliedTable: ~Copyable {
     }
 
     mutating func lendString(of key: Key, at point: ReadPoint, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        guard hasReached(point), let time = memory.machine.time(ofReading: key, at: point.time.time) else { return false }
+        guard hasReached(point) || letsPass(.get(key: key), at: point) else { return false }
+        guard let time = memory.machine.time(ofReading: key, at: point.time.time) else { return false }
         return rows.lendString(of: key, until: time, to: body)
     }
 
@@ -183,7 +201,7 @@ struct AppliedTable: ~Copyable {
 
     func releaseLocks() throws(StorageError) { try rows.stored.endReading() }
 
-    private func hasReached(_ point: ReadPoint) -> Bool { memory.state.appliedUpTo >= point.slot && !isWaiting && backlog.isEmpty }
+    private func hasReached(_ point: ReadPoint) -> Bool { memory.state.appliedUpTo >= point.slot && isFree }
 
     mutating func readInline(at point: ReadPoint, _ read: (any ReadableRows, StateMachine) -> Outcome?) -> Outcome? {
         guard hasReached(point) else { return nil }
@@ -213,7 +231,47 @@ struct AppliedTable: ~Copyable {
     /// While entries need the file, the keys of so many are fetched together.
     private static let aheadCount = 128
 
-    func fetchAhead(_ entries: some Sequence<SlottedEntry>) {
+    /// Asks the disk for the keys of the next work, and yields if it has yet to read some.
+    mutating func requestKeys(of works: ArraySlice<TableWork>) {
+        guard !rows.memory.hidesFile, !memory.state.incarnation.isWitness else { return }
+        var missing: [HashedKey] = []
+        switch works.first {
+        case .job(let job)? where !isJobFetched:
+            isJobFetched = true
+            missing = rows.request(job.keys)
+        case .apply(let first)? where first.last?.slot ?? .none > fetchedUpTo:
+            guard first.count <= Self.inlineCountMax || rows.stored.checkRecentUse() else { return }
+            var entries = first
+            for case .apply(let later) in works.dropFirst() where entries.count < Self.aheadCount { entries += later }
+            fetchedUpTo = entries.last?.slot ?? .none
+            missing = rows.request(entries.compactMap(\.entry.firstKey))
+            // To decode the entries once more pays only beside a wait for the disk.
+            if !missing.isEmpty { missing += rows.request(entries.flatMap { $0.entry.keys.dropFirst().prefix(Self.aheadCount) }) }
+        default: return
+        }
+        if !missing.isEmpty { backlog.yield = TableBacklog.Yield(missing: missing) }
+    }
+
+    /// Returns how soon `poll` has to be called; nil unless the table has yielded, and no call is planned.
+    mutating func planPoll() -> TimeSpan? {
+        guard let yield = backlog.yield, !yield.isPollPlanned else { return nil }
+        backlog.yield?.isPollPlanned = true
+        return yield.missing.isEmpty ? .zero : yield.diskWait.delay
+    }
+
+    /// Ends the yield once the pages have come, or have taken too long.
+    mutating func poll() {
+        guard var yield = backlog.yield.take(), let last = yield.missing.last else { return }
+        rows.stored.beginReading()
+        // The last key's page was asked for last. When it has come, each key gets one page further.
+        guard yield.diskWait.extend(forPageAt: rows.pendingPage(of: last) ?? -Int64(yield.missing.count)) else { return }
+        if yield.diskWait.isNew { yield.missing.removeAll { rows.pendingPage(of: $0) == nil } }
+        yield.isPollPlanned = false
+        if !yield.missing.isEmpty { backlog.yield = yield }
+    }
+
+    /// Waits for the disk. No client waits for entries that are replayed.
+    private func fetchAhead(_ entries: some Sequence<SlottedEntry>) {
         guard rows.stored.checkRecentUse(), !rows.memory.hidesFile, !memory.state.incarnation.isWitness else { return }
         rows.stored.beginReading()
         // A start must not take longer for a larger file.
@@ -230,7 +288,12 @@ struct AppliedTable: ~Copyable {
         var count = 0
         for slotted in entries {
             if isFull { break }
-            if count.isMultiple(of: Self.aheadCount), entries.count > 1 { fetchAhead(entries.dropFirst(count)) }
+            // A row of long reads must not keep back the outcomes before them, nor the reads of other clients.
+            if exchange(&recorder.hasMetLongRead, with: false), count > 0 {
+                backlog.yield = TableBacklog.Yield()
+                break
+            }
+            if count.isMultiple(of: Self.aheadCount), entries.count > 1, slotted.slot > fetchedUpTo { fetchAhead(entries.dropFirst(count)) }
             invariant(slotted.slot == memory.state.appliedUpTo.next, "entries are applied in the order of their slots, without a gap")
             if case .command(let bytes) = slotted.entry.content, !memory.state.incarnation.isWitness {
                 outcomes.append(try apply(bytes, at: slotted.slot, slotted.entry.stamp))
@@ -247,6 +310,7 @@ struct AppliedTable: ~Copyable {
             memory.schedule.applied(byteCount: slotted.entry.byteCount)
             count += 1
         }
+        backlog.forget(upTo: appliedUpTo)
         try rows.stored.endReading()
         return count
     }
@@ -269,7 +333,7 @@ struct AppliedTable: ~Copyable {
         // The attempts have the disk read the pages of the later reads meanwhile.
         if waitingReads.diskWait.isNew {
             let queries: [Query] = waitingReads.upcoming
-            for key in queries.lazy.flatMap(\.keys.all).prefix(Self.aheadCount) { _ = rows.loadWithoutWaiting(HashedKey(key)) }
+            _ = rows.request(Array(queries.lazy.flatMap(\.keys.all).prefix(Self.aheadCount)))
             for query in queries.dropFirst() { if case .read = query { _ = inlineAnswer(query, at: ReadPoint()) } }
         }
         return waitingReads.diskWait.delay
@@ -306,7 +370,7 @@ struct AppliedTable: ~Copyable {
         if query.isOfClient { rows.effort.countMax = rows.effort.count + Self.longReadSlices * readWorkMax }
         defer { rows.effort.countMax = .max }
         do {
-            if case .read(let read) = query, read.isLong { throw TooMuchWork() }
+            if query.isLong { throw TooMuchWork() }
             // While this thread waits for the disk, it would hold the table's lock, and so hold up cached keys and entries.
             rows.stored.forbidWaits(pagesMax: DiskWait.pagesMax)
             let attempt = Result { try rows.answer(query, at: time, memory.machine) }
@@ -320,8 +384,7 @@ struct AppliedTable: ~Copyable {
             }
             return try rows.answer(query, at: time, memory.machine)
         } catch is TooMuchWork {
-            let isAdded = try recorder.longReads.add(
-                { [machine = memory.machine] in .query(number: $0, query, time, machine) }, over: rows, at: appliedUpTo)
+            let isAdded = try recorder.longReads.add(query, at: time, memory.machine, over: rows, slot: appliedUpTo)
             if !isAdded { waitingReads.obstacle = .longReads }
             return isAdded ? .failed(.takesLong) : nil
         }
@@ -330,7 +393,11 @@ struct AppliedTable: ~Copyable {
     /// A read that takes more turns than this begins again on another thread.
     private static let longReadSlices: Int = 4
 
+    /// Any other reader of the file meets an error again, and reports it.
+    func openView() -> StorageEvent { .viewOpened(try? TableView(rows.memory, over: rows.stored), memory.machine) }
+
     mutating func run(_ job: any TableJob) throws(StorageError) {
+        isJobFetched = false
         rows.isAnswering = true
         defer { rows.isAnswering = false }
         do {
@@ -484,7 +551,7 @@ struct AppliedTable: ~Copyable {
 
     /// Takes over the pending work of the table that this one replaces. This table has no unwritten changes.
     mutating func take(over other: inout AppliedTable) {
-        backlog = other.takeBacklog()
+        for work in other.backlog.takeAll() { backlog.append(work) }
         waitingReads = other.waitingReads
         recorder = other.recorder
         reportedWantsStep = other.reportedWantsStep
@@ -509,5 +576,9 @@ struct AppliedTable: ~Copyable {
 }
 
 extension Entry {
+    fileprivate var keys: [Key] {
+        if case .command(let bytes) = content { (try? SessionCommand(bytes: bytes))?.mutation.keys.all ?? [] } else { [] }
+    }
+
     fileprivate var firstKey: Key? { if case .command(let bytes) = content { SessionCommand.firstKey(in: bytes) } else { nil } }
 }

@@ -10,6 +10,7 @@ final class ApplyRecorder {
     let longReads = LongReadViews()
     /// False while the log is replayed: those commands have no clients.
     var isAnswering: Bool = false
+    var hasMetLongRead = false
     private var late: [AppliedCommand] = []
     /// For each running write, by its slot: the last key whose events it has caused. They come only once.
     private var notified: [UInt64: Key] = [:]
@@ -40,7 +41,8 @@ final class ApplyRecorder {
         case .part(let id, let open): parts[id] = .some(open)
         case .finished(let id, let outcome): late.append(AppliedCommand(id, late: outcome))
         case .read(let read):
-            guard isAnswering, isNeeded(read.command), try !longReads.add({ _ in .logged(read) }, over: rows, at: nil) else { return }
+            hasMetLongRead = isAnswering
+            guard isAnswering, isNeeded(read.command), try !longReads.add(read, over: rows) else { return }
             late.append(AppliedCommand(read.command.id, late: try read.outcome(from: rows)))
         }
     }

@@ -32,6 +32,7 @@ struct OverlaidRows: Rows {
         fileprivate var made: RecentlyCreatedKeys
         /// Nil until the leader first asks which rows expire.
         var expiring: ExpiryQueue?
+        fileprivate(set) var batchCount = 0
 
         init(_ state: TableState, _ machine: StateMachine) {
             hidesFile = state.largestID == 0 && state.keyCount == 0
@@ -162,11 +163,26 @@ struct OverlaidRows: Rows {
     mutating func takeBatch() -> (batch: RowChanges, obsolete: ObsoleteChanges) {
         invariant(!stored.holdsLocks, "the reader sees each batch that memory has dropped")
         let batch = memory.changes
+        memory.batchCount += 1
         memory.changes = RowChanges(after: memory.largestID)
         let obsolete = ObsoleteChanges(exchange(&memory.batch, with: batch))
         memory.hidesFile = batch.clearsAllRows || (memory.hidesFile && batch.largestIDBefore == 0)
         memory.ends.keep { batch.elements[$0] != nil }
         return (batch, obsolete)
+    }
+
+    /// Returns what a read of these keys needs of `memory`. A whole copy would make the table's next write copy all changes.
+    func memory(for keys: Set<Key>) throws -> Memory {
+        var part = memory
+        part.changes = RowChanges(after: memory.changes.largestIDBefore, clearsAllRows: memory.changes.clearsAllRows)
+        part.unhashed = UnhashedRows()
+        part.made = RecentlyCreatedKeys(after: largestID)
+        part.expiring = nil
+        for key in keys.sorted(by: { $0.precedes($1) }).map(HashedKey.init) {
+            let id = try header(of: key).flatMap { $0.kind == nil ? nil : try collection(in: $0).id }
+            part.changes.copy(key, andElementsOf: id, from: memory.changes)
+        }
+        return part
     }
 
     func resident(_ key: HashedKey) -> Lookup<ResidentRow> { cache[key].map { .known($0.row) } ?? changed(key) }
@@ -198,25 +214,32 @@ struct OverlaidRows: Rows {
         var missing: [HashedKey] = keys.lazy.map(HashedKey.init).filter(needsFile)
         guard missing.count > 1, (try? stored.open()) != nil else { return }
         for _ in 0..<Self.treeDepthMax {
-            missing.removeAll(where: loadWithoutWaiting)
+            missing.removeAll { pendingPage(of: $0) == nil }
             // The pages of the other keys arrive while this one waits.
             if let key = missing.popLast() { load(key) }
         }
     }
 
-    /// Returns false if a page of the key is on its way from the disk.
-    func loadWithoutWaiting(_ key: HashedKey) -> Bool {
+    /// Asks the disk for the rows that memory lacks. Returns the keys whose pages are on their way.
+    func request(_ keys: [Key]) -> [HashedKey] {
+        let missing: [HashedKey] = keys.lazy.map(HashedKey.init).filter(needsFile)
+        guard !missing.isEmpty, (try? stored.open()) != nil else { return [] }
+        stored.beginReading()
+        return missing.filter { pendingPage(of: $0) != nil }
+    }
+
+    /// Loads the key without a wait. Returns the offset of a page that is still on its way from the disk.
+    func pendingPage(of key: HashedKey) -> Int64? {
         stored.forbidWaits(pagesMax: 2 * Self.treeDepthMax)
         load(key)
-        if case .pending? = stored.allowWaits() { return false } else { return true }
+        if case .pending(let offset)? = stored.allowWaits() { return offset } else { return nil }
     }
 
     private func needsFile(_ key: HashedKey) -> Bool { if cache[key] == nil, case .miss = changed(key) { true } else { false } }
 
     private func load(_ key: HashedKey) {
-        guard needsFile(key), let row = try? fetch(key, valueBytesMax: Self.shortValueBytesMax)?.header,
-            row.kind != nil, let collection = try? collection(in: row)
-        else { return }
+        let row: RowHeader? = needsFile(key) ? try? fetch(key, valueBytesMax: Self.shortValueBytesMax)?.header : cache[key]?.rowHeader
+        guard let row, row.kind != nil, let collection = try? collection(in: row) else { return }
         // All elements of a small collection lie beside its first.
         _ = try? stored.opened().element(at: [], of: collection.id)
     }
@@ -240,6 +263,12 @@ struct OverlaidRows: Rows {
 
     /// The answer as of everything applied. It is `expiryPending` if the log's time has to advance first.
     func answer(_ query: Query, at time: ReadTime, _ machine: borrowing StateMachine) throws -> Outcome {
+        if case .script(let read) = query {
+            // A script finds out by itself whether it depends on expiry.
+            let (outcome, stepCount) = try read.run(self, machine, time.time)
+            effort.add(scriptSteps: stepCount)
+            return outcome
+        }
         if time.time <= self.time || isNothingExpired(at: time.time) { return try machine.answer(query, from: self, at: time.time) }
         var later = self
         later.advance(to: time.time)

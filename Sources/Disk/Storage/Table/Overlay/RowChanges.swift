@@ -76,6 +76,12 @@ struct RowChanges: Sendable {
         if collection.id <= largestIDBefore { removedCollections.append(collection) }
     }
 
+    /// The result serves only look-ups.
+    mutating func copy(_ key: HashedKey, andElementsOf collection: UInt64?, from other: RowChanges) {
+        if let change = other[key] { _ = byKey.update(change, for: key) }
+        if let collection { elements[collection] = other.elements[collection] }
+    }
+
     /// The keys that have a row, in no particular order.
     var rows: some Sequence<(key: [UInt8], row: ResidentRow)> {
         zip(byKey.keys, byKey.values).lazy.compactMap { key, change in change.row.map { (key, $0) } }

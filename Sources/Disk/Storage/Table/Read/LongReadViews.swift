@@ -1,28 +1,50 @@
 import DecreeCommands
 import DecreePaxos
 import DecreeReplica
+import DecreeRows
 import DecreeSQLite
 import DecreeShardState
 import DequeModule
 import Synchronization
 
 /// A table's rows as they were at one moment, for another thread: a copy of what is in memory, over a read transaction of its own.
-final class TableView: Sendable {
+final class TableView: RowsView {
     private let rows: Mutex<OverlaidRows>
     let path: String
+    private let batchCount: Int
 
     private static let pageCacheBytes: Int = 4 << 20
 
-    /// Call it on the table's thread. `memory` covers whatever the file lacks at that moment.
-    init(_ memory: OverlaidRows.Memory, path: String, vfs: String?, sums: PageSums?) throws {
-        let stored = FileReader(path: path, vfs: vfs, sums: sums)
+    /// `memory` has to cover whatever the file lacks at this moment.
+    init(_ memory: OverlaidRows.Memory, over file: FileReader) throws {
+        path = file.path
+        batchCount = memory.batchCount
+        let stored = FileReader(path: path, vfs: file.vfs, sums: file.sums)
         try stored.fitCache(byteCount: Self.pageCacheBytes)
         try stored.holdPresentState()
         rows = Mutex(OverlaidRows(memory, over: stored, cachedBytesMax: 0))
-        self.path = path
     }
 
-    func read(_ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome { try rows.withLock { try body($0) } }
+    /// Whether the memory of these rows still covers what the view's file lacks.
+    func hasFile(of later: borrowing OverlaidRows) -> Bool { (later.stored.path, later.memory.batchCount) == (path, batchCount) }
+
+    /// `memory` takes the place of the view's own.
+    func read(over memory: OverlaidRows.Memory? = nil, _ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome {
+        try rows.withLock { rows in
+            guard let memory else { return try body(rows) }
+            return try body(OverlaidRows(memory, over: rows.stored, cachedBytesMax: 0))
+        }
+    }
+
+    func row(of key: Key) throws -> FoundRow? { try rows.withLock { try $0.found(at: key, reading: .max) } }
+
+    func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
+        try rows.withLock { try $0.element(at: subkey, of: collection) }
+    }
+
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
+        try rows.withLock { try $0.elements(in: range, of: collection, limit: limit) }
+    }
 }
 
 /// Reads that would hold up the table's thread. Each gets a view of the rows as of its turn, so it keeps its order with all other commands.
@@ -30,7 +52,8 @@ final class TableView: Sendable {
 final class LongReadViews {
     enum Read: Sendable {
         case query(number: UInt64, Query, ReadTime, StateMachine)
-        case logged(LongRead)
+        /// Such reads stand between writes. They share a view's file, and each has the changes of its own keys.
+        case logged(LongRead, OverlaidRows.Memory?)
     }
 
     /// A view keeps memory, and keeps the write-ahead log from being begun anew.
@@ -41,16 +64,34 @@ final class LongReadViews {
     private var added: [(Read, TableView)] = []
     private var lastNumber: UInt64 = 0
 
-    /// Returns false if there are too many views. `slot` is nil in the middle of an entry.
-    func add(_ read: (_ number: UInt64) -> Read, over rows: borrowing OverlaidRows, at slot: Slot?) throws -> Bool {
-        if slot == nil || views.last?.slot != slot {
-            guard views.count < Self.viewsMax else { return false }
-            views.append((try TableView(rows.memory, path: rows.stored.path, vfs: rows.stored.vfs, sums: rows.stored.sums), slot, 0))
-        }
-        if slot != nil { lastNumber += 1 }
-        views[views.count - 1].count += 1
-        added.append((read(lastNumber), views[views.count - 1].view))
+    /// Returns false if there are too many views.
+    func add(_ query: Query, at time: ReadTime, _ machine: StateMachine, over rows: borrowing OverlaidRows, slot: Slot) throws -> Bool {
+        if views.last?.slot != slot, try !openView(of: rows.memory, over: rows.stored, at: slot) { return false }
+        lastNumber += 1
+        addToLastView(.query(number: lastNumber, query, time, machine))
         return true
+    }
+
+    func add(_ read: LongRead, over rows: borrowing OverlaidRows) throws -> Bool {
+        var part: OverlaidRows.Memory?
+        if case .keys(let keys) = read.scope { part = try rows.memory(for: keys) }
+        let hasFile = views.last?.view.hasFile(of: rows) == true
+        let whole = rows.memory
+        if part == nil || !hasFile, try !openView(of: part ?? whole, over: rows.stored, at: nil) { return false }
+        addToLastView(.logged(read, part))
+        return true
+    }
+
+    /// `slot` is nil in the middle of an entry.
+    private func openView(of memory: OverlaidRows.Memory, over file: FileReader, at slot: Slot?) throws -> Bool {
+        guard views.count < Self.viewsMax else { return false }
+        views.append((try TableView(memory, over: file), slot, 0))
+        return true
+    }
+
+    private func addToLastView(_ read: Read) {
+        views[views.count - 1].count += 1
+        added.append((read, views[views.count - 1].view))
     }
 
     /// The caller has them answered in this order.

@@ -34,7 +34,8 @@ final class ViewReader: Sendable {
 
     private func event(for read: LongReadViews.Read, _ view: TableView) throws -> StorageEvent {
         switch read {
-        case .logged(let read): .answeredLate(AppliedCommand(read.command.id, late: try view.read { try read.outcome(from: $0) }))
+        case .logged(let read, let memory):
+            .answeredLate(AppliedCommand(read.command.id, late: try view.read(over: memory) { try read.outcome(from: $0) }))
         case .query(let number, let query, _, _) where number <= droppedUpTo.load(ordering: .relaxed):
             .longAnswer(number: number, query, nil)
         case .query(let number, let query, let time, let machine):

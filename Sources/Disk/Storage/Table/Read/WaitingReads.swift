@@ -76,6 +76,7 @@ struct DiskWait {
 final class TableEffort {
     private static let bytesOfUnit: Int = 2048
     private static let unitsOfWrite: Int = 32
+    private static let stepsOfUnit = 40
 
     /// It begins below 0 in a turn of reads, which ends at 0.
     var count: Int = 0
@@ -91,6 +92,8 @@ final class TableEffort {
     }
 
     func add(_ answer: Outcome) { count += 1 + answer.byteCount / Self.bytesOfUnit }
+
+    func add(scriptSteps: Int) { count += scriptSteps / Self.stepsOfUnit }
 
     /// For an entry, or an element that is written.
     func addWrite() { count += Self.unitsOfWrite }

@@ -1,0 +1,36 @@
+import DecreeCommands
+import DecreePaxos
+import DecreeRows
+import DecreeShardState
+
+extension ScriptRead {
+    /// Decides whether a procedure is a read (docs/internals/scripts.md, "Scripts that write nothing"). Like any read, it needs a table that has
+    /// the slot which `horizon` names for its keys.
+    init(_ procedure: Procedure, port: any QuickProcedurePort, below horizon: ReadHorizon, level: FeatureLevel, stepsMax: Int) {
+        let reached = horizon.slot(for: procedure.keys)
+        self.init(procedure) { applied, machine, readTime in
+            let time = max(readTime, applied.time)
+            let rows = QuickRows(over: applied, machine, at: time, level: level, stepsMax: stepsMax)
+            var usedKeys: Set<Key> = []
+            var hasExpiredRow = false
+            rows.onRow = { key, row in
+                if reached < horizon.upTo { usedKeys.insert(key) }
+                if row?.hasExpiredPart(at: time) == true { hasExpiredRow = true }
+            }
+            let effects = try rows.run(procedure, with: port)?.effects
+
+            // Another replica may have shown an open write, and another leader might still find what has expired after the log's time.
+            usedKeys.subtract(procedure.keys)
+            let missesOpenWrite = !usedKeys.isEmpty && horizon.slot(for: usedKeys) > reached
+            let isRead = effects?.isReadOnly == true && !missesOpenWrite && !hasExpiredRow
+            return (isRead ? .value(effects?.reply) : Self.needsEntry, stepsMax - rows.stepsLeft)
+        }
+    }
+}
+
+extension FoundRow {
+    fileprivate func hasExpiredPart(at time: UInt64) -> Bool {
+        if case .collection(let hash) = content, hash.kind == .hash, isDue(hash.details.first, at: time) { return true }
+        return isDue(expiresAt, at: time)
+    }
+}

@@ -1,0 +1,68 @@
+package import DecreeRows
+import DecreeShardState
+import Synchronization
+
+/// The rows that a slow script reads on its own thread, without a trip to the table's. After a call has thrown, the run counts for nothing.
+package final class ScriptView: Sendable {
+    private struct State {
+        /// Nil once the view is closed.
+        var rows: (any RowsView)?
+        /// The collections that the script has found before it had the view, by their numbers.
+        var unchecked: [UInt64: (key: Key, row: FoundRow)]
+        var failure: LockedRows.Failure?
+    }
+
+    private let state: Mutex<State>
+    /// Nil if no key is locked or has left.
+    private let machine: StateMachine?
+    private let time: UInt64
+
+    init(_ rows: any RowsView, _ machine: StateMachine, at time: UInt64, collections: [UInt64: (key: Key, row: FoundRow)]) {
+        state = Mutex(State(rows: rows, unchecked: collections))
+        self.machine = machine.areAllKeysFree ? nil : machine
+        self.time = time
+    }
+
+    var failure: LockedRows.Failure? { state.withLock { $0.failure } }
+
+    package func row(of key: Key) throws -> FetchedRow {
+        try read { rows in
+            if let obstacle = obstacle(to: key) { throw obstacle }
+            let row = try rows.row(of: key)
+            return FetchedRow(row: isDue(row?.expiresAt, at: time) ? nil : row, time: time)
+        }
+    }
+
+    package func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
+        try read(collection) { try $0.element(at: subkey, of: collection) }
+    }
+
+    package func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
+        try read(collection) { try $0.elements(in: range, of: collection, limit: limit) }
+    }
+
+    package func close() { state.withLock { $0.rows = nil } }
+
+    private func obstacle(to key: Key) -> LockedRows.Failure? {
+        guard let machine else { return nil }
+        guard machine.transfers.serves(key) else { return .moved([key]) }
+        guard machine.deferred.use(key) else { return nil }
+        return machine.deferred.stall(.rows(keys: [key]), for: .users) ? .undecided : .locked
+    }
+
+    private func read<Value: Sendable>(_ collection: UInt64? = nil, _ body: (any RowsView) throws -> Value) throws -> Value {
+        try state.withLock { state in
+            do {
+                guard let rows = state.rows else { throw LockedRows.Failure.unavailable }
+                // A collection's row has the sum of its elements' checksums. So the same row stands for the same elements.
+                if let collection, let found = state.unchecked.removeValue(forKey: collection), try rows.row(of: found.key) != found.row {
+                    throw LockedRows.Failure.conflict
+                }
+                return try body(rows)
+            } catch {
+                state.failure = error as? LockedRows.Failure ?? .unreadableView
+                throw error
+            }
+        }
+    }
+}

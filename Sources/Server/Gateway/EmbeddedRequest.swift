@@ -1,0 +1,107 @@
+import DecreeCommands
+import DecreePaxos
+import DecreeRESP
+import DecreeRESPWriter
+package import DecreeReplica
+import DecreeRouting
+package import DecreeRows
+import DecreeScripting
+import DecreeShardState
+import NIOCore
+
+/// A request of the program that embeds the node. It is interpreted like that of a client with all rights. It stands in no pipeline, and so has no
+/// order to keep.
+package final class EmbeddedRequest {
+    private let gateway: Gateway
+    private let client: ClientState
+    private var completion: ((ServiceReply) -> Void)?
+    private var blocked: BlockedCommand?
+    private var mayWrite = false
+
+    /// `completion` gets a failure, or a value with the reply in RESP2.
+    package init(_ words: [Bytes], _ gateway: Gateway, completion: @escaping (ServiceReply) -> Void) {
+        self.gateway = gateway
+        self.completion = completion
+        client = ClientState(
+            id: ConnectionID.node.rawValue, entrance: .socket, remoteAddress: "", localAddress: "", connectedAt: gateway.eventLoop.now,
+            user: Users.everybody.unnamed)
+        start(words.isEmpty ? .error("ERR a command needs a name") : CopiedArguments(words).with(interpret))
+    }
+
+    /// A pop that is already in flight is answered all the same, so that no element is lost.
+    package func cancel() {
+        guard let blocked else { return finish(.failed(.cancelled(mayHaveWritten: mayWrite))) }
+        blocked.refuse(RequestError(ServiceFailure.cancelled(mayHaveWritten: false).errorText))
+    }
+
+    private func interpret(_ arguments: Arguments) -> Action? {
+        if let command = try? CommandTable.command(of: arguments), command.data == nil {
+            switch command.scriptRole {
+            case .evaluate?, .callFunction?: break
+            default: return .error("ERR \(command.name.uppercased()) is no command on keys: send it to the node's client port")
+            }
+        }
+        return CommandInterpreter(gateway: gateway, client: client).interpret(arguments)
+    }
+
+    private func start(_ action: Action?) {
+        mayWrite = action?.mayWrite == true
+        switch action {
+        case .reply(let reply)?: finish(reply)
+        case .mutation(let mutation, let form)?: gateway.service.execute(.command(.mutation(mutation))) { self.finish($0, in: form) }
+        case .query(let request, let form, let words)?:
+            gateway.service.execute(request) { [self] reply in
+                guard let words, reply == .outcome(.failed(.needsProcedure)) else { return finish(reply, in: form) }
+                run(ProcedureRequest(words: words, keys: request.keys))
+            }
+        case .procedure(let request)?: run(request)
+        case .blocked(let request)?: block(request)
+        case .keys(let pattern, let database)?:
+            let isWanted = { self.completion != nil }
+            KeysCollection(gateway: gateway, pattern: pattern, in: database, isLocal: false, isWanted: isWanted) { self.finish($0) }.begin()
+        default: finish(.error("ERR this command needs a connection: send it to the node's client port"))
+        }
+    }
+
+    private func block(_ request: BlockedRequest) {
+        let command = BlockedCommand(request, gateway: gateway) { [self] result in
+            switch result {
+            case .success(let reply): finish(reply, in: request.formAfterWaiting)
+            case .failure(let error): finish(.error(error.text))
+            }
+        }
+        blocked = command
+        command.begin(for: client)
+    }
+
+    private func run(_ request: ProcedureRequest) {
+        var procedure = Procedure(
+            requests: [request.words], sources: request.source.map { [$0] } ?? [], keys: request.keys, position: .amongProcedures)
+        if gateway.service.featureLevel(of: request.keys.first) < FeatureLevel.v3.rawValue { procedure = procedure.withSourcesInRequests }
+        gateway.service.execute(.command(.mutation(.procedure(procedure)))) { [self] reply in
+            guard reply == .needsOtherShard else { return finishScript(reply) }
+            gateway.service.execute(.needsOtherShard(procedure), completion: finishScript)
+        }
+    }
+
+    private func finishScript(_ reply: ServiceReply) {
+        guard case .outcome(.value(let bytes?)) = reply, let answer = try? ProcedureReply(bytes: bytes) else {
+            return finish(reply, in: .value)
+        }
+        for publication in answer.publications { _ = gateway.publish(publication) }
+        guard answer.reply.first == UInt8(ascii: "-") else { return finish(.written(answer.reply)) }
+        // As in Redis, a script keeps what it has written before an error.
+        finish(.failed(.indeterminate(String(decoding: answer.reply.dropFirst().dropLast(2), as: UTF8.self))))
+    }
+
+    private func finish(_ reply: ServiceReply, in form: ReplyForm) {
+        if case .outcome(let outcome) = reply { finish(form.reply(to: outcome)) } else { finish(reply) }
+    }
+
+    private func finish(_ reply: Reply) { finish(.outcome(.value(reply.bytes(as: .resp2)))) }
+
+    private func finish(_ reply: ServiceReply) {
+        blocked = nil
+        completion.take()?(reply)
+    }
+}
