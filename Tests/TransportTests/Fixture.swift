@@ -75,8 +75,10 @@ final class RunningNode: Sendable {
         try await eventLoop.flatSubmit { [transport] in transport.value.start() }.get()
     }
 
-    func on<Value: Sendable>(_ work: @escaping @Sendable (PeerTransport) -> Value) async throws -> Value {
-        try await eventLoop.submit { [transport] in work(transport.value) }.get()
+    func on<Value: Sendable>(_ work: @escaping @Sendable (PeerTransport) -> Value) async throws -> Value { try await submit(work).get() }
+
+    func submit<Value: Sendable>(_ work: @escaping @Sendable (PeerTransport) -> Value) -> EventLoopFuture<Value> {
+        eventLoop.submit { [transport] in work(transport.value) }
     }
 
     func stop() async throws { try await eventLoop.flatSubmit { [transport] in transport.value.stop() }.get() }

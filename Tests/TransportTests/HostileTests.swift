@@ -187,6 +187,30 @@ import Testing
         try await first.stop()
     }
 
+    @Test func aFlushThatFindsThePeerGoneCallsNoHandler() async throws {
+        let description = try await loopbackCluster()
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
+        let first = try await RunningNode(description, id(1), on: group.next())
+        let second = try await RunningNode(description, id(2), on: group.next())
+        try await eventually("the peer answers on the stream") { try await first.counters.framesReceived > 10 }
+        var closedInFlush: EventLoopFuture<[NodeID]>?
+        try await first.whileHeld {
+            try await second.stop()
+            closedInFlush = first.submit { transport in
+                let before = first.inbox.closed.count
+                for _ in 0..<100 {
+                    transport.send(.changesWanted, to: id(2), shard: shard)
+                    transport.flush()
+                }
+                return Array(first.inbox.closed.dropFirst(before))
+            }
+        }
+        #expect(try await closedInFlush?.get() == [])
+        try await eventually("the stream closes") { first.inbox.closed.contains(id(2)) }
+        try await first.stop()
+        try await group.shutdownGracefully()
+    }
+
     /// A suspended process or machine finds its peers' answers when it goes on. They are no reason to dial again, which loses what waits.
     @Test func anOwnPauseIsNotTakenForAPeersSilence() async throws {
         var limits = TransportLimits.quick

@@ -103,9 +103,10 @@ final class PeerConnection {
     func flush() {
         guard case .open(let stream) = state, let channel = stream.channel, queue.byteCount > 0 else { return }
         messagesSent += queue.messageCount
-        let drained = queue.drain { channel.writeAndFlush($0, promise: nil) }
+        let drained = queue.drain()
+        channel.writeAndFlush(drained.bytes, promise: nil)
         counts.value.framesSent += drained.frames
-        counts.value.streamBytesSent += UInt64(drained.bytes)
+        counts.value.streamBytesSent += UInt64(drained.bytes.readableBytes)
         channelByteCount = bufferedInChannel()
     }
 

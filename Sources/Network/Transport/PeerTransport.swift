@@ -121,8 +121,8 @@ package final class PeerTransport: NetworkPort {
                     peer: $0, codec: codec, usesDatagrams: usesDatagrams, limits: limits, encryption: encryption, eventLoop: eventLoop,
                     counts: counts, lookUp: lookUp)
             }
-            links[place]?.onConnected = handlers.onConnected
-            links[place]?.onClosed = handlers.onClosed
+            links[place]?.onConnected = { [weak self] in self?.reportLater { $0.onConnected() } }
+            links[place]?.onClosed = { [weak self] node in self?.reportLater { $0.onClosed(node) } }
             links[place]?.onRemoved = handlers.onRemoved
             if ticker != nil { links[place]?.start() }
         }
@@ -191,6 +191,12 @@ package final class PeerTransport: NetworkPort {
         guard !isFlushRequested else { return }
         isFlushRequested = true
         eventLoop.assumeIsolated().execute { self.flush() }
+    }
+
+    /// A write that fails reads its stream and closes it at once. The replica that flushes must not be entered again.
+    private func reportLater(_ report: @escaping (TransportHandlers) -> Void) {
+        guard !isStopped else { return }
+        eventLoop.assumeIsolated().execute { if !self.isStopped { report(self.handlers) } }
     }
 
     private func link(to node: NodeID) -> PeerLink? {

@@ -49,11 +49,10 @@ struct StreamQueue {
         return true
     }
 
-    /// Hands over everything, and returns how much it was.
-    mutating func drain(_ send: (ByteBuffer) -> Void) -> (frames: UInt64, bytes: Int) {
+    /// Returns all frames. The caller sends them, since a write that fails calls back at once.
+    mutating func drain() -> (frames: UInt64, bytes: ByteBuffer) {
         close()
-        let drained = (frames: frameCount, bytes: byteCount)
-        if drained.bytes > 0 { send(buffer) }
+        let drained = (frames: frameCount, bytes: buffer)
         isSent = true
         frameCount = 0
         messageCount = 0
