@@ -125,6 +125,7 @@ import Testing
         let entries = (1...10).map { entry(2002 + $0, .request("APPEND key\(190 * $0) !")) }
         try thread.hold { for start in stride(from: 0, to: 10, by: runLength) { table.apply(Array(entries[start..<start + runLength])) } }
         #expect(offsets.count >= 8)
+        for _ in 0..<8 { thread.runDelayed() }
         for number in 1...10 { #expect(inline("GET key\(190 * number)") == .value(bytes("value\(190 * number)!"))) }
     }
 }

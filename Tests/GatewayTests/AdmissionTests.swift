@@ -1,4 +1,6 @@
+import DecreeCommands
 import DecreeGateway
+import DecreeReplica
 import NIOCore
 import NIOEmbedded
 import Testing
@@ -31,6 +33,7 @@ import Testing
     func aPipelineGetsNoFurtherThanItsWorkAllows(command: String, count: Int) throws {
         try first.send(lines(command, times: 150))
         #expect(service.waitingCount == count)
+        if command.hasPrefix("EVAL") { service.replies = [.outcome(.value([1, 3] + ":1\r\n".utf8))] }
         answerOne()
         #expect(service.waitingCount == count)
     }

@@ -130,6 +130,8 @@ import Testing
         client.service.answersAtOnce = false
         let script = "redis.call('get', 'a') redis.call('get', 'b') redis.call('get', 'c') redis.call('set', 'c', 1) return 1"
         try client.send(request("EVAL", script, "1", "declared"))
+        client.service.answer()
+        #expect(try client.received() == "", "it is no read")
         guard case .command(.mutation(.procedure(let sent)))? = client.service.requests.last else {
             Issue.record("no procedure was sent")
             return

@@ -149,7 +149,7 @@ import Testing
             try client.send(lines("EVAL w 1 a"))
             try answer(with: 1)
         }
-        #expect(sent.dropFirst(2) == Array(repeating: "amongProcedures", count: 8) + ["tried"])
+        #expect(Array(sent.dropFirst(2)) == Array(repeating: "amongProcedures", count: 8) + ["tried"])
     }
 
     @Test func readingScriptsEnterTheLogOnlyBesideAWriter() throws {

@@ -343,6 +343,7 @@ struct ScriptShard {
     private let hash = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
 
     private func procedure(_ client: TestClient) throws -> Procedure {
+        if case .command(.query(.script(let read)))? = client.service.requests.last { return read.procedure }
         guard case .command(.mutation(.procedure(let procedure)))? = client.service.requests.last else {
             throw RequestIsNoProcedure()
         }
@@ -353,6 +354,29 @@ struct ScriptShard {
 
     /// `text` as the log has it: no messages, and the reply.
     private func outcome(_ text: String) -> ServiceReply { .outcome(.value([0] + Array(text.utf8))) }
+
+    private func run(_ pipeline: String, _ client: TestClient) throws -> String {
+        client.service.answersAtOnce = false
+        try client.send(pipeline.split(separator: ";").flatMap { request($0.split(separator: " ").map(String.init)) })
+        _ = try client.received()
+        client.service.replies = [.outcome(.value(try ScriptShard().run(try procedure(client)).transaction.reply))]
+        client.service.answer()
+        return try client.received()
+    }
+
+    @Test func aTransactionGetsTheMessagesBehindItsSubscribe() throws {
+        let publish = "EVAL redis.call('PUBLISH','c',ARGV[1]) 0"
+        let replies = try run("MULTI;\(publish) x;SUBSCRIBE c;\(publish) y;PUBLISH c z;EXEC", try TestClient())
+        let messages = ["y", "z"].map { lines("*3;$7;message;$1;c;$1;\($0)") }.joined()
+        #expect(replies == lines("*4;$-1;*3;$9;subscribe;$1;c;:1;$-1;:1") + messages)
+    }
+
+    @Test func aMonitorSeesTheCommandsOfAScript() throws {
+        let monitor = try TestClient()
+        _ = try monitor.ask("MONITOR")
+        _ = try run("EVAL redis.call('GET','a\\n') 0", try TestClient(beside: monitor))
+        #expect(try monitor.received().hasSuffix(#" [0 lua] "GET" "a\n""# + "\r\n"))
+    }
 
     @Test func aScriptIsFoundByItsHashOnceItHasBeenSent() throws {
         let client = try TestClient()

@@ -70,7 +70,10 @@ package final class TableStore: TablePort, Sendable {
         guard !entries.isEmpty, !applyInline(entries) else { return }
         executor.enqueue { [self] in
             isPolling.store(false, ordering: .relaxed)
-            take([.apply(entries)])
+            runWithFollowUp { (table, after) throws(StorageError) in
+                table.requestKeys(ofLater: entries)
+                try perform([.apply(entries)], &table, &after)
+            }
         }
     }
 

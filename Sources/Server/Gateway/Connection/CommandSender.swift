@@ -102,7 +102,7 @@ struct CommandSender {
         let record = gateway.scripts.history[script.procedure.name]
         let keepsOrder = keepsOrder(of: script.procedure)
         script.procedure.notes = gateway.procedureNotes
-        script.isNew = record.missingReads == nil
+        script.isNew = record.missingReads == nil && !script.procedure.isTransaction && !script.procedure.scriptNames.isEmpty
         script.isAcrossShards = handler.order.kind == .alone && service.placement(of: script.procedure.keys) != .oneShard
         if keepsOrder, !script.isAcrossShards, record.isReader || script.isNew { script.state = .probablyReads }
         handler.order.began(script)

@@ -7,7 +7,7 @@ import DecreeShardState
 /// A client's procedure, from the reservation of its reply until its answer.
 final class PendingScript {
     enum State: Equatable {
-        /// It has only read lately, or has never run.
+        /// It has only read lately, or is new.
         case probablyReads
         /// It has been answered as a read. That counts once the scripts before it have been.
         case hasRead(ServiceReply)
@@ -15,7 +15,7 @@ final class PendingScript {
     }
 
     var state: State = .needsEntry
-    /// It has never run, so a replica may lack its text.
+    /// It is a single script or function that has never run. A replica may lack its text.
     var isNew = false
     var isAcrossShards = false
     var procedure: Procedure

@@ -252,6 +252,11 @@ struct AppliedTable: ~Copyable {
         if !missing.isEmpty { backlog.yield = TableBacklog.Yield(missing: missing) }
     }
 
+    /// The disk reads the first pages of these entries while earlier work waits for its own.
+    func requestKeys(ofLater entries: [SlottedEntry]) {
+        if backlog.yield?.missing.isEmpty == false { _ = rows.request(entries.prefix(Self.aheadCount).compactMap(\.entry.firstKey)) }
+    }
+
     /// Returns how soon `poll` has to be called; nil unless the table has yielded, and no call is planned.
     mutating func planPoll() -> TimeSpan? {
         guard let yield = backlog.yield, !yield.isPollPlanned else { return nil }
