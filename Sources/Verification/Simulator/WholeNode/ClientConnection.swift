@@ -54,8 +54,8 @@ final class ClientConnection {
         }
     }
 
-    /// Sends all requests at once, as a pipeline, and waits for their replies.
-    func send(_ requests: [Request], mayConnect: Bool = true) throws -> [Response] {
+    /// Sends the requests as a pipeline, at once or with pauses, and then waits for their replies.
+    func send(_ requests: [Request], mayConnect: Bool = true, spacing: TimeSpan? = nil) throws -> [Response] {
         try program.run.admit(program)
         defer { program.run.release(program) }
         guard mayConnect || isConnected, let socket = try connected() else {
@@ -65,7 +65,11 @@ final class ClientConnection {
         let surroundings = requests.map(surroundings)
         let epoch: Int? = node?.epoch
         let sent = requests.map { $0.sent(hash: program.run.scriptHash ?? "") }
-        socket.send(zip(requests, sent).flatMap { request, commands in commands.flatMap(request.bytes) }, &program.random)
+        let written = zip(requests, sent).map { request, commands in commands.flatMap(request.bytes) }
+        for bytes in spacing == nil ? [Array(written.joined())] : written {
+            socket.send(bytes, &program.random)
+            if let spacing { try program.sleep(spacing) }
+        }
         for request in requests { simulation.note("\(program.name) sends \(text(of: request))") }
         var responses: [Response] = []
         for (index, request) in requests.enumerated() {

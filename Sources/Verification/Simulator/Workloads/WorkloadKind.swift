@@ -47,7 +47,7 @@ struct Keyspace {
 
 enum WorkloadKind: String, CaseIterable {
     case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds, messages, bulk
-    case spans, tokens, pipelines, crossings, ageing, joins, priorities, pairs, types, order, fresh, overtaking, subscribers
+    case spans, tokens, pipelines, crossings, ageing, joins, priorities, pairs, types, order, fresh, overtaking, subscribers, moves
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase, countedDatabase, emptiedDatabase) = (7, 9, 11, 12)
@@ -64,7 +64,7 @@ enum WorkloadKind: String, CaseIterable {
             + allCases.filter {
                 ![
                     .values, .sizes, .bulk, .pipelines, .crossings, .ageing, .joins, .priorities, .pairs, .types, .order, .fresh,
-                    .overtaking, .subscribers,
+                    .overtaking, .subscribers, .moves,
                 ].contains($0)
             }
         let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
@@ -81,6 +81,7 @@ enum WorkloadKind: String, CaseIterable {
         if run.simulation.options.aimsAtDistance {
             kinds += [[.fresh], [.fresh], [.fresh], [.fresh], [.overtaking], [.overtaking], []][Int(seed % 7)]
         }
+        if seed >= MoveWorkload.firstSeed, run.plan.hasMoves { kinds.append(.moves) }
         let favourite = 1 + random.below(run.plan.familyCount - 1)
         let omitted = run.simulation.options.omissions.commands
         return kinds.enumerated().compactMap { index, kind in
@@ -120,6 +121,7 @@ enum WorkloadKind: String, CaseIterable {
         case .types: WrongTypeWorkload(space, variant: variant)
         case .fresh: FreshWorkload(space, variant: variant)
         case .overtaking: OvertakingWorkload(space, variant: variant)
+        case .moves: MoveWorkload(space, variant: variant)
         case .order: OrderWorkload(space, variant: variant)
         case .crossings: CrossingWorkload(space, variant: variant)
         }
