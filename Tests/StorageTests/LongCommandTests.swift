@@ -43,6 +43,28 @@ import Testing
         #expect(copied == (0..<40).map { "\($0)" }.joined(separator: ","))
     }
 
+    /// Two batches are written while the reader's thread is busy.
+    @Test func longReadsAmongWritesShareAViewAndEachSeesItsOwnSlot() throws {
+        let (replicas, recorder, reader) = (Replicas(), Recorder(), InlineExecutor())
+        let replica = try replicas.open(recorder, reader: reader)
+        let elements = (0..<70).map { bytes("\($0)") }
+        for entry in [opening, entry(2, .request("RPUSH list ?", Array(elements[..<40])))] { apply(entry, to: replica, of: replicas) }
+        let read = Mutation.transaction(.init(conditions: [], commands: [.query(.request("LRANGE list 0 -1"))]))
+        try reader.hold {
+            for index in 40..<70 {
+                let slot = UInt64(2 * index - 76)
+                let command = SessionCommand(
+                    session: session, sequence: slot, answeredBelow: slot, mutation: read, answerBytesMax: 10_000, workMax: 10)
+                let entries = [entry(slot - 1, .request("RPUSH list \(index)")), slotted(command, at: slot)]
+                replica.ledger.commit(LedgerWrite(number: slot, entries: entries, chosenUpTo: Slot(slot)))
+                replica.table.apply(entries)
+                if index % 10 == 9 { for _ in 1...3 { replicas.executor.runDelayed() } }
+            }
+        }
+        #expect(recorder.seen.longAnswers == (40..<70).map { .transaction([.values(Array(elements[...$0]))]) })
+        replica.close()
+    }
+
     /// A split matches its answers with the changes that the table reports, so they must not come late.
     @Test func onlyAClientsReadLeavesTheTablesThread() throws {
         var replicas = Replicas()

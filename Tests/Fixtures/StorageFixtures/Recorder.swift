@@ -77,7 +77,8 @@ package final class Recorder: Sendable {
                     case .tableDamaged(let line):
                         seen.damages.append(line)
                         seen.failures.append(StorageError(.damaged, line))
-                    case .jobDone, .viewOpened, .answeredLate, .wantsStep, .parts: break
+                    case .answeredLate(let command): seen.longAnswers.append(command.outcome)
+                    case .jobDone, .viewOpened, .wantsStep, .parts: break
                     }
                 }
                 if case .ledgerCommitted = event { self.receipt.signal() }

@@ -39,14 +39,15 @@ package struct Replicas {
         ReplicaOwner(cluster: cluster, nodeName: node, node: NodeID(rawValue: id), shardName: shard, shard: ShardID(rawValue: 7))
     }
 
-    package func open(_ recorder: Recorder = Recorder(), incarnation: UInt64 = 0xABC) throws(StorageError) -> OpenReplica {
+    package func open(_ recorder: Recorder = Recorder(), incarnation: UInt64 = 0xABC, reader: InlineExecutor? = nil)
+        throws(StorageError) -> OpenReplica
+    {
         var medium = StorageMedium.operatingSystem(limits: limits)
         medium.writeBudget = writeBudget
         medium.expiredTotals = expiredTotals
         return try ReplicaDirectory(nodeDirectory: directory.path, owner: owner).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
-            handlers: recorder.handlers,
-            medium: medium, random: { incarnation })
+            readerExecutor: reader, handlers: recorder.handlers, medium: medium, random: { incarnation })
     }
 
     /// Converts a closed ledger to the schema version in which rows had no places.
