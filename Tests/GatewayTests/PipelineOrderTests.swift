@@ -32,13 +32,13 @@ import Testing
     @Test(arguments: [
         ("SET a 1;GET a;TTL a;SET a 2;GET a", ["write", "2 logged", "write", "1 logged"]),
         ("SET a 1;MULTI;GET a;EXEC;SET a 2", ["write", "1 logged", "write"]),
-        ("EVAL x 1 a;EVAL x 1 a", ["tried", "tried"]), ("SET a 1;LCS a b", ["write"]),
+        ("EVAL x 1 a;EVAL x 1 a", ["tried", "tried"]), ("SET a 1;LCS a b", ["write", "amongCommands"]),
         ("SET a 1;MULTI;LCS a b;EXEC", ["write", "amongCommands"]),
         ("EVAL x 1 a;EVAL x 1 a;SET a 1;EVAL x 1 a", ["amongCommands", "amongCommands", "write", "amongCommands"]),
         ("EVAL x 1 a;GET a;FCALL f 1 a", ["amongCommands", "1 logged", "amongCommands"]),
         ("SET a 1;PUBLISH c m;SET a 2", ["write", "write"]), ("SET a 1;PUBLISH c m;EVAL x 1 a", ["write"]),
         ("SET a 1;PUBLISH c m;MULTI;SET a 2;PUBLISH c n;EXEC", ["write"]),
-        ("GET a;SET a 1", ["read"]), ("SET a 1;DBSIZE", ["write"]), ("SET a 1;PFCOUNT a", ["write"]),
+        ("GET a;SET a 1", ["read"]), ("SET a 1;DBSIZE", ["write"]), ("SET a 1;PFCOUNT a", ["write", "amongCommands"]),
         ("READONLY;SET a 1;GET a", ["write"]),
     ])
     func whatIsSentBeforeAnyAnswer(pipeline: String, expected: [String]) throws {
@@ -186,8 +186,11 @@ import Testing
     func atAWitnessAReadEntersTheLogUnlessItIsKnownToBeLong(read: String, expected: Int) throws {
         client.service.isWitness = true
         client.service.knownLevel = 5
+        try TestClient(beside: client).send(lines("SET b 1;" + read))
+        #expect(sent == ["write"], "replicas of 0.5.0 might take long for it")
+        client.service.knownLevel = 6
         try client.send(lines("SET b 1;" + read))
-        #expect(sent.count == expected)
+        #expect(sent.count == 1 + expected)
     }
 
     @Test(arguments: [(1, 9), (100_000, 1)])
@@ -203,6 +206,14 @@ import Testing
             _ = try client.received()
         }
         #expect(sent.count { $0 == "1 logged" } == expected)
+    }
+
+    @Test func atAWitnessAnotherCommandHasToShowItsRepliesFirst() throws {
+        client.service.isWitness = true
+        try client.send(lines("GET a", times: 10) + lines("SET a 1;GET a;SET a 1;LRANGE l 0 -1;SET a 1"))
+        client.service.answerAllBackwards()
+        _ = try client.received()
+        #expect(Array(sent.dropFirst(10)) == ["write", "1 logged", "write"])
     }
 
     @Test func fewReadsEnterTheLogWhileTheirRepliesMayBeLarge() throws {

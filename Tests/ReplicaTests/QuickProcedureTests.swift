@@ -13,6 +13,7 @@ struct Scripts: QuickProcedurePort {
     func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {
         let name = String(decoding: procedure.requests[0].all[0], as: UTF8.self)
         let key = procedure.keys[0] == bytes("alias of k") ? bytes("k") : procedure.keys[0]
+        if name == "costly" { try? rows.charge(900_000) }
         if name == "constant" {
             return ProcedureResult(transaction: Transaction(conditions: [], commands: [], reply: key))
         }
@@ -162,6 +163,19 @@ private final class Leader {
         var unknown = script("read", "first")
         unknown.sources = [Procedure.Source(hash: [1], text: nil)]
         #expect([script("read", "alias of k"), unknown].map(leader.read) == ["entry", "entry"])
+    }
+
+    @Test func readsDoNotWaitBehindManyCostlyScripts() throws {
+        let leader = try Leader()
+        var readCount = 0
+        for _ in 0..<100 {
+            leader.shard.server.execute(.query(.script(ScriptRead(script("costly", "first")))), isLocal: false) {
+                if $0 != .outcome(ScriptRead.needsEntry) { readCount += 1 }
+            }
+        }
+        leader.shard.run(for: .milliseconds(0))
+        #expect(readCount == 5)
+        #expect(leader.read(script("costly", "first")) == "2")
     }
 
     @Test func anOlderLeaderGetsNoScriptAsAQuery() throws {

@@ -51,6 +51,16 @@ struct WholeNodeTests {
         expectKept(options)
     }
 
+    @Test func aPipelineKeepsItsOrderWhileItsReplicaMoves() {
+        var options = wholeNodes(seed: 200_006, profile: .wan)
+        options.nodeCount = 5
+        options.shardCount = 1
+        options.omissions.onlyStrikes = []
+        options.omissions.smallLimits = true
+        options.omissions.commands = SimulationOmissions.commandNames.filter { $0 != "moves" }
+        #expect(expectKept(options).statistics.faults["pipeline during a move", default: 0] > 0)
+    }
+
     @Test func subscribersGetEveryMessageOrAnError() {
         var options = wholeNodes(seed: 100_022, profile: .chaos)
         options.nodeCount = 3

@@ -26,6 +26,7 @@ package final class ShardServer: CommandExecutor {
     private let procedurePort: (any ProcedurePort)?
     private let proposals: ClientProposals
     private let queries: ClientQueries
+    private let scriptReads = ScriptReadMeter()
     private let changes: ChangeReporting
     private let operatorTasks: OperatorTasks
     private var replacement = AutomaticReplacement()
@@ -190,7 +191,7 @@ package final class ShardServer: CommandExecutor {
                 holdsScripts: claim?.holdsScripts == true, barredKeys: senders.barredKeys)
         case .query(let token, var query, let connection):
             if case .script(let sent) = query, let procedure = procedurePort?.addingTexts(to: sent.procedure) {
-                query = .script(makeRead(of: procedure, stepsMax: .max))
+                query = .script(scriptReads.limit(makeRead(of: procedure, stepsMax: .max)))
             }
             if settings.otherNodes.contains(node) { queries.tellLevel(to: node) }
             queries.take(query, token: token, from: node, connection: connection)

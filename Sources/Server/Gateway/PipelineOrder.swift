@@ -58,7 +58,9 @@ package struct PipelineOrder {
     var estimate = ReplyEstimate(valueBytesMax: 256 << 10)
     /// How many more reads may enter the log at a node without a table. Their answers share a stream with the outcomes of all writes, so a
     /// pipeline earns this by small replies.
-    private(set) var remoteReadCredit: Int = 1
+    private var remoteReadCredit: Int = 1
+    /// A bit for each command that has read since the last large reply.
+    private var readCommands: UInt64 = 0
 
     private var reads: [Read] = []
     private var scripts: Deque<PendingScript> = []
@@ -82,8 +84,16 @@ package struct PipelineOrder {
     /// Whether a command of another kind may go along with the writes. Otherwise it waits for them, which slows its client down.
     var takesOthers: Bool { hasWrites && (reads.count + loggedReadCount + procedureCount) * estimate.bytes < Self.loggedBytesMax }
 
+    /// Behind logged reads alone, a read waits. On a busy connection each would otherwise take the next into the log, for ever.
+    var hasPlainWrites: Bool { kind == .mutation && inFlight > reads.count + loggedReadCount + procedureCount }
+
     /// A script or a transaction publishes when it is answered, which would be before the held messages.
     var holdsPublications: Bool { !publications.isEmpty }
+
+    /// Small replies to `GET` say nothing about `LRANGE`, so another command does not inherit much credit.
+    func hasReadCredit(for ordinal: Int) -> Bool {
+        remoteReadCredit > 0 && (remoteReadCredit <= 12 || readCommands & (1 &<< UInt64(ordinal)) != 0)
+    }
 
     /// Whether a command of this kind need not wait for those in flight.
     func admits(_ next: Kind) -> Bool { inFlight == 0 || next == kind && next != .alone || next == .mutation && hasWrites }
@@ -131,6 +141,8 @@ package struct PipelineOrder {
         }
     }
 
+    mutating func readBegan(ordinal: Int) { readCommands |= 1 &<< UInt64(ordinal) }
+
     mutating func spendReadCredit() { remoteReadCredit = max(remoteReadCredit - 1, 0) }
     mutating func loggedReadsEnded(count: Int) { loggedReadCount -= count }
     mutating func inputEnded() { if inFlight == 0 { remoteReadCredit = 1 } }
@@ -138,6 +150,7 @@ package struct PipelineOrder {
     mutating func readEnded(byteCount: Int) {
         estimate.observe(byteCount)
         remoteReadCredit = byteCount > 64 << 10 ? 0 : min(remoteReadCredit + 4, 256)
+        if remoteReadCredit == 0 { readCommands = 0 }
     }
 
     mutating func hold(_ query: Query) {
@@ -196,7 +209,6 @@ package struct PipelineOrder {
         if publications.first?.sequence == firstOwed { return .publish(publications.removeFirst().publication, sequence: firstOwed) }
         guard !reads.isEmpty else { return nil }
         guard inFlight == reads.count else {
-            // Behind logged reads alone they wait. On a busy connection each would otherwise take the next into the log, for ever.
             let followsWrite: Bool = inFlight > reads.count + loggedReadCount
             return followsWrite && reads.count <= Self.readsOfEntryMax ? takeStepBeforeWrite() : nil
         }

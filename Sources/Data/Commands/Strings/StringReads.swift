@@ -139,8 +139,7 @@ struct CompareStrings: ReadOperation {
 
     var code: OperationCode { .kind(13) }
     var isLinear: Bool { false }
-    // The work is the product of the two lengths, and the rows count only their sum.
-    var isLong: Bool { true }
+    /// Its work is the product of the two lengths, and the log's limit would count only their sum.
     var hasProcedureFallback: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {

@@ -82,6 +82,11 @@ struct ActionDispatcher {
             handler.order.hold(query)
             return .started
         }
+        // The log can't take such a read, but the leader can compute it among the writes.
+        if let words, case .command = request, client.tracking == nil, handler.order.hasPlainWrites {
+            let procedure = procedure(ProcedureRequest(words: words, keys: request.keys))
+            if kind(of: procedure) == .mutation { return begin(.mutation, as: .read) { run(PendingScript(procedure, $0)) } }
+        }
         return begin(kind(ofRead: request), as: .read, form) { sequence in
             if client.tracking != nil { replies.ring.track(TrackedCommand(reading: request.keys, client, gateway), of: sequence) }
             let fallback = words.map { PendingScript(procedure(ProcedureRequest(words: $0, keys: request.keys)), sequence) }
@@ -209,6 +214,7 @@ struct ActionDispatcher {
         let command: CommandUnderway = CommandUnderway(
             startedAt: handler.reader.current.startedAt, kind: kind, ordinal: client.lastCommand?.ordinal ?? 0, shard: nil, work: work,
             request: handler.reader.current.takeCopy())
+        if kind == .read { handler.order.readBegan(ordinal: command.ordinal) }
         return replies.reserve(for: command, form, client.version)
     }
 

@@ -20,8 +20,11 @@ struct CommandSender {
     func logsRead(_ query: Query? = nil, of keys: @autoclosure () -> [Key]) -> Bool {
         guard handler.order.takesOthers, case let keys = keys(), let first = keys.first else { return false }
         // Below feature level 5, a leader would limit the answer for a node without a table as it does that of a write.
-        let needed: FeatureLevel = service.hasTable(for: first) ? .v3 : .v5
-        guard query?.isLong != true, service.hasTable(for: first) || handler.order.remoteReadCredit > 0 else { return false }
+        // Every replica computes that answer, and those of 0.5.0 would hold up the log for a long one.
+        let isGet = if case .get? = query { true } else { false }
+        let needed: FeatureLevel = service.hasTable(for: first) ? .v3 : isGet ? .v5 : .v6
+        let hasCredit = service.hasTable(for: first) || handler.order.hasReadCredit(for: handler.client?.lastCommand?.ordinal ?? 0)
+        guard hasCredit, query?.isLong != true else { return false }
         return service.featureLevel(of: first) >= needed.rawValue && service.placement(of: keys) == .oneShard
     }
 

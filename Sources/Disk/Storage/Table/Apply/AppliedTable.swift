@@ -269,7 +269,7 @@ struct AppliedTable: ~Copyable {
         guard var yield = backlog.yield.take(), let last = yield.missing.last else { return }
         rows.stored.beginReading()
         // The last key's page was asked for last. When it has come, each key gets one page further.
-        guard yield.diskWait.extend(forPageAt: rows.pendingPage(of: last) ?? -Int64(yield.missing.count)) else { return }
+        guard yield.diskWait.extend(forPageAt: rows.pendingPage(of: last)) else { return }
         if yield.diskWait.isNew { yield.missing.removeAll { rows.pendingPage(of: $0) == nil } }
         yield.isPollPlanned = false
         if !yield.missing.isEmpty { backlog.yield = yield }

@@ -175,12 +175,14 @@ struct OverlaidRows: Rows {
     func memory(for keys: Set<Key>) throws -> Memory {
         var part = memory
         part.changes = RowChanges(after: memory.changes.largestIDBefore, clearsAllRows: memory.changes.clearsAllRows)
+        part.batch = RowChanges(after: memory.batch.largestIDBefore, clearsAllRows: memory.batch.clearsAllRows)
         part.unhashed = UnhashedRows()
         part.made = RecentlyCreatedKeys(after: largestID)
         part.expiring = nil
         for key in keys.sorted(by: { $0.precedes($1) }).map(HashedKey.init) {
             let id = try header(of: key).flatMap { $0.kind == nil ? nil : try collection(in: $0).id }
             part.changes.copy(key, andElementsOf: id, from: memory.changes)
+            part.batch.copy(key, andElementsOf: id, from: memory.batch)
         }
         return part
     }

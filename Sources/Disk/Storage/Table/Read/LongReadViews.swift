@@ -58,6 +58,8 @@ final class LongReadViews {
 
     /// A view keeps memory, and keeps the write-ahead log from being begun anew.
     private static let viewsMax: Int = 4
+    /// The views of logged reads keep little memory. They must not use up those of other clients' reads.
+    private static let loggedViewsMax = 32
 
     /// Oldest first, each with the number of its reads that are not done. Reads share the view of an applied slot.
     private var views: Deque<(view: TableView, slot: Slot?, count: Int)> = []
@@ -66,7 +68,10 @@ final class LongReadViews {
 
     /// Returns false if there are too many views.
     func add(_ query: Query, at time: ReadTime, _ machine: StateMachine, over rows: borrowing OverlaidRows, slot: Slot) throws -> Bool {
-        if views.last?.slot != slot, try !openView(of: rows.memory, over: rows.stored, at: slot) { return false }
+        if views.last?.slot != slot {
+            guard views.count(where: { $0.slot != nil }) < Self.viewsMax else { return false }
+            views.append((try TableView(rows.memory, over: rows.stored), slot, 0))
+        }
         lastNumber += 1
         addToLastView(.query(number: lastNumber, query, time, machine))
         return true
@@ -77,15 +82,13 @@ final class LongReadViews {
         if case .keys(let keys) = read.scope { part = try rows.memory(for: keys) }
         let hasFile = views.last?.view.hasFile(of: rows) == true
         let whole = rows.memory
-        if part == nil || !hasFile, try !openView(of: part ?? whole, over: rows.stored, at: nil) { return false }
+        if part == nil || !hasFile {
+            guard views.count < (part == nil ? Self.viewsMax : Self.loggedViewsMax) else { return false }
+            // The process may be short of file descriptors.
+            guard let view = try? TableView(part ?? whole, over: rows.stored) else { return false }
+            views.append((view, nil, 0))
+        }
         addToLastView(.logged(read, part))
-        return true
-    }
-
-    /// `slot` is nil in the middle of an entry.
-    private func openView(of memory: OverlaidRows.Memory, over file: FileReader, at slot: Slot?) throws -> Bool {
-        guard views.count < Self.viewsMax else { return false }
-        views.append((try TableView(memory, over: file), slot, 0))
         return true
     }
 

@@ -63,9 +63,9 @@ struct DiskWait {
     var isNew: Bool { attemptCount == 0 }
     var delay: TimeSpan { TimeSpan(nanoseconds: 62_500 << min(attemptCount, 5)) }
 
-    /// Returns false if the read has been tried often enough.
-    mutating func extend(forPageAt page: Int64) -> Bool {
-        attemptCount = exchange(&offset, with: page) == page ? attemptCount + 1 : 0
+    /// Returns false if the read has been tried often enough. `page` is nil if the awaited one has come.
+    mutating func extend(forPageAt page: Int64?) -> Bool {
+        attemptCount = exchange(&offset, with: page) == page && page != nil ? attemptCount + 1 : 0
         if isNew { waitCount += 1 }
         return waitCount <= Self.waitsMax && attemptCount < Self.attemptsMax
     }
