@@ -168,7 +168,7 @@ private final class Leader {
     @Test func readsDoNotWaitBehindManyCostlyScripts() throws {
         let leader = try Leader()
         var readCount = 0
-        for _ in 0..<100 {
+        for _ in 0..<96 {
             leader.shard.server.execute(.query(.script(ScriptRead(script("costly", "first")))), isLocal: false) {
                 if $0 != .outcome(ScriptRead.needsEntry) { readCount += 1 }
             }

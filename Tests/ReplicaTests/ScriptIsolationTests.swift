@@ -214,6 +214,16 @@ private final class Leader: ProcedurePort {
         #expect(Array(leader.outcomes.values) == Array(repeating: .value([1]), count: 16))
     }
 
+    @Test func endlessScriptsDoNotAllGetTheirTurns() throws {
+        let leader = try Leader()
+        for number in 0..<12 { leader.sendScript("\(number)", key: "k\(number)") }
+        for _ in 0..<2 {
+            leader.shard.run(for: .milliseconds(2500))
+            leader.finish(isStopped: true)
+        }
+        #expect(leader.answered.count == 12)
+    }
+
     @Test func aKeyThatAScriptReadsLateIsClaimedToo() throws {
         let leader = try Leader()
         leader.send("push", push("list"))

@@ -24,6 +24,7 @@ final class SlowProcedures {
     private let requestTimeout: TimeSpan
     /// The thread is busy while this is set, also after the script has been answered.
     private var run: Run?
+    /// A run that was stopped is no progress. Endless scripts would otherwise all get their turns.
     private var runAnsweredAt: Instant = .zero
     /// Called after each run.
     var onFinish: () -> Void = {}
@@ -102,6 +103,7 @@ final class SlowProcedures {
     private func settle(_ run: Run, _ result: ProcedureResult?) {
         let onlyTime: Preconditions = Preconditions(time: run.rows.preconditions.time)
         if let result, !result.isStopped {
+            runAnsweredAt = replica.timing.now
             let written: [Key: FoundRow?] = Dictionary(result.written.map { ($0.key, $0.row) }) { $1 }
             return propose(result.transaction, of: run, run.rows.preconditions, written: written)
         }
@@ -125,7 +127,6 @@ final class SlowProcedures {
     }
 
     private func propose(_ effects: Transaction, of run: Run, _ preconditions: Preconditions, written: [Key: FoundRow?] = [:]) {
-        runAnsweredAt = replica.timing.now
         let entry: [UInt8] = run.call.entry(effects, preconditions, run.clockOffset, at: replica.status.level).bytes
         guard let refusal = replica.refusal(of: entry) else { return finish(run.waiter, with: entry, written: written) }
         refuse(run.waiter, replica.errorText(of: refusal))
