@@ -174,6 +174,9 @@ import Testing
                 let error = await #expect(throws: DecreeError.self) { try await store.send(words) }
                 #expect(error?.kind == (line.hasPrefix("EVAL") ? .indeterminate : .refused), "\(line)")
             }
+            let misleading = "redis.call('INCR', 'a') return redis.error_reply('ERR no: nothing was written')"
+            let error = await #expect(throws: DecreeError.self) { try await store.send("EVAL", misleading, "1", "a") }
+            #expect(error?.kind == .indeterminate)
         }
     }
 

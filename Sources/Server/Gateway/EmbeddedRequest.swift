@@ -91,9 +91,8 @@ package final class EmbeddedRequest {
         for publication in answer.publications { _ = gateway.publish(publication) }
         guard answer.reply.first == UInt8(ascii: "-") else { return finish(.written(answer.reply)) }
         let error = String(decoding: answer.reply.dropFirst().dropLast(2), as: UTF8.self)
-        // As in Redis, a script keeps what it has written before an error. The node's own errors say that it has not.
-        let isDefinite = error.contains(": nothing was written") || error.hasSuffix(": nothing happened")
-        if isDefinite { finish(.error(error)) } else { finish(.failed(.indeterminate(error))) }
+        // As in Redis, a script keeps what it has written before an error. The text proves nothing, since a script can choose it.
+        finish(.failed(.indeterminate(error)))
     }
 
     private func finish(_ reply: ServiceReply, in form: ReplyForm) {
