@@ -43,7 +43,7 @@ final class WaitQueue {
         /// The script has met a conflict in spite of its claim, as when a key expires during its run. So it gets all keys, and the log's time
         /// stands still while it runs.
         var isExclusive: Bool = false
-        /// A view has failed to read the file. The table's thread will meet the cause, and report it.
+        /// False once a view has failed to read the file. The table's thread will meet the cause, and report it.
         var mayUseView = true
         /// When the script first met locks.
         fileprivate(set) var lockedSince: Instant?
