@@ -3,6 +3,7 @@ import DecreeCommands
 import DecreePaxos
 import DecreeReplica
 import DecreeRouting
+import DecreeRouting
 import DecreeRows
 import DecreeShardState
 import Testing
@@ -74,19 +75,17 @@ import Testing
         #expect(clients.told == [100, 200, 300, 400])
     }
 
-    @Test func aForwardedCheckMayEndAfterItsReplica() throws {
+    @Test func aCheckThatBeginsWhileItsReplicaClosesEndsWithIt() throws {
         let shard = try LoneShard()
         shard.run()
         shard.holdsReads = true
-        // This read ends while the replica closes, so the check is forwarded.
+        // This read ends while the replica closes.
         shard.server.execute(.query(.count), isLocal: true) { [unowned shard] _ in
             shard.server.received(.query(token: 1, .read(AwaitElements(keys: [[1]], arrival: 1))), from: NodeID(rawValue: 9))
         }
         shard.run(for: .milliseconds(0))
-        var forwarded: [(ServiceReply) -> Void] = []
-        shard.removeServer { forwarded.append($2) }
-        try #require(forwarded.count == 1)
-        forwarded[0](.outcome(.transaction([.integers([1])])))
+        shard.removeServer()
+        #expect(shard.clients.queryCount == 0)
     }
 
     @Test func aClientThatLeavesAtOnceIsStillNew() throws {

@@ -2,6 +2,7 @@ import DecreeCommandFixtures
 import DecreeCommands
 import DecreePaxos
 import DecreeReplica
+import DecreeRouting
 import DecreeRows
 import DecreeShardState
 import DecreeSharding
@@ -71,16 +72,16 @@ import Testing
         }
     }
 
-    @Test func aClosedReplicaPassesOnWhatWaitsForTheLevel() throws {
+    @Test func whatWaitsForTheLevelOutlivesTheReplica() throws {
         let shard = try LoneShard(nodes: 3)
         shard.holdsReads = true
         var replies: [ServiceReply] = []
         shard.server.execute(.query(.count), isLocal: true) { replies.append($0) }
         shard.server.execute(.query(.transfers), isLocal: false) { replies.append($0) }
-        var forwarded: [Command] = []
-        shard.server.close { command, _, _ in forwarded.append(command) }
+        shard.server.close()
+        shard.clients.follow(nil)
         shard.server.execute(.query(.count), isLocal: false) { replies.append($0) }
-        #expect(forwarded == [.query(.transfers)])
+        #expect(shard.clients.queryCount == 1)
         #expect(replies == Array(repeating: .failed(.replicaRemoved), count: 2))
     }
 

@@ -158,8 +158,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     var procedurePort: (any ProcedurePort)?
 
     /// As when the replica moves to another node.
-    func removeServer(forward: (Command, ConnectionID, @escaping (ServiceReply) -> Void) -> Void = { _, _, _ in }) {
-        server.close(forward: forward)
+    func removeServer() {
+        server.close()
         pending = []
         server = nil
     }

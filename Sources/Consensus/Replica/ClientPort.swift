@@ -39,9 +39,7 @@ package protocol ClientPort: AnyObject {
 
     var peers: [NodeID] { get set }
     /// A level that the group is known to have reached.
-    var featureLevel: FeatureLevel { get set }
-    /// Whether queries go to this node's replica first, although it does not lead.
-    var hasReadLease: Bool { get set }
+    var featureLevel: FeatureLevel { get }
     /// How many reads of this node's connections have gone to a leader on another node.
     var forwardedReadCount: Int { get }
     /// This node's writes that wait in the log.
@@ -52,11 +50,13 @@ package protocol ClientPort: AnyObject {
     var deadline: Instant { get }
     var writeCount: Int { get }
     var queryCount: Int { get }
+    var awaitingLevelCount: Int { get }
 
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
     func received(_ message: ServiceMessage, from node: NodeID)
-    /// Names the leader that this node's replica knows. If the replica is not a member, the client also asks the peers.
-    func leaderIs(_ leader: NodeID?, isNotMember: Bool)
+    func raiseLevel(to level: FeatureLevel)
+    /// Takes the leader and the read lease from this node's replica. Unless the node has one that is a member, the client also asks the peers.
+    func follow(_ status: GroupStatus?)
     /// Whether a peer has to report changed keys, because this node does not apply the shard's log.
     func watchChanges(_ isWanted: Bool)
     func tick()

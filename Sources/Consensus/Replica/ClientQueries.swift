@@ -57,12 +57,11 @@ final class ClientQueries {
             // A node repeats overdue reads. The first copy's answer serves both.
             guard !replica.reads.contains(id) else { return }
             if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.expect(keys, for: id) }
-            let line: ReadLines.Line? =
-                connection == ConnectionID.node.rawValue ? nil : ReadLines.Line(node: origin, connection: connection)
+            let pipeline = connection == ConnectionID.node.rawValue ? nil : ReadPipeline.ID(node: origin, connection: connection)
             if Command.query(query).concernsAllKeys {
-                keyLists.begin(query, for: id, in: line)
+                keyLists.begin(query, for: id, in: pipeline)
             } else {
-                replica.read(query, for: id, in: line)
+                replica.read(query, for: id, in: pipeline)
             }
         }
     }
@@ -75,7 +74,6 @@ final class ClientQueries {
         loopback.send(.level(replica.status.level.rawValue), to: origin)
     }
 
-    /// Call it when the replica's parts of transactions across shards have changed.
     func partsChanged() { keyLists.partsChanged() }
 
     private var blockedClientQueue: BlockedClients {

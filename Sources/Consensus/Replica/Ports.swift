@@ -298,7 +298,7 @@ package enum StorageEvent: Sendable {
     /// Takes the place of the answers to this many reads.
     case readsDropped(Int)
     /// For each answer `takesLong`, in their order. The numbers ascend by one. Without an outcome the read has been dropped.
-    case longAnswer(number: UInt64, Query, Outcome?)
+    case longAnswer(number: UInt64, Outcome?)
     /// The outcome of long reads that stand in the log.
     case answeredLate(AppliedCommand)
     /// Whether the table has deferred commands, and room for their next step. It comes at each change.

@@ -79,6 +79,6 @@ package struct LeasedTable {
     }
 
     private func isKnownToGroup(_ query: Query) -> Bool {
-        level >= .newest || FeatureLevelGate.neededLevel(.query(query)) <= level.rawValue
+        level >= .newest || level.allows(.query(query))
     }
 }

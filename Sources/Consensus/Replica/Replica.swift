@@ -43,7 +43,7 @@ final class Replica {
     private var steps: StepPacing
     let log: ReplicaLog
     private var feed: TableFeed
-    private(set) var reads: ReadQueue = ReadQueue()
+    private(set) var reads = ReadQueue()
     let expiry: KeyExpiry
 
     private var requests: [ReplicaRequest] = []
@@ -245,27 +245,14 @@ final class Replica {
     var isHolder: Bool { status.readsUnder != nil && status.leads == nil }
 
     /// A linearizable read. The leader answers those of any node, and the holder of a read lease those of its own.
-    func read(_ query: Query, for id: QueryID, in line: ReadLines.Line? = nil) {
-        guard reads.count < limits.readsMax else { return refuseAsBusy(.client(id)) }
+    func read(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID? = nil) {
         let mayRead: Bool = !isHolder || id.node == group.identity.node && !query.needsLeader && holdsLeaseAndTime
         guard mayRead, let ballot = status.readsUnder else { return onAnswer(.readRefused(id, notLeader)) }
         guard expiry.hasTime(for: query, at: status.level) else { return onAnswer(.readRefused(id, .notLeader(nil))) }
-        let read = ReadQueue.Read(reader: .client(id), arrivedAt: timing.now, ballot: ballot, leastTime: horizon.time, line: line)
+        var read = Read(query: query, reader: .client(id), arrivedAt: timing.now, ballot: ballot, leastTime: horizon.time)
+        read.needs = continuesOwnScan(query) ? horizon.slot(for: EmptyCollection()) : horizon.slot(for: query)
         expiry.clientRequested(at: read.arrivedAt)
-        let needs: Slot = continuesOwnScan(query) ? horizon.slot(for: EmptyCollection()) : horizon.slot(for: query)
-        if needs <= feed.handedUpTo, reads.waiting.slot(of: line) == nil { return pass(query, read) ? () : start(query, read) }
-        reads.waiting.add(query, read, for: needs)
-        timing.requestIteration()
-    }
-
-    /// Answers a read inline while earlier ones wait for the disk. Returns false if it has to queue behind them.
-    private func pass(_ query: Query, _ read: ReadQueue.Read) -> Bool {
-        guard reads.mayPass(read), query.isOfClient, status.level >= .v4 else { return false }
-        let time = ReadTime(time: max(expiry.time(at: read.arrivedAt) ?? 0, read.leastTime), followsLog: true)
-        guard let outcome = table.answerInline(query, at: ReadPoint(slot: feed.handedUpTo, time: time)) else { return false }
-        finishReads { answered(query, reads.number(read), outcome) }
-        timing.requestIteration()
-        return true
+        add(read, to: pipeline)
     }
 
     /// `SCAN` has to show only the writes from before its first page. This table has those, unless a holder may have read that page.
@@ -288,14 +275,12 @@ final class Replica {
 
     /// Reads this replica's table with bounded staleness. A client's read may be answered `locked`.
     func readLocally(_ query: Query, completion: @escaping (ServiceReply) -> Void) {
-        guard reads.count < limits.readsMax else { return refuseAsBusy(.local(completion)) }
-        start(query, ReadQueue.Read(reader: .local(completion), arrivedAt: timing.now, ballot: nil, waitsForLocks: !query.isOfClient))
+        add(Read(query: query, reader: .local(completion), arrivedAt: timing.now, waitsForLocks: !query.isOfClient), to: nil)
     }
 
-    /// The same for a script. Keys expire by the log's time.
+    /// Reads this replica's table for a script. Keys expire by the log's time.
     func read(_ query: Query, waitingFor wait: DeferredCommands.Wait, completion: @escaping (ServiceReply) -> Void) {
-        guard reads.count < limits.readsMax else { return refuseAsBusy(.local(completion)) }
-        startAlone(query, ReadQueue.Read(reader: .local(completion), arrivedAt: timing.now, ballot: nil), at: ReadTime(wait: wait))
+        add(Read(query: query, reader: .local(completion), arrivedAt: timing.now, time: ReadTime(wait: wait)), to: nil)
     }
 
     /// The view has all entries that the table has been given.
@@ -304,18 +289,81 @@ final class Replica {
         table.openView()
     }
 
-    private func start(_ query: Query, _ read: ReadQueue.Read) {
-        // The table reads a full batch while the event loop still takes requests.
-        if reads.start(query, read) { handOverReads() } else { timing.requestIteration() }
+    private func add(_ read: Read, to id: ReadPipeline.ID?) {
+        guard reads.count < limits.readsMax else { return refuse(read, .busy) }
+        let pipeline = reads.add(read, to: id)
+        timing.requestIteration()
+        guard read.needs <= feed.handedUpTo else { return reads.awaitSlot(of: read, in: pipeline) }
+        guard id != nil, pipeline.reads.count == 1, let outcome = answerPastTable(read) else { return advance(pipeline) }
+        finishReads { record(.outcome(outcome), for: pipeline.startNext()) }
     }
 
-    private func startAlone(_ query: Query, _ read: ReadQueue.Read, at time: ReadTime) {
-        handOverReads()
-        reads.startAlone(query, read, table, at: time, now: timing.now)
+    /// Answers a read inline while the reads of other connections wait for the table, perhaps for its disk.
+    private func answerPastTable(_ read: Read) -> Outcome? {
+        guard reads.tableBusySince != nil, read.query.isOfClient, status.level >= .v4 else { return nil }
+        return table.answerInline(read.query, at: ReadPoint(slot: feed.handedUpTo, time: arrivalTime(of: read)))
+    }
+
+    private func arrivalTime(of read: Read) -> ReadTime {
+        ReadTime(time: max(expiry.time(at: read.arrivedAt) ?? 0, read.leastTime), followsLog: true)
+    }
+
+    /// Starts the reads that the table can answer, and sends the answers that are next in order.
+    private func advance(_ pipeline: ReadPipeline) {
+        while let read = pipeline.nextToStart {
+            if let ballot = read.ballot, ballot != status.readsUnder {
+                pipeline.startNext().record(.refusal(notLeader))
+                continue
+            }
+            guard read.needs <= feed.handedUpTo else { break }
+            start(read, as: pipeline.startNext())
+        }
+        while let read = pipeline.reads.first, let result = read.result {
+            if case .outcome(.failed(let failure)) = result, pauseIfNeeded(pipeline, after: failure, of: read) { return }
+            reads.removeFirst(of: pipeline)
+            switch result {
+            case .outcome(.failed(.expiryPending)): refuse(read, notLeader)
+            case .outcome(let outcome): finish(read, outcome)
+            case .refusal(let refusal): refuse(read, refusal)
+            }
+        }
+    }
+
+    /// Returns whether the pipeline's first read will be repeated. Only a leader can advance the log's time, and a local read does not need it.
+    private func pauseIfNeeded(_ pipeline: ReadPipeline, after failure: CommandFailure, of read: Read) -> Bool {
+        switch failure {
+        case .expiryPending where read.ballot == nil:
+            pipeline.pause()
+            resume([pipeline]) { _ in ReadTime(time: expiry.time ?? 0) }
+        case .expiryPending where status.leads != nil:
+            pipeline.pause()
+            reads.postponed.append(pipeline)
+            expiry.logTimeForRead()
+        case .locked where read.waitsForLocks && isFresh:
+            pipeline.pause()
+            reads.locked.append(pipeline)
+        default: return false
+        }
+        return true
+    }
+
+    private func resume(_ pipelines: [ReadPipeline], at time: (Read) -> ReadTime) {
+        for pipeline in pipelines {
+            pipeline.resume(at: time)
+            advance(pipeline)
+        }
+    }
+
+    private func start(_ read: Read, as ticket: ReadPipeline.Ticket) {
+        if read.time != nil { handOverReads() }
+        reads.gather(read, as: ticket)
+        if let time = read.time { reads.handOver(to: table, at: time, now: timing.now) }
+        // The table reads a full batch while the event loop still takes requests.
+        if reads.gathered.count >= ReadQueue.batchSize { handOverReads() }
     }
 
     private func handOverReads() {
-        guard reads.hasGathered else { return }
+        guard !reads.gathered.isEmpty else { return }
         feedTable()
         let now: Instant = timing.now
         reads.handOver(to: table, at: readTime(at: now), now: now)
@@ -327,15 +375,6 @@ final class Replica {
         return ReadTime(time: time, followsLog: status.leads != nil || reads.leastTime != nil)
     }
 
-    private func act(on next: ReadQueue.Next) {
-        switch next {
-        case .start(let query, let read): start(query, read)
-        case .answer(let reader, let outcome): deliver(outcome, to: reader)
-        case .refuse(.client(let id)): onAnswer(.readRefused(id, .notLeader(status.leader?.rawValue)))
-        case .refuse(.local): violated("a local read needs no leader")
-        }
-    }
-
     private func deliver(_ outcome: Outcome, to reader: Reader) {
         switch reader {
         case .client(let id): onAnswer(.read(id, outcome))
@@ -343,17 +382,17 @@ final class Replica {
         }
     }
 
-    private func refuseAsBusy(_ reader: Reader) {
-        switch reader {
-        case .client(let id): onAnswer(.readRefused(id, .busy))
+    private func refuse(_ read: Read, _ refusal: Refusal) {
+        invariant(read.ballot != nil || refusal == .busy, "a local read needs no leader")
+        switch read.reader {
+        case .client(let id): onAnswer(.readRefused(id, refusal))
         case .local(let completion): completion(.failed(.busy("shard \(shard.name) has too many reads waiting; try again")))
         }
     }
 
     /// Checks leadership after the table has been read. Either the lease still holds, or a quorum has to confirm this ballot after the
     /// read's arrival. A holder has checked its lease at the arrival.
-    private func finish(_ query: Query, _ read: ReadQueue.Read, _ outcome: Outcome) {
-        if reads.postponed.keepsBack(query, read) { return }
+    private func finish(_ read: Read, _ outcome: Outcome) {
         guard let ballot = read.ballot else {
             if isFresh {
                 deliver(outcome, to: read.reader)
@@ -365,7 +404,17 @@ final class Replica {
         if ballot.node != group.identity.node || (status.leads == ballot && readStatus.leaseHolds(at: timing.now)) {
             deliver(outcome, to: read.reader)
         } else {
-            reads.confirm(read, outcome)
+            reads.confirming.append((read, outcome))
+            reads.isConfirmationWanted = true
+        }
+    }
+
+    private func finishConfirmedReads() {
+        while let (read, outcome) = reads.confirming.first {
+            let leads = status.leads == read.ballot
+            guard !leads || group.confirmedAt.map({ $0 >= read.arrivedAt }) == true else { return }
+            reads.confirming.removeFirst()
+            if leads { deliver(outcome, to: read.reader) } else { refuse(read, notLeader) }
         }
     }
 
@@ -376,38 +425,18 @@ final class Replica {
         return status
     }
 
-    /// The read depends on a key that has expired after the log's time. A local read does not wait for the log.
-    private func postpone(_ query: Query, _ read: ReadQueue.Read) {
-        guard read.ballot != nil else { return startAlone(query, read, at: ReadTime(time: expiry.time ?? 0)) }
-        guard status.leads != nil else { return act(on: .refuse(read.reader)) }
-        reads.postponed.add(query, read)
-        expiry.logTimeForRead()
-    }
-
-    /// Each goes by the time of its arrival. Otherwise a pipeline would wait again for each key that has expired meanwhile.
-    private func retryPostponed(hasLogAdvanced: Bool = true) {
-        for (query, read) in reads.takePostponed(hasLogAdvanced: hasLogAdvanced) {
-            guard status.leads == read.ballot else {
-                act(on: .refuse(read.reader))
-                continue
-            }
-            let time: UInt64 = max(expiry.time(at: read.arrivedAt) ?? 0, read.leastTime)
-            startAlone(query, read, at: ReadTime(time: time, followsLog: true))
-        }
-    }
+    /// Each read goes by the time of its arrival. Otherwise a pipeline would wait again for each key that has expired meanwhile.
+    private func retryPostponed() { resume(exchange(&reads.postponed, with: []), at: arrivalTime) }
 
     /// A step may have freed their keys. They need not be fresher than the table, so they pass commands that have not begun.
     private func retryLocked() {
-        for (query, read) in reads.takeLocked() { startAlone(query, read, at: ReadTime(time: expiry.time ?? 0, wait: .runningWriters)) }
+        resume(exchange(&reads.locked, with: [])) { _ in ReadTime(time: expiry.time ?? 0, wait: .runningWriters) }
     }
 
-    private func answered(_ query: Query, _ read: ReadQueue.Read, _ outcome: Outcome) {
-        switch outcome {
-        case .failed(.expiryPending): postpone(query, read)
-        case .failed(.takesLong): reads.beginLong(read)
-        case .failed(.locked) where read.waitsForLocks && isFresh: reads.lock(query, read)
-        default: if !reads.keepsBehindLong(query, read, outcome) { finish(query, read, outcome) }
-        }
+    private func record(_ result: Read.Result, for ticket: ReadPipeline.Ticket) {
+        if case .outcome(.failed(.takesLong)) = result { return reads.long.append(ticket) }
+        ticket.record(result)
+        advance(ticket.pipeline)
     }
 
     var isFresh: Bool { readStatus.staleness(at: timing.now).map { $0 <= stalenessMax } ?? false }
@@ -417,20 +446,14 @@ final class Replica {
         updateLease()
         watchClocks()
         body()
-        retryPostponed(hasLogAdvanced: false)
-        if reads.takeConfirmationWanted() { step(.confirmationWanted) }
+        if exchange(&reads.isConfirmationWanted, with: false) { step(.confirmationWanted) }
         reads.drop(arrivedBefore: timing.now - readWaitMax, at: table)
     }
 
-    private func answeredLong(_ number: UInt64, _ query: Query, _ outcome: Outcome?) {
-        let long: LongReads.Entry = reads.takeLong()
-        switch outcome {
-        case nil: refuseAsBusy(long.read.reader)
-        case .failed(.expiryPending)?: postpone(query, long.read)
-        case let outcome?: finish(query, long.read, outcome)
-        }
-        for (query, read, outcome) in long.followers { finish(query, read, outcome) }
-        table.dropLongReads(through: number + UInt64(reads.longCount(arrivedBefore: timing.now - readWaitMax)))
+    private func answeredLong(_ number: UInt64, _ outcome: Outcome?) {
+        record(outcome.map { .outcome($0) } ?? .refusal(.busy), for: reads.long.removeFirst())
+        let overdue = reads.long.prefix { $0.arrivedAt < timing.now - readWaitMax }
+        table.dropLongReads(through: number + UInt64(overdue.count))
     }
 
     // MARK: Storage completions
@@ -456,21 +479,15 @@ final class Replica {
             step(.snapshotInstalled(snapshot))
             retryLocked()
         case .readsDropped(let count):
-            for _ in 0..<count { refuseAsBusy(reads.takeRead(at: timing.now).read.reader) }
-            retryPostponed(hasLogAdvanced: false)
+            finishReads { for _ in 0..<count { record(.refusal(.busy), for: reads.takeAnswered(at: timing.now)) } }
         case .expiry(let report):
             expiry.received(report, isLeader: status.leads != nil)
             publishLease()
             timing.requestIteration()
         case .answers(let outcomes):
             let now: Instant = timing.now
-            finishReads {
-                for outcome in outcomes {
-                    let (query, read): (Query, ReadQueue.Read) = reads.takeRead(at: now)
-                    answered(query, read, outcome)
-                }
-            }
-        case .longAnswer(let number, let query, let outcome): finishReads { answeredLong(number, query, outcome) }
+            finishReads { for outcome in outcomes { record(.outcome(outcome), for: reads.takeAnswered(at: now)) } }
+        case .longAnswer(let number, let outcome): finishReads { answeredLong(number, outcome) }
         case .answeredLate(let command): onAnswer(.applied(command, isLeader: status.leads != nil))
         case .wantsStep(let isWanted):
             steps.isWanted = isWanted
@@ -516,12 +533,12 @@ final class Replica {
     /// requests may set deadlines too.
     func needsIteration(since earlier: GroupStatus) -> Bool {
         status.differs(from: earlier) || !requests.isEmpty || !feed.isEmpty || log.hasBatch || proposals.hasWork || reads.hasWaiting
-            || reads.hasGathered || reads.hasLocked
+            || !reads.gathered.isEmpty || !reads.locked.isEmpty
     }
 
     func endIteration() {
         if status.leads == nil { retryPostponed() }
-        if reads.hasLocked {
+        if !reads.locked.isEmpty {
             updateLease()
             if !isFresh { retryLocked() }
         }
@@ -538,7 +555,7 @@ final class Replica {
             if status.owesChosenIndex { group.stretchChosenDelay(waitingLedgers: elections.limiter.owingLedgers.value) }
             step(.ticked(random: timing.random(), mayCampaign: mayStand, isCrowded: isCrowded))
         }
-        while let next = reads.nextReady(handedUpTo: feed.handedUpTo, under: status.readsUnder) { act(on: next) }
+        while let pipeline = reads.takeReady(handedUpTo: feed.handedUpTo, under: status.readsUnder) { advance(pipeline) }
         if feed.isDue(at: timing.now) || status.hasApplyBacklog { feedTable() }
         handOverReads()
         log.commit(afterFlushing: network, timing)
@@ -582,7 +599,7 @@ final class Replica {
         if let need = output.snapshotWanted { requests.append(.snapshot(need)) }
         for notice in output.notices { report(notice) }
         if proposals.hasWork || reads.hasWaiting { timing.requestIteration() }
-        while let next = reads.nextConfirmed(leads: status.leads, confirmedAt: { group.confirmedAt }) { act(on: next) }
+        finishConfirmedReads()
         return output.notices
     }
 

@@ -53,7 +53,7 @@ package enum ServiceFailure: Hashable, Sendable {
 
     package static let replicaRemoved: ServiceFailure = .unavailable("this node's replica has just been removed: nothing happened")
 
-    static let beginning: ServiceFailure = .unavailable(
+    package static let beginning: ServiceFailure = .unavailable(
         "a new shard takes this command once all its replicas have answered its leader: nothing happened")
 
     package static func leaderBusy(in shard: String) -> ServiceFailure { .busy("shard \(shard)'s leader has its hands full; try again") }

@@ -12,7 +12,7 @@ extension ShardLimits {
         let isRead: Bool = level >= .v5 && SessionCommand.isReadOnly(command)
         let bytesMax = hasTable ? Outcome.bytesMax + Outcome.excessBytes : isRead ? remoteAnswerBytesMax - 1 : remoteOutcomeBytesMax
         // A long read begins again on another thread, so every replica wastes this work on it.
-        let workMax = isRead ? stepWorkMax / 2 + 1 : entryWorkMax
+        let workMax = isRead && level >= .v6 ? stepWorkMax / 2 + 1 : entryWorkMax
         SessionCommand.add(
             answerBytesMax: UInt32(clamping: bytesMax), workMax: workMax, rules: EntryRules(level: level.rawValue), to: &command)
     }

@@ -20,9 +20,6 @@ package final class ShardServer: CommandExecutor {
     private var timer: WakeTimer = WakeTimer()
     /// The client or the replica is handling input. A command that arrives now comes from one of their completions.
     private var isHandlingInput: Bool = false
-    /// The commands that completions bring during `close`. They follow those that were there before.
-    private var lateCommands: [FeatureLevelGate.Waiting]?
-    private let levelGate: FeatureLevelGate
     private let procedurePort: (any ProcedurePort)?
     private let proposals: ClientProposals
     private let queries: ClientQueries
@@ -70,7 +67,6 @@ package final class ShardServer: CommandExecutor {
         client makeClient: ClientPort.Factory, elections: ElectionLimiter = ElectionLimiter(), leases: SharedLeases? = nil, ordinal: Int = 0
     ) {
         procedurePort = procedures
-        levelGate = FeatureLevelGate(timing: timing, waitingMax: settings.limits.writesMax, timeMax: settings.cluster.requestTimeout)
         self.settings = settings
         self.timing = timing
         let loopback = Loopback(node: settings.node, shard: settings.shard.id, network: network, timing: timing)
@@ -99,6 +95,7 @@ package final class ShardServer: CommandExecutor {
         operatorTasks = OperatorTasks(
             shard: settings.shard.name, replica, hashes, backups, transactions, changes, clients: clients, timing: timing)
         connectParts()
+        clients.follow(replica.status)
         if let range = settings.firstRange {
             claim = RangeClaim(range, settings, replica, procedures: procedurePort) { [weak self] in
                 self?.execute(.query(.transfers), isLocal: false, completion: $0)
@@ -253,18 +250,14 @@ package final class ShardServer: CommandExecutor {
     package func endIteration() {
         isHandlingInput = true
         defer { isHandlingInput = false }
-        clients.leaderIs(replica.status.leader, isNotMember: !replica.status.isMember)
-        clients.hasReadLease = replica.isHolder
-        senders.followLeader(replica.status.leads)
         shareLevel()
+        clients.follow(replica.status)
+        senders.followLeader(replica.status.leads)
         replica.proposals.waiting.throttle(senders.throttledKeys)
         queries.blockedClients?.followLeader()
         claim?.tick()
         transactions.tick(isLeader: replica.status.leads != nil)
         changes.tick()
-        for (command, connection, completion) in levelGate.ready(replica.status) {
-            execute(command, isLocal: false, connection: connection, completion: completion)
-        }
         snapshots.leads(replica.status.leads != nil)
         deliverLocal()
         proposals.advanceWaits()
@@ -278,7 +271,7 @@ package final class ShardServer: CommandExecutor {
     /// Tells this node's clients the group's level. A leader also tells the nodes that have no replica.
     private func shareLevel() {
         guard clients.featureLevel < replica.status.level else { return }
-        clients.featureLevel = replica.status.level
+        clients.raiseLevel(to: replica.status.level)
         guard replica.status.leads != nil else { return }
         for node in settings.otherNodes { loopback.send(.level(featureLevel), to: node) }
     }
@@ -311,7 +304,6 @@ package final class ShardServer: CommandExecutor {
         func include(_ other: Instant?) { if let other, other < deadline { deadline = other } }
         include(replica.expiry.deadline(under: replica.status.leads))
         include(replica.proposals.waiting.deadline)
-        include(levelGate.deadline)
         include(clients.deadline)
         include(queries.blockedClients?.deadline)
         include(changes.deadline)
@@ -342,13 +334,9 @@ package final class ShardServer: CommandExecutor {
     package var hasTable: Bool { replica.hasTable }
 
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        guard !replica.isClosed else { return executeWhileClosing(command, of: connection, completion: completion) }
-        // An older leader would end the stream at a command that it does not know. A witness or a lock sends a local read there too.
-        if levelGate.holds(command, replica.status), !isLocal || command.awaitsFourthLevel {
-            levelGate.take(command, of: connection, completion: completion)
-            return timing.requestIteration()
-        }
-        if case .query(let query) = command, isLocal, !forwardsLocalReads {
+        guard !replica.isClosed else { return completion(.failed(.replicaRemoved)) }
+        shareLevel()
+        if case .query(let query) = command, isLocal, !forwardsLocalReads, replica.status.level >= .v4 || !command.awaitsFourthLevel {
             replica.readLocally(query) { [weak self] reply in
                 // Its keys may never be free. In the log it has a place among the deferred commands.
                 guard case .outcome(.failed(.locked)) = reply else { return completion(reply) }
@@ -439,22 +427,12 @@ package final class ShardServer: CommandExecutor {
         timing.requestIteration()
     }
 
-    /// Ends the replica as a crash would. `forward` gets the commands that have not reached the node's client yet, in their order.
-    package func close(forward: (Command, ConnectionID, @escaping (ServiceReply) -> Void) -> Void) {
+    /// Ends the replica as a crash would.
+    package func close() {
         replica.close()
-        lateCommands = []
         senders.followLeader(nil)
         for completion in replica.reads.localCompletions { completion(.failed(.replicaRemoved)) }
         operatorTasks.close()
-        while let (command, connection, completion) = levelGate.removeFirst() { forward(command, connection, completion) }
-        while lateCommands?.isEmpty == false, let (command, connection, completion) = lateCommands?.removeFirst() {
-            forward(command, connection, completion)
-        }
-        lateCommands = nil
-    }
-
-    private func executeWhileClosing(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        if lateCommands?.append((command, connection, completion)) == nil { completion(.failed(.replicaRemoved)) }
     }
 
     // MARK: Status
@@ -474,7 +452,7 @@ package final class ShardServer: CommandExecutor {
         ShardLoad(
             proposals: replica.proposals.count, proposalBytes: replica.proposals.byteCount, reads: replica.reads.count,
             ledgerReads: replica.log.readCount, writes: clients.writeCount, queries: clients.queryCount,
-            localReads: replica.reads.localCount, awaitingLevel: levelGate.count,
+            localReads: replica.reads.localCompletions.count, awaitingLevel: clients.awaitingLevelCount,
             handovers: operatorTasks.handoverCount, snapshots: snapshots.load, loopback: loopback.count, group: replica.group.load)
     }
 }

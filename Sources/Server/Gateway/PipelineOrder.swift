@@ -44,6 +44,8 @@ package struct PipelineOrder {
     private static let loggedBytesMax: Int = 8 << 20
     /// A leader runs scripts one after the other. More of one client would keep those of others waiting for too long.
     private static let proceduresMax: Int = 96
+    /// Small replies to `GET` say nothing about `LRANGE`, so another command does not inherit more credit than this.
+    private static let inheritedCreditMax = 12
 
     private(set) var kind: Kind = .query
     /// The commands that have begun and are not answered. The held ones are among them.
@@ -90,9 +92,8 @@ package struct PipelineOrder {
     /// A script or a transaction publishes when it is answered, which would be before the held messages.
     var holdsPublications: Bool { !publications.isEmpty }
 
-    /// Small replies to `GET` say nothing about `LRANGE`, so another command does not inherit much credit.
     func hasReadCredit(for ordinal: Int) -> Bool {
-        remoteReadCredit > 0 && (remoteReadCredit <= 12 || readCommands & (1 &<< UInt64(ordinal)) != 0)
+        remoteReadCredit > 0 && (remoteReadCredit <= Self.inheritedCreditMax || readCommands & (1 &<< UInt64(ordinal)) != 0)
     }
 
     /// Whether a command of this kind need not wait for those in flight.

@@ -21,7 +21,6 @@ package final class ShardAccess {
     /// Set while the replica is closed, and will be opened again: the last slot that it has applied.
     private var closedAt: Slot?
     private let clients: ShardClients
-    private let gate: RemoteLevelGate
     private var timer = WakeTimer()
     /// The node that was last known to lead. Nil until this node learns of a leader.
     package private(set) var leader: NodeID?
@@ -38,8 +37,7 @@ package final class ShardAccess {
             if let send = path.throughServer { return send(message, receiver) }
             if receiver != node { network.send(message, to: receiver, shard: shard) }
         }
-        gate = RemoteLevelGate(clients, waitingMax: settings.limits.writesMax, shardName: settings.shard.name)
-        clients.leaderIs(nil, isNotMember: true)
+        clients.follow(nil)
         clients.onChanges = { [unowned self] in onChanges($0) }
     }
 
@@ -54,7 +52,6 @@ package final class ShardAccess {
         }
         guard let server else { return }
         leader = nil
-        clients.leaderIs(nil, isNotMember: false)
         server.onChanges = { [unowned self] in onChanges($0) }
         if let slot = closedAt.take() { server.skipEvents(through: slot) }
         restartChangeReports()
@@ -62,15 +59,13 @@ package final class ShardAccess {
 
     /// Ends the replica at once. The commands that have no answer yet go on to the leader.
     package func detach(isReturning: Bool) {
-        guard let server else { return }
+        guard let server = server.take() else { return }
         closedAt = isReturning ? server.report.appliedUpTo : nil
         path.throughServer = nil
-        clients.hasReadLease = false
-        clients.leaderIs(nil, isNotMember: true)
+        clients.follow(nil)
         // A replica that returns applies the entries of the meantime, and has their events then.
         clients.onChanges = { [unowned self] in onChanges(isReturning ? $0?.withoutEvents : $0) }
-        server.close { gate.execute($0, of: $1, completion: $2) }
-        self.server = nil
+        server.close()
         forwardsLocalReads = true
         restartChangeReports()
         timing.requestIteration()
@@ -135,18 +130,18 @@ extension ShardAccess: CommandExecutor {
 
     /// Without a replica the leader answers local reads too. Its answer is never older than one from a table here would be.
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
-        if let server, !gate.holds(connection) {
-            if isLocal, forwardsLocalReads, server.checkFreshness() { forwardsLocalReads = false }
-            guard isLocal, !forwardsLocalReads else {
-                return server.execute(command, isLocal: false, connection: connection, completion: completion)
-            }
-            return server.execute(command, isLocal: true, connection: connection) { [weak self] reply in
-                guard case .failed(.replicaRemoved) = reply, let self else { return completion(reply) }
-                execute(command, isLocal: false, connection: connection, completion: completion)
-            }
+        guard let server else {
+            clients.execute(command, of: connection, completion: completion)
+            return timing.requestIteration()
         }
-        gate.execute(command, of: connection, completion: completion)
-        timing.requestIteration()
+        if isLocal, forwardsLocalReads, server.checkFreshness() { forwardsLocalReads = false }
+        guard isLocal, !forwardsLocalReads else {
+            return server.execute(command, isLocal: false, connection: connection, completion: completion)
+        }
+        server.execute(command, isLocal: true, connection: connection) { [weak self] reply in
+            guard case .failed(.replicaRemoved) = reply, let self else { return completion(reply) }
+            execute(command, isLocal: false, connection: connection, completion: completion)
+        }
     }
 
     package func leasedTable() -> LeasedTable? { server?.leasedTable() }

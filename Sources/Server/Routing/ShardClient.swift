@@ -92,8 +92,6 @@ final class ShardClient {
     }
 
     private var leader: NodeID? { search.leader }
-    /// Where queries go. Nil while none may be sent.
-    private var queryDestination: NodeID? { retryAt == nil ? leader : nil }
     var waits: [Wait] { deferred.waits(at: timing.now) }
     var writeCount: Int { writes.openCount + deferred.count }
     var queryCount: Int { queries.count }
@@ -111,11 +109,10 @@ final class ShardClient {
         sendRun()
     }
 
-    /// `firstDeadline` is that of a query which has been locked before.
-    func query(_ query: Query, of connection: ConnectionID = .node, firstDeadline: Instant? = nil, completion: @escaping Completion) {
+    func query(_ query: Query, of connection: ConnectionID = .node, completion: @escaping Completion) {
         if leader != node, let refusal = limits.refusal(of: .query(query)) { return completion(.failed(refusal)) }
         guard queryCount < limits.queriesMax else { return completion(.failed(failures.full)) }
-        queries.add(query, of: connection, firstDeadline: firstDeadline, sendingTo: queryDestination, completion: completion)
+        queries.add(query, of: connection, completion: completion)
     }
 
     private func openSessionIfNeeded() {
@@ -141,7 +138,8 @@ final class ShardClient {
         run = SessionRun(from: writes.base, takenBelow: taken)
         for number in writes.numbers { writes[number]?.isWaiting = false }
         sendRun()
-        queries.resendAll(to: queryDestination)
+        queries.leader = leader
+        queries.resendAll()
         // Only a retry replaces an expired session, and nothing is sent that could cause one.
         if case .expired = session { retryLater() }
     }
@@ -184,7 +182,6 @@ final class ShardClient {
             if deferred.count > 0 { finishDeferred(CommandID(session: session, sequence: sequence), outcome) }
             if session == self.session.id { finish(sequence, outcome) }
             sendRun()
-            releaseQueries()
         case .waiting(let session, let sequence):
             guard session == self.session.id, sender == leader, sequence < run.next, let write = writes[sequence] else { return }
             write.isWaiting = true
@@ -194,16 +191,15 @@ final class ShardClient {
             sendRun()
         case .refused(let session, let sequence, let refusal):
             if session == self.session.id { refused(sequence, refusal, by: sender) }
-            releaseQueries()
         case .answer(let token, let outcome):
-            guard let number = queries.take(answerTo: token, from: sender) else { return }
-            if case .failed(.locked) = outcome { queryIsLocked(number) } else { queries.finish(number, with: .outcome(outcome)) }
+            guard let pending = queries.take(answerTo: token, from: sender) else { return }
+            guard case .failed(.locked) = outcome else { return queries.finish(pending, with: .outcome(outcome)) }
+            queries.pause(at: pending, retryDelay: Self.retryDelay) { write(.transaction($0), of: .loggedQueries, completion: $1) }
         case .queryRefused(let token, let refusal):
-            guard let number = queries.take(refusalOf: token, by: sender, sendingTo: queryDestination) else { return }
-            if !search.isOutdated(refusal, of: sender) { queryRefused(number, refusal) }
+            if let pending = queries[token], pending.isLastCopy(token, to: sender) { refused(pending, refusal, by: sender) }
         case .answerTooLarge(let token, let byteCount):
             let text: String = "the answer of \(byteCount) bytes is more than one node sends another: ask for less at once"
-            queries.finish(QueryAttempts.number(in: token), with: .failed(.tooLarge(text)))
+            if let pending = queries[token] { queries.finish(pending, with: .failed(.tooLarge(text))) }
         case .propose, .query, .snapshotWanted, .snapshotChunk, .snapshotUnavailable, .tableHash, .rowsHashWanted, .rowsHash, .noReplica,
             .leads, .level, .changesWanted, .changes:
             break
@@ -269,20 +265,6 @@ final class ShardClient {
         }
     }
 
-    private func queryIsLocked(_ number: UInt64) {
-        for pending in queries.foundLocked(number, retryDelay: Self.retryDelay) {
-            guard let transaction = pending.query.inLog else { continue }
-            write(.transaction(transaction), of: .loggedQueries) { pending.completion(pending.query.reply(ofLogged: $0)) }
-            guard let logged = writes[writes.next - 1], logged.connection == .loggedQueries, logged.reader == nil else { continue }
-            logged.reader = pending.connection
-            queries.holdBack(pending.connection, behind: writes.next - 1)
-        }
-    }
-
-    private func releaseQueries() {
-        if queries.isHeldBack { queries.release(to: queryDestination) { writes[$0] != nil } }
-    }
-
     private func shrinkWindow() {
         guard retryAt == nil else { return }
         run.skipInactive(in: writes)
@@ -315,15 +297,13 @@ final class ShardClient {
         }
     }
 
-    private func queryRefused(_ number: UInt64, _ refusal: Refusal) {
+    private func refused(_ pending: PendingQuery, _ refusal: Refusal, by sender: NodeID) {
+        guard !pending.isForHolder else { return queries.resendToLeader(pending.pipeline) }
+        guard !search.isOutdated(refusal, of: sender) else { return }
         switch refusal {
-        case .busy: queries.finish(number, with: .failed(failures.leaderBusy))
-        case .diskFull: queries.finish(number, with: .failed(failures.diskFull))
-        case .notLeader(let hint):
-            // The node asked before refuses this query, but the client has already sent it to the leader that the hint names.
-            if let named = search.redirection(to: hint), named == leader { return }
-            queries.markUnsent(number)
-            follow(hint)
+        case .busy: queries.finish(pending, with: .failed(failures.leaderBusy))
+        case .diskFull: queries.finish(pending, with: .failed(failures.diskFull))
+        case .notLeader(let hint): follow(hint)
         }
     }
 
@@ -362,8 +342,6 @@ final class ShardClient {
             openSessionIfNeeded()
             for write in retries { _ = writes.append(write) }
         }
-        queries.forgetLoggedWrites()
-        for number in writes.numbers { if let reader = writes[number]?.reader { queries.holdBack(reader, behind: number) } }
         resendAll()
         for completion in failed { completion(.failed(failures.indeterminate)) }
     }
@@ -381,6 +359,7 @@ final class ShardClient {
     private func retryLater() {
         guard retryAt == nil else { return }
         retryAt = timing.now + Self.retryDelay
+        queries.leader = nil
         timing.requestIteration()
     }
 
@@ -423,13 +402,7 @@ final class ShardClient {
     func tick() {
         let now = timing.now
         expire(now)
-        releaseQueries()
         if now >= deferred.deadline { askForDeferred() }
-        for pending in queries.removeLocked(dueAt: now) {
-            query(
-                pending.query, of: pending.connection, firstDeadline: pending.firstDeadline ?? pending.deadline,
-                completion: pending.completion)
-        }
         if let retryAt, now >= retryAt {
             if exchange(&wasDiskFull, with: false) { refuseWritesThatNeedRoom() }
             let before = leader
@@ -464,6 +437,6 @@ final class ShardClient {
                 : .unavailable("no leader of shard \(failures.shardName) could be reached within \(waited): nothing happened")
             write.completion?(.failed(failure))
         }
-        queries.expire(at: now)
+        queries.tick(at: now)
     }
 }

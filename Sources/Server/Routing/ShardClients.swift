@@ -19,11 +19,12 @@ package final class ShardClients: ClientPort {
     private var forLongPolls: ShardClient?
     /// Those of them that exist.
     private var others: [ShardClient] = []
-    private let make: (_ isLongPolling: Bool) -> ShardClient
     private let send: (ServiceMessage, NodeID) -> Void
     private let timing: any TimingPort
     package var peers: [NodeID] { didSet { for client in [main] + others { client.peers = peers } } }
-    package var featureLevel: FeatureLevel = .v1 { didSet { for client in [main] + others { client.featureLevel = featureLevel } } }
+    package private(set) var featureLevel: FeatureLevel = .v1
+    private let settings: ShardServer.Settings
+    private lazy var gate = FeatureLevelGate(self, settings, timing)
     private var subscription: ChangeSubscription
     package var onChanges: (KeyChanges?) -> Void = { _ in }
     private var leader: NodeID?
@@ -34,12 +35,16 @@ package final class ShardClients: ClientPort {
         self.timing = timing
         peers = settings.peers
         subscription = ChangeSubscription(stalenessMax: settings.cluster.stalenessMax)
-        make = { ShardClient(settings, timing, isLongPolling: $0, send: send) }
-        main = make(false)
+        self.settings = settings
+        main = ShardClient(settings, timing, isLongPolling: false, send: send)
         main.onOverdue = { [unowned self] in cancel($0) }
     }
 
     package func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+        gate.execute(command, of: connection, completion: completion)
+    }
+
+    func dispatch(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         switch command {
         case .mutation(let mutation): client(for: mutation).write(mutation, of: connection, completion: completion)
         case .query(.read(let read)) where read is AwaitElements || read is StopAwaiting:
@@ -74,7 +79,7 @@ package final class ShardClients: ClientPort {
 
     private func client(_ stored: inout ShardClient?, isLongPolling: Bool = false) -> ShardClient {
         if let client = stored { return client }
-        let client = make(isLongPolling)
+        let client = ShardClient(settings, timing, isLongPolling: isLongPolling, send: send)
         client.peers = peers
         client.featureLevel = featureLevel
         client.onOverdue = { [unowned self] in cancel($0) }
@@ -87,9 +92,21 @@ package final class ShardClients: ClientPort {
     /// Each client ignores the others' answers.
     package func received(_ message: ServiceMessage, from node: NodeID) {
         if case .changes(let number, let changes) = message { return receivedChanges(number, changes, from: node) }
-        if case .level(let level) = message { return featureLevel = max(featureLevel, FeatureLevel(rawValue: level)) }
+        if case .level(let level) = message { return raiseLevel(to: FeatureLevel(rawValue: level)) }
         main.received(message, from: node)
         for client in others { client.received(message, from: node) }
+    }
+
+    package func raiseLevel(to level: FeatureLevel) {
+        guard level > featureLevel else { return }
+        featureLevel = level
+        for client in [main] + others { client.featureLevel = level }
+    }
+
+    package func follow(_ status: GroupStatus?) {
+        main.queries.hasReadLease = status?.readsUnder != nil && status?.leads == nil
+        leaderIs(status?.leader, isNotMember: status?.isMember != true)
+        gate.follow(status)
     }
 
     package func leaderIs(_ leader: NodeID?, isNotMember: Bool) {
@@ -115,21 +132,18 @@ package final class ShardClients: ClientPort {
             if hasLost { onChanges(nil) }
         }
         if subscription.expireCaches(at: timing.now) { onChanges(nil) }
+        gate.tick()
         main.tick()
         for client in others { client.tick() }
     }
 
     package var deadline: Instant {
-        others.reduce(min(main.deadline, subscription.deadline)) { min($0, $1.deadline) }
-    }
-
-    package var hasReadLease: Bool {
-        get { main.queries.hasReadLease }
-        set { main.queries.hasReadLease = newValue }
+        others.reduce(min(min(main.deadline, gate.deadline), subscription.deadline)) { min($0, $1.deadline) }
     }
 
     package var forwardedReadCount: Int { main.queries.forwardedCount }
     package var waits: [Wait] { ([main] + others).flatMap(\.waits) }
     package var writeCount: Int { others.reduce(main.writeCount) { max($0, $1.writeCount) } }
+    package var awaitingLevelCount: Int { gate.count }
     package var queryCount: Int { max(main.queryCount, forLongPolls?.queryCount ?? 0) }
 }

@@ -72,7 +72,7 @@ package final class Recorder: Sendable {
                     case .snapshotStored(_, let upTo): seen.storedUpTo.append(upTo)
                     case .snapshotInstalled(let installed): seen.installed.append(installed)
                     case .snapshotRefused(_, let line): seen.refusals.append(line)
-                    case .longAnswer(_, _, let outcome): seen.longAnswers.append(outcome)
+                    case .longAnswer(_, let outcome): seen.longAnswers.append(outcome)
                     case .snapshotLacksRoom(let shortage): seen.shortages.append(shortage)
                     case .tableDamaged(let line):
                         seen.damages.append(line)

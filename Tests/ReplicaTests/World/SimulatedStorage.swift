@@ -137,7 +137,7 @@ final class SimulatedTable: TablePort {
                 let outcome = time.followsLog && hasExpired ? .failed(.expiryPending) : (try? table.answer(query)) ?? .value(nil)
                 guard keys.contains(where: { $0 == life.machine.longKey }) else { return outcome }
                 life.machine.world.after(.milliseconds(100)) { [life] in
-                    life.perform { life.server.completed(.longAnswer(number: 0, query, outcome)) }
+                    life.perform { life.server.completed(.longAnswer(number: 0, outcome)) }
                 }
                 return .failed(.takesLong)
             }

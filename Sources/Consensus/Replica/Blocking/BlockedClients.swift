@@ -119,7 +119,7 @@ final class BlockedClients {
         guard !questions.isEmpty else { return }
         isChecking = true
         read(.transaction(Transaction(conditions: [], commands: questions.map { .query(.read($0)) }))) { [weak self] outcome in
-            // A replica that is being removed forwards the read to the node's client, which outlives it.
+            // The read may have gone to the node's client, which outlives the replica.
             guard let self else { return }
             isChecking = false
             if outcome == .failed(.keysElsewhere) {

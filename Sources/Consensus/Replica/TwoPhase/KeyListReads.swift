@@ -5,7 +5,7 @@ import DecreeShardState
 /// been acknowledged. Later ones are not waited for: a busy shard always has some.
 final class KeyListReads {
     private let recovery: TransactionRecovery
-    private let read: (Query, QueryID, ReadLines.Line?) -> Void
+    private let read: (Query, QueryID, ReadPipeline.ID?) -> Void
     private let deliver: (ReplicaAnswer) -> Void
     /// Those that the table answers for the first time, and `changeCount` at their arrival.
     private var reading: [QueryID: (query: Query, changeCount: Int)] = [:]
@@ -13,7 +13,7 @@ final class KeyListReads {
     private var changeCount: Int = 0
 
     init(
-        _ recovery: TransactionRecovery, read: @escaping (Query, QueryID, ReadLines.Line?) -> Void,
+        _ recovery: TransactionRecovery, read: @escaping (Query, QueryID, ReadPipeline.ID?) -> Void,
         deliver: @escaping (ReplicaAnswer) -> Void
     ) {
         self.recovery = recovery
@@ -22,9 +22,9 @@ final class KeyListReads {
     }
 
     /// The table may not have applied all that is chosen yet. So the first answer counts only if no part has changed, and none is undecided.
-    func begin(_ query: Query, for id: QueryID, in line: ReadLines.Line?) {
+    func begin(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID?) {
         guard !waiting.contains(where: { $0.id == id }), reading.updateValue((query, changeCount), forKey: id) == nil else { return }
-        read(query, id, line)
+        read(query, id, pipeline)
     }
 
     /// Returns true if the read has to be repeated.

@@ -71,7 +71,8 @@ extension TableStore {
                 let point = table.perform { (table) throws(StorageError) in (table.appliedUpTo, table.appliedStamp) }
                 if let point { then(point.0, point.1) }
             }
-            take([.replay(entries), isDone])
+            take(.replay(entries))
+            take(isDone)
         }
     }
 }

@@ -72,22 +72,22 @@ package final class TableStore: TablePort, Sendable {
             isPolling.store(false, ordering: .relaxed)
             runWithFollowUp { (table, after) throws(StorageError) in
                 table.requestKeys(ofLater: entries)
-                try perform([.apply(entries)], &table, &after)
+                try perform(.apply(entries), &table, &after)
             }
         }
     }
 
     package func findExpired(at time: UInt64, fromStart: Bool, onlyDebt: Bool = false) {
-        executor.enqueue { [self] in take([.findExpired(time, fromStart: fromStart, onlyDebt: onlyDebt)]) }
+        executor.enqueue { [self] in take(.findExpired(time, fromStart: fromStart, onlyDebt: onlyDebt)) }
     }
 
     package func read(_ queries: [Query], at time: ReadTime) {
         noteUse()
         guard !queries.isEmpty, !answerAllInline(queries, at: time) else { return }
-        executor.enqueue { [self] in take([.read(queries, time)]) }
+        executor.enqueue { [self] in take(.read(queries, time)) }
     }
 
-    package func dropReads(keeping count: Int) { executor.enqueue { [self] in take([.dropReads(keeping: count)]) } }
+    package func dropReads(keeping count: Int) { executor.enqueue { [self] in take(.dropReads(keeping: count)) } }
 
     package func dropLongReads(through number: UInt64) { viewReader.drop(through: number) }
 
@@ -131,10 +131,10 @@ package final class TableStore: TablePort, Sendable {
 
     package func run(_ job: any TableJob) {
         noteUse()
-        executor.enqueue { [self] in take([.job(job)]) }
+        executor.enqueue { [self] in take(.job(job)) }
     }
 
-    package func openView() { executor.enqueue { [self] in take([.openView]) } }
+    package func openView() { executor.enqueue { [self] in take(.openView) } }
 
     /// Answers on the caller's thread if all queries are brief, and no other work waits.
     private func answerAllInline(_ queries: [Query], at time: ReadTime) -> Bool {
@@ -232,8 +232,8 @@ package final class TableStore: TablePort, Sendable {
     }
 
     /// Call it on the executor. Work that comes while nothing can be applied has to wait, because everything is answered in order.
-    func take(_ works: [TableWork]) {
-        runWithFollowUp { (table, after) throws(StorageError) in try perform(works, &table, &after) }
+    func take(_ work: TableWork) {
+        runWithFollowUp { (table, after) throws(StorageError) in try perform(work, &table, &after) }
     }
 
     /// Call it on the executor. It continues with the work that had to wait.
@@ -296,7 +296,7 @@ package final class TableStore: TablePort, Sendable {
                     table.recorder.longReads.firstIsDone()
                     if table.waitingReads.obstacle == .longReads {
                         table.waitingReads.obstacle = nil
-                        try perform([.waitingReads], &table, &after)
+                        try perform(.waitingReads, &table, &after)
                     }
                 }
             }
@@ -334,43 +334,41 @@ package final class TableStore: TablePort, Sendable {
     }
 
     private func perform(_ works: [TableWork], _ table: inout AppliedTable, _ after: inout TableFollowUp) throws(StorageError) {
-        for (index, work) in works.enumerated() {
-            if table.isFree { table.requestKeys(of: works[index...]) }
-            guard table.isFree || table.letsPass(work) else {
-                table.backlog.append(work)
-                continue
-            }
-            switch work {
-            case .apply(let entries): try apply(entries, isAnswered: true, &table, &after)
-            case .replay(let entries): try apply(entries, isAnswered: false, &table, &after)
-            case .read(let queries, let time):
-                guard !table.waitingReads.isPlanned else {
-                    table.waitingReads.append(queries[...], at: time)
-                    continue
-                }
-                table.beginReadSlice()
+        for (index, work) in works.enumerated() { try perform(work, before: works[(index + 1)...], &table, &after) }
+    }
+
+    private func perform(
+        _ work: TableWork, before later: ArraySlice<TableWork> = [], _ table: inout AppliedTable, _ after: inout TableFollowUp
+    ) throws(StorageError) {
+        if table.isFree { table.requestKeys(of: work, before: later) }
+        guard table.isFree || table.letsPass(work) else { return table.backlog.append(work) }
+        switch work {
+        case .apply(let entries): try apply(entries, isAnswered: true, &table, &after)
+        case .replay(let entries): try apply(entries, isAnswered: false, &table, &after)
+        case .read(let queries, let time):
+            guard !table.waitingReads.isPlanned else { return table.waitingReads.append(queries[...], at: time) }
+            table.beginReadSlice()
+            let count = try answer(queries, at: time, &table, &after)
+            table.waitingReads.append(queries[count...], at: time)
+            endReadSlice(&table, &after)
+        case .waitingReads:
+            table.beginReadSlice()
+            while !table.isReadBudgetSpent, table.waitingReads.obstacle == nil, let (queries, time) = table.waitingReads.first {
                 let count = try answer(queries, at: time, &table, &after)
-                table.waitingReads.append(queries[count...], at: time)
-                endReadSlice(&table, &after)
-            case .waitingReads:
-                table.beginReadSlice()
-                while !table.isReadBudgetSpent, table.waitingReads.obstacle == nil, let (queries, time) = table.waitingReads.first {
-                    let count = try answer(queries, at: time, &table, &after)
-                    table.waitingReads.removeFirst(count)
-                }
-                endReadSlice(&table, &after)
-            case .dropReads(let count):
-                let droppedCount = table.waitingReads.drop(keeping: count)
-                if droppedCount > 0 { after.events.append(.readsDropped(droppedCount)) }
-            case .job(let job):
-                try table.run(job)
-                after.events.append(.jobDone)
-            case .openView: after.events.append(table.openView())
-            case .findExpired(let time, let fromStart, let onlyDebt):
-                after.events.append(.expiry(try table.findExpired(at: time, fromStart: fromStart, onlyDebt: onlyDebt)))
-            case .rolledForward(let slot): after.events.append(.applied(upTo: slot, []))
-            case .call(let body): after.continuations.append(body)
+                table.waitingReads.removeFirst(count)
             }
+            endReadSlice(&table, &after)
+        case .dropReads(let count):
+            let droppedCount = table.waitingReads.drop(keeping: count)
+            if droppedCount > 0 { after.events.append(.readsDropped(droppedCount)) }
+        case .job(let job):
+            try table.run(job)
+            after.events.append(.jobDone)
+        case .openView: after.events.append(table.openView())
+        case .findExpired(let time, let fromStart, let onlyDebt):
+            after.events.append(.expiry(try table.findExpired(at: time, fromStart: fromStart, onlyDebt: onlyDebt)))
+        case .rolledForward(let slot): after.events.append(.applied(upTo: slot, []))
+        case .call(let body): after.continuations.append(body)
         }
     }
 
@@ -388,7 +386,7 @@ package final class TableStore: TablePort, Sendable {
     /// After a long read the next ones wait too, even if they have not come yet: the executor may have hundreds of them before the next entry.
     private func endReadSlice(_ applied: inout AppliedTable, _ after: inout TableFollowUp) {
         guard let delay = applied.endReadSlice() else { return }
-        after.continuations.append { [self] in resume(after: delay) { [self] in take([.waitingReads]) } }
+        after.continuations.append { [self] in resume(after: delay) { [self] in take(.waitingReads) } }
     }
 
     private func apply(

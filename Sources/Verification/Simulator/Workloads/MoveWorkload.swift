@@ -4,7 +4,7 @@ import DecreeSharding
 import DecreeVirtualWorld
 
 /// A connection keeps its order while its node gets or loses a replica. Its client sends steadily, and does not wait for replies, so commands
-/// are in flight at that moment.
+/// are in flight at that moment. The node's streams then break, so those commands have to be sent again while later ones come.
 final class MoveWorkload: NodeWorkload {
     /// Tests and planted bugs name lower seeds.
     static let firstSeed: UInt64 = 200_000
@@ -20,9 +20,19 @@ final class MoveWorkload: NodeWorkload {
                 let changed = Set(before.nodes(of: former)).symmetricDifference(after.nodes(of: shard))
                 for node in space.run.simulation.nodes where changed.contains(node.id) {
                     space.run.startClient(space.name) { [self] in try count(key + ":\(node.id)", at: node, in: epoch, $0) }
+                    space.run.startClient(space.name) { [self] in try breakStreams(of: node, whenMoving: shard.id, in: epoch, $0) }
                 }
             }
         }
+    }
+
+    private func breakStreams(of node: SimulatedNode, whenMoving shard: ShardID, in epoch: Int, _ program: Program) throws {
+        let simulation = program.simulation
+        var hasReplica: Bool { node.life?.shards[simulation.ordinal(of: shard)].openServer != nil }
+        try program.sleep { space.run.epoch >= epoch || !simulation.isUnderLoad }
+        let hadReplica = hasReplica
+        while hasReplica == hadReplica, simulation.isUnderLoad { try program.sleep(.milliseconds(2)) }
+        if simulation.isUnderLoad { simulation.network.breakConnections(of: node.id, drained: false) }
     }
 
     private func count(_ key: String, at node: SimulatedNode, in epoch: Int, _ program: Program) throws {

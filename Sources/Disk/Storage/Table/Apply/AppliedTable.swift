@@ -232,19 +232,19 @@ struct AppliedTable: ~Copyable {
     private static let aheadCount = 128
 
     /// Asks the disk for the keys of the next work, and yields if it has yet to read some.
-    mutating func requestKeys(of works: ArraySlice<TableWork>) {
+    mutating func requestKeys(of work: TableWork, before works: ArraySlice<TableWork>) {
         guard !rows.memory.hidesFile, !memory.state.incarnation.isWitness else { return }
         var missing: [HashedKey] = []
-        switch works.first {
-        case .job(let job)? where !isJobFetched:
+        switch work {
+        case .job(let job) where !isJobFetched:
             isJobFetched = true
             missing = rows.request(job.keys)
-        case .apply(let first)? where first.last?.slot ?? .none > fetchedUpTo:
+        case .apply(let first) where first.last?.slot ?? .none > fetchedUpTo:
             guard first.count <= Self.inlineCountMax || rows.stored.checkRecentUse() else { return }
             var entries = first
-            for case .apply(let later) in works.dropFirst() where entries.count < Self.aheadCount { entries += later }
+            for case .apply(let later) in works where entries.count < Self.aheadCount { entries += later }
             fetchedUpTo = entries.last?.slot ?? .none
-            missing = rows.request(entries.compactMap(\.entry.firstKey))
+            for case let key? in entries.lazy.map(\.entry.firstKey) { missing += rows.request(CollectionOfOne(key)) }
             // To decode the entries once more pays only beside a wait for the disk.
             if !missing.isEmpty { missing += rows.request(entries.flatMap { $0.entry.keys.dropFirst().prefix(Self.aheadCount) }) }
         default: return

@@ -223,7 +223,7 @@ struct OverlaidRows: Rows {
     }
 
     /// Asks the disk for the rows that memory lacks. Returns the keys whose pages are on their way.
-    func request(_ keys: [Key]) -> [HashedKey] {
+    func request(_ keys: some Sequence<Key>) -> [HashedKey] {
         let missing: [HashedKey] = keys.lazy.map(HashedKey.init).filter(needsFile)
         guard !missing.isEmpty, (try? stored.open()) != nil else { return [] }
         stored.beginReading()

@@ -36,10 +36,9 @@ final class ViewReader: Sendable {
         switch read {
         case .logged(let read, let memory):
             .answeredLate(AppliedCommand(read.command.id, late: try view.read(over: memory) { try read.outcome(from: $0) }))
-        case .query(let number, let query, _, _) where number <= droppedUpTo.load(ordering: .relaxed):
-            .longAnswer(number: number, query, nil)
+        case .query(let number, _, _, _) where number <= droppedUpTo.load(ordering: .relaxed): .longAnswer(number: number, nil)
         case .query(let number, let query, let time, let machine):
-            .longAnswer(number: number, query, try view.read { try $0.answer(query, at: time, machine) })
+            .longAnswer(number: number, try view.read { try $0.answer(query, at: time, machine) })
         }
     }
 }

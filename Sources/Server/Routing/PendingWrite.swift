@@ -3,8 +3,7 @@ import DecreePaxos
 import DecreeReplica
 import DecreeShardState
 
-// These are classes, because waiting elements are read and changed in place many times for each command.
-
+/// A write of a `ShardClient` that has no answer yet. It is a class, because it is changed in place many times.
 final class PendingWrite {
     let mutation: Mutation
     let connection: ConnectionID
@@ -21,8 +20,6 @@ final class PendingWrite {
     var isWaiting: Bool = false
     /// One of its attempts has found its session expired.
     var hasLostSession: Bool = false
-    /// The connection of the locked query that it stands for.
-    var reader: ConnectionID?
     let completion: ShardClient.Completion?
 
     init(mutation: Mutation, connection: ConnectionID = .node, deadline: Instant, completion: ShardClient.Completion?) {
@@ -49,37 +46,4 @@ final class PendingWrite {
     var isLock: Bool { if case .twoPhase(let step) = mutation { step.isLock } else { false } }
 
     var isOpening: Bool { if case .openSession = mutation { true } else { false } }
-}
-
-final class PendingQuery {
-    enum Way {
-        case leader
-        /// This node's replica has it, under a read lease.
-        case holder
-        /// It goes there once the leader has answered the connection's earlier queries. A busy connection would never return otherwise.
-        case holderLater
-    }
-
-    let query: Query
-    let connection: ConnectionID
-    var way: Way = .leader
-    var attempts = QueryAttempts()
-    /// The numbers of the connection's open queries before and after it.
-    var previous: UInt64?
-    var next: UInt64?
-    let deadline: Instant
-    /// That of its first attempt, if it has been locked before. Each attempt has a new `deadline`, since those have to ascend.
-    var firstDeadline: Instant?
-    /// Nil while it has to be sent, or sent again.
-    var sentAt: Instant?
-    let completion: ShardClient.Completion
-
-    init(query: Query, connection: ConnectionID, deadline: Instant, completion: @escaping ShardClient.Completion) {
-        self.query = query
-        self.connection = connection
-        self.deadline = deadline
-        self.completion = completion
-    }
-
-    var isForHolder: Bool { way == .holder || way == .holderLater }
 }

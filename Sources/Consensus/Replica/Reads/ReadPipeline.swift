@@ -1,0 +1,64 @@
+import DecreeInvariants
+import DecreePaxos
+import DequeModule
+
+/// The open reads of one connection at a replica, and the only owner of their order there (docs/internals/pipelines.md).
+///
+/// Reads go to the table in their order, and leave in their order. If the first has to be repeated, all are repeated.
+final class ReadPipeline {
+    struct ID: Hashable {
+        let node: NodeID
+        /// Nil for all reads of a node whose link names no connections, as those of release 0.3.0 do not.
+        let connection: UInt64?
+    }
+
+    /// Names a read that the table has. It is void once the pipeline has paused.
+    struct Ticket {
+        let pipeline: ReadPipeline
+        fileprivate let number: Int
+        let arrivedAt: Instant
+
+        var read: Read? { index.map { pipeline.reads[$0] } }
+        private var index: Int? { number < pipeline.firstNumber ? nil : number - pipeline.firstNumber }
+
+        func record(_ result: Read.Result) { if let index { pipeline.reads[index].result = result } }
+    }
+
+    /// Nil for a single read that keeps no order with others.
+    let id: ID?
+    private(set) var reads: Deque<Read> = []
+    private var firstNumber = 0
+    private var startedCount = 0
+    private var isPaused = false
+
+    init(id: ID?) { self.id = id }
+
+    var nextToStart: Read? { isPaused || startedCount == reads.count ? nil : reads[startedCount] }
+
+    func append(_ read: Read) { reads.append(read) }
+
+    func startNext() -> Ticket {
+        defer { startedCount += 1 }
+        return Ticket(pipeline: self, number: firstNumber + startedCount, arrivedAt: reads[startedCount].arrivedAt)
+    }
+
+    func removeFirst() -> Read {
+        invariant(startedCount > 0, "only a read that has started is answered")
+        firstNumber += 1
+        startedCount -= 1
+        return reads.removeFirst()
+    }
+
+    /// Drops all answers, also those that are yet to come. They would be older than the next answer to the first read.
+    func pause() {
+        for index in 0..<startedCount { reads[index].result = nil }
+        firstNumber += exchange(&startedCount, with: 0)
+        isPaused = true
+    }
+
+    func resume(at time: (Read) -> ReadTime) {
+        invariant(isPaused, "a pipeline waits in one place")
+        for index in reads.indices { reads[index].time = time(reads[index]) }
+        isPaused = false
+    }
+}

@@ -1,0 +1,110 @@
+import DecreeCommands
+import DecreeInvariants
+import DecreePaxos
+import DecreeShardState
+import DequeModule
+
+/// The places where a replica's reads wait: for slots, for the table, for the log's time, for locks, and for a quorum. None of them knows of
+/// a connection's order, which `ReadPipeline` keeps.
+struct ReadQueue {
+    /// This many queries are worth a call of the table while the event loop still takes requests.
+    static let batchSize = 16
+
+    private var pipelines: [ReadPipeline.ID: ReadPipeline] = [:]
+    /// The clients' reads in all pipelines.
+    private var ids: Set<QueryID> = []
+    private var openCount = 0
+    /// Ascending by slot.
+    private var waiting: Deque<(needs: Slot, ballot: Ballot?, pipeline: ReadPipeline)> = []
+    /// The table answers in this order. It has yet to get the last ones, whose queries are `gathered`.
+    private var reading: Deque<ReadPipeline.Ticket> = []
+    private(set) var gathered: [Query] = []
+    /// The time that the linearizable reads among `gathered` need. Nil if there are none.
+    private(set) var leastTime: UInt64?
+    /// When the table last answered a read, or got one while it had none.
+    private var progressAt: Instant = .zero
+    /// Another thread answers these, in this order.
+    var long: Deque<ReadPipeline.Ticket> = []
+    /// The first read of each depends on a key that has expired after the log's time.
+    var postponed: [ReadPipeline] = []
+    /// The first read of each waits for deferred commands.
+    var locked: [ReadPipeline] = []
+    /// The table has answered these while no lease held.
+    var confirming: Deque<(read: Read, outcome: Outcome)> = []
+    var isConfirmationWanted = false
+
+    var count: Int { openCount + confirming.count }
+    var hasWaiting: Bool { !waiting.isEmpty }
+
+    /// Since when the table has owed answers without giving one. Nil if it owes none.
+    var tableBusySince: Instant? { reading.count > gathered.count ? progressAt : nil }
+
+    var localCompletions: [(ServiceReply) -> Void] {
+        ((long + reading).compactMap(\.read) + locked.flatMap(\.reads)).compactMap {
+            if case .local(let completion) = $0.reader { completion } else { nil }
+        }
+    }
+
+    func contains(_ id: QueryID) -> Bool { ids.contains(id) }
+
+    // MARK: Pipelines
+
+    mutating func add(_ read: Read, to id: ReadPipeline.ID?) -> ReadPipeline {
+        // A node begins to name its connections once its link has the newest version.
+        let open = id.flatMap { pipelines[$0] ?? pipelines[ReadPipeline.ID(node: $0.node, connection: nil)] }
+        let pipeline = open ?? ReadPipeline(id: id)
+        if open == nil, let id { pipelines[id] = pipeline }
+        if case .client(let query) = read.reader { ids.insert(query) }
+        openCount += 1
+        pipeline.append(read)
+        return pipeline
+    }
+
+    mutating func removeFirst(of pipeline: ReadPipeline) {
+        if case .client(let query) = pipeline.removeFirst().reader { ids.remove(query) }
+        if pipeline.reads.isEmpty, let id = pipeline.id { pipelines[id] = nil }
+        openCount -= 1
+    }
+
+    // MARK: Waiting for slots
+
+    mutating func awaitSlot(of read: Read, in pipeline: ReadPipeline) {
+        let before = waiting.lastIndex { $0.needs <= read.needs }
+        waiting.insert((read.needs, read.ballot, pipeline), at: before.map { $0 + 1 } ?? 0)
+    }
+
+    /// Returns a pipeline with a read whose slot the table has been given, or whose ballot has ended.
+    mutating func takeReady(handedUpTo: Slot, under ballot: Ballot?) -> ReadPipeline? {
+        guard let first = waiting.first, first.needs <= handedUpTo || first.ballot != ballot else { return nil }
+        return waiting.removeFirst().pipeline
+    }
+
+    // MARK: Reading the table
+
+    mutating func gather(_ read: Read, as ticket: ReadPipeline.Ticket) {
+        reading.append(ticket)
+        gathered.append(read.query)
+        if read.ballot != nil { leastTime = max(leastTime ?? 0, read.leastTime) }
+    }
+
+    mutating func handOver(to table: any TablePort, at time: ReadTime, now: Instant) {
+        progressAt = tableBusySince ?? now
+        table.read(gathered, at: time)
+        gathered.removeAll(keepingCapacity: true)
+        leastTime = nil
+    }
+
+    /// Returns the read that the table's next outcome belongs to.
+    mutating func takeAnswered(at now: Instant) -> ReadPipeline.Ticket {
+        invariant(reading.count > gathered.count, "the table answers only reads that it was given")
+        progressAt = now
+        return reading.removeFirst()
+    }
+
+    /// Tells the table to drop its first reads, as far as they have arrived before `moment`.
+    func drop(arrivedBefore moment: Instant, at table: any TablePort) {
+        let handedCount = reading.count - gathered.count
+        let overdueCount = reading.prefix(handedCount).prefix { $0.arrivedAt < moment }.count
+        if overdueCount > 0 { table.dropReads(keeping: handedCount - overdueCount) }
+    }
+}

@@ -1,0 +1,95 @@
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeSharding
+
+/// Holds the commands that a shard's feature level may be too low for, and the later commands of their connections. An older leader would
+/// end the stream at such a read, refuse such a write until it times out, or carry out a part of such a transaction.
+final class FeatureLevelGate {
+    /// Who tells this node the level.
+    private enum Source {
+        /// A first leader raises the level a moment after its election, and has done so by `settledAt`. Under a leader of an earlier release, a new
+        /// group `isBeginning` until all members have answered.
+        case replica(settledAt: Instant, isBeginning: Bool)
+        /// A leader can be asked only whether the level is at least 4.
+        case leader(isAsked: Bool)
+    }
+
+    private static let raisingTime = TimeSpan.milliseconds(1000)
+
+    private unowned let clients: ShardClients
+    private let timing: any TimingPort
+    private let settings: ShardServer.Settings
+    private var source = Source.replica(settledAt: .distantFuture, isBeginning: false)
+    private var waiting: [(command: Command, connection: ConnectionID, completion: ShardClient.Completion, until: Instant)] = []
+    private var connections: Set<ConnectionID> = []
+
+    init(_ clients: ShardClients, _ settings: ShardServer.Settings, _ timing: any TimingPort) {
+        self.clients = clients
+        self.settings = settings
+        self.timing = timing
+    }
+
+    var count: Int { waiting.count }
+
+    /// The next moment at which `tick` has something to do.
+    var deadline: Instant { waiting.first.map { min($0.until, settledAt) } ?? .distantFuture }
+
+    private var settledAt: Instant { if case .replica(let moment, _) = source { moment } else { .distantFuture } }
+
+    func execute(_ command: Command, of connection: ConnectionID, completion: @escaping ShardClient.Completion) {
+        if allows(command), !connections.contains(connection) { return clients.dispatch(command, of: connection, completion: completion) }
+        guard count < settings.limits.writesMax else { return completion(.failed(.busy("too many commands are waiting; try again"))) }
+        waiting.append((command, connection, completion, timing.now + settings.cluster.requestTimeout))
+        connections.insert(connection)
+        if count == 1 { tick() }
+    }
+
+    /// `status` is nil without a replica.
+    func follow(_ status: GroupStatus?) {
+        let isFirstLeader = settledAt == .distantFuture && status?.leader != nil
+        let moment = isFirstLeader ? timing.now + Self.raisingTime : settledAt
+        source = status.map { .replica(settledAt: moment, isBeginning: $0.level < $0.firstLevel) } ?? .leader(isAsked: false)
+        tick()
+    }
+
+    func tick() {
+        guard !waiting.isEmpty else { return }
+        while let first = waiting.first, timing.now >= first.until {
+            waiting.removeFirst().completion(.failed(.unavailable("no leader was reached in time: nothing happened")))
+        }
+        if timing.now >= settledAt || waiting.allSatisfy({ allows($0.command) }) { return release(failure: nil) }
+        guard case .leader(isAsked: false) = source else { return }
+        source = .leader(isAsked: true)
+        clients.dispatch(.query(.featureLevel), of: .node) { [weak self] in self?.leaderAnswered($0) }
+    }
+
+    private func leaderAnswered(_ reply: ServiceReply) {
+        guard case .leader = source else { return }
+        source = .leader(isAsked: false)
+        if case .outcome(.integer(let level)) = reply { clients.raiseLevel(to: FeatureLevel(rawValue: UInt16(clamping: level))) }
+        if case .failed(let failure) = reply { release(failure: failure) } else { release(failure: nil) }
+    }
+
+    private func allows(_ command: Command) -> Bool {
+        switch source {
+        case .replica: clients.featureLevel.allows(command)
+        case .leader: clients.featureLevel >= .v4 || !command.awaitsFourthLevel
+        }
+    }
+
+    /// A completion may bring the next command of its connection, so the refusals come last.
+    private func release(failure: ServiceFailure?) {
+        let all = exchange(&waiting, with: [])
+        let refused = all.filter { !allows($0.command) }
+        connections = []
+        for held in all where allows(held.command) { clients.dispatch(held.command, of: held.connection, completion: held.completion) }
+        for held in refused { held.completion(.failed(failure ?? refusal(of: held.command))) }
+    }
+
+    /// A router takes `below(.v3)` to mean that older nodes are in the cluster, and gives up atomicity across shards.
+    private func refusal(of command: Command) -> ServiceFailure {
+        if case .replica(_, isBeginning: true) = source { .beginning } else { .below(FeatureLevel(neededFor: command)) }
+    }
+}
