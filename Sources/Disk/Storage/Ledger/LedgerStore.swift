@@ -43,8 +43,8 @@ package final class LedgerStore: LedgerPort, Sendable {
     private static let interval = TimeSpan.milliseconds(250)
     /// While nothing is committed, the interval doubles up to this limit.
     private static let intervalMax = TimeSpan.milliseconds(4000)
-    /// The interval while maintenance has a backlog.
-    private static let backlogInterval = TimeSpan.milliseconds(20)
+    /// The interval while maintenance has a backlog. It is shorter once several runs have seen no commit, or one has on a full disk.
+    private static let backlogIntervals = (busy: TimeSpan.milliseconds(20), idle: TimeSpan.milliseconds(1))
     /// After this many runs the store checks that the files were not deleted or replaced. If the disk is full, it then also asks the table to write
     /// what it can.
     private static let runsBetweenFileChecks = 4
@@ -238,7 +238,7 @@ package final class LedgerStore: LedgerPort, Sendable {
             var hasMore = false
             // If an obstacle prevents this, the next run retries it.
             let obstacle = try file.attempt { (file) throws(StorageError) in
-                hasMore = try file.maintain(isIdle: isIdle, isLongIdle: isLongIdle)
+                hasMore = try file.maintain(isIdle: isIdle, isLongIdle: isLongIdle, on: executor)
             }
             // A file shrinks only at a checkpoint.
             try file.checkpointIfDue(
@@ -249,6 +249,8 @@ package final class LedgerStore: LedgerPort, Sendable {
             if isIdle, !hasMore { file.connection.releaseCache() }
             return hasMore && obstacle == nil
         }
-        if let hasMore { scheduleMaintenance(hasMore ? Self.backlogInterval : state.withLock { $0.pause }) }
+        let isUrgent = isLongIdle || isIdle && !state.withLock { $0.room.hasRoom }
+        let backlogInterval = isUrgent ? Self.backlogIntervals.idle : Self.backlogIntervals.busy
+        if let hasMore { scheduleMaintenance(hasMore ? backlogInterval : state.withLock { $0.pause }) }
     }
 }

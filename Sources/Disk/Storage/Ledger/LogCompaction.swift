@@ -21,8 +21,10 @@ struct LogCompaction {
 
     /// A file keeps this many free pages, even if it is otherwise empty.
     private static let freePagesKept = 1024
-    /// How many free pages go back to the file system in one transaction.
+    /// At most so many free pages go back to the file system in one transaction.
     static let freePagesReleased = 128
+    /// SQLite searches its whole list of free pages for each page that it releases. Commits wait meanwhile.
+    static let releaseTimeMax = TimeSpan.milliseconds(1)
     static let stepBytes = 1 << 20
     /// The rows that `deleteLongRows` may delete. Shorter ones leave little room unused, and longer ones would delay the commit.
     static let longRowBytes: ClosedRange<Int64> = 256...(16 << 10)
@@ -158,7 +160,7 @@ extension LedgerFile {
 
     /// Does a small piece of maintenance in a transaction of its own. `isIdle` means that no commit has come lately, which allows more of it, and
     /// `isLongIdle` that none has come for seconds. Returns whether there may be more to do.
-    mutating func maintain(isIdle: Bool, isLongIdle: Bool) throws(StorageError) -> Bool {
+    mutating func maintain(isIdle: Bool, isLongIdle: Bool, on executor: any StorageExecutor) throws(StorageError) -> Bool {
         try compaction.measure(connection)
         let step = isIdle ? try compactionStep(atLeast: 1) : nil
         let isWanted = compaction.isLowOnSpace ? isIdle : segmentMap.hasManyStale(isLongIdle: isLongIdle)
@@ -174,8 +176,23 @@ extension LedgerFile {
             return true
         }
         guard compaction.hasManyFreePages || isIdle && !compaction.hasRoom && compaction.hasFree else { return false }
-        try connection.execute("PRAGMA incremental_vacuum(\(LogCompaction.freePagesReleased))")
+        try releaseFreePages(on: executor)
         compaction.hasReleasedPages = true
         return true
+    }
+
+    private borrowing func releaseFreePages(on executor: any StorageExecutor) throws(StorageError) {
+        let pagesAtOnce = 4
+        let transaction = try connection.begin()
+        var spent = TimeSpan.zero
+        for _ in 0..<LogCompaction.freePagesReleased / pagesAtOnce where spent < LogCompaction.releaseTimeMax {
+            var result = Result<Void, StorageError>.success(())
+            let time = executor.measure {
+                result = Result { () throws(StorageError) in try connection.execute("PRAGMA incremental_vacuum(\(pagesAtOnce))") }
+            }
+            try result.get()
+            spent = spent + time
+        }
+        try transaction.commit()
     }
 }
