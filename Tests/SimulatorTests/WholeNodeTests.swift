@@ -61,6 +61,15 @@ struct WholeNodeTests {
         #expect(expectKept(options).statistics.faults["pipeline during a move", default: 0] > 0)
     }
 
+    @Test func writesThatShareEntriesMeetLocksAndSplits() {
+        var options = wholeNodes(seed: 300_000, profile: .wan)
+        options.nodeCount = 3
+        options.shardCount = 2
+        options.omissions.loadMilliseconds = 5_000
+        options.omissions.commands = SimulationOmissions.commandNames.filter { $0 != "shares" }
+        #expect(expectKept(options).statistics.commandsAcknowledged > 100)
+    }
+
     @Test func subscribersGetEveryMessageOrAnError() {
         var options = wholeNodes(seed: 100_022, profile: .chaos)
         options.nodeCount = 3

@@ -28,6 +28,18 @@ import Testing
 
     private func command(_ mutation: Mutation) -> Command { .mutation(mutation) }
 
+    /// The slot of a fixture decides its time.
+    @Test(arguments: [
+        "operation, key, value FROM log_entries WHERE kind = 'command'",
+        "operation, key, value, round((julianday(expires_at) - 2440587.5) * 86400000) - 10 * slot FROM log_writes",
+    ])
+    func aSharedWriteHasTheRowThatItHasAlone(columns: String) throws {
+        let lines = Mutation.shortWrites
+        let all = try rows([.shared(lines)] + lines.map { .request($0) }, "SELECT \(columns) ORDER BY slot, position").split(separator: "\n")
+        #expect(all.count == 2 * lines.count)
+        #expect(all.prefix(lines.count) == all.suffix(lines.count))
+    }
+
     @Test func everyWriteIsShown() throws {
         let (a, b, c) = (bytes("a"), bytes("b"), bytes("c"))
         let pairs = [

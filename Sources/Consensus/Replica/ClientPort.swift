@@ -60,4 +60,6 @@ package protocol ClientPort: AnyObject {
     /// Whether a peer has to report changed keys, because this node does not apply the shard's log.
     func watchChanges(_ isWanted: Bool)
     func tick()
+    /// Sends the writes that have waited for neighbours to share an entry with.
+    func flush()
 }

@@ -214,7 +214,7 @@ final class Replica {
         let isNear = isQuorumNear
         guard !status.hasOpenProposals || !isNear else { return }
         let commands = proposals.take(
-            atMost: min(status.proposalRoom, isNear ? ProposalPacing.batchMax : .max), byteRoom: status.proposalByteRoom)
+            atMost: status.proposalRoom, commandRoom: isNear ? ProposalPacing.batchMax : .max, byteRoom: status.proposalByteRoom)
         guard !commands.isEmpty else { return }
         // With a near quorum the leader's answer is as quick as a mark, and its reads need not wait.
         step(.proposed(commands, stamp: timing.stamp, origins: isNear ? [] : proposals.takenOrigins))

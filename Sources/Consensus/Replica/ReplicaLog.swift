@@ -7,7 +7,7 @@ final class ReplicaLog {
     private static let followerTimeout: TimeSpan = .milliseconds(30_000)
 
     private let ledger: any LedgerPort
-    private let compaction: CompactionPolicy
+    private var compaction: CompactionPolicy
     private let readBytesMax: Int
     /// The writes that have come since the last commit began.
     private var batch: LedgerWrite?
@@ -46,6 +46,7 @@ final class ReplicaLog {
         guard !isCommitting, hasBatch, let write = batch.take() else { return }
         hasBatch = false
         isCommitting = true
+        compaction.record(write.entries)
         // The messages of all shards leave together.
         timing.afterIterations { [ledger] in
             // The followers' commits must begin no later than this one, which may take this thread's processor.

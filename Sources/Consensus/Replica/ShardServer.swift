@@ -259,6 +259,7 @@ package final class ShardServer: CommandExecutor {
         transactions.tick(isLeader: replica.status.leads != nil)
         changes.tick()
         snapshots.leads(replica.status.leads != nil)
+        clients.flush()
         deliverLocal()
         proposals.advanceWaits()
         replica.endIteration()

@@ -51,6 +51,12 @@
 
     @inlinable package mutating func write(flag: Bool) { storage.append(flag ? 1 : 0) }
 
+    /// For a length that is known only after what it counts has been written.
+    @inlinable package mutating func overwriteBigEndian(_ number: UInt16, at offset: Int) {
+        storage[offset] = UInt8(number >> 8)
+        storage[offset + 1] = UInt8(number & 0xFF)
+    }
+
     /// Writes the count as a varint, then each element with its length.
     @inlinable package mutating func write(list values: [[UInt8]]) { write(list: values) { $0.write(counted: $1) } }
 

@@ -68,6 +68,8 @@ package struct Interpreter: Hashable, Sendable {
             return try commitIfAnswerFits(to: &rows, slot: slot) { try perform(write, slot: slot, on: &$0, budget: budget) } ?? .done
         case .write(let write): return try perform(write, slot: slot, on: &rows)
         case .transaction(let transaction): return try perform(transaction, slot: slot, on: &rows, limit: limit)
+        // Only a leader's forecast comes here. The log's entry is a `SharedRun`.
+        case .shared(let shared): return .transaction(try shared.writes.map { try perform($0, slot: slot, on: &rows) })
         case .procedure: return .transaction(nil)
         case .changeLibraries(let change): return libraries.apply(change)
         case .transfer(.libraries(let attempt, let change)) where transfers.isCopying(attempt): return libraries.apply(change)

@@ -5,6 +5,7 @@ package import DecreeRows
 package enum Mutation: Sendable {
     /// A client's write.
     case write(AnyWrite)
+    case shared(SharedWrites)
     indirect case transaction(Transaction)
     /// The leader writes its effects into the log instead. In the log it would have none.
     indirect case procedure(Procedure)
@@ -53,12 +54,13 @@ package enum Mutation: Sendable {
         case resetClock = 43
         case skippingRemoval = 44
         case cancel = 45
+        case shared = 46
     }
 
     /// Whether it is a client's write or transaction within one shard.
     var isFromClient: Bool {
         switch self {
-        case .write, .transaction: true
+        case .write, .shared, .transaction: true
         default: false
         }
     }
@@ -66,6 +68,7 @@ package enum Mutation: Sendable {
     var kind: UInt8 {
         switch self {
         case .write(let write): write.code.kind(ofCollections: Kind.collection.rawValue)
+        case .shared: Kind.shared.rawValue
         case .transaction: Kind.transaction.rawValue
         case .procedure: Kind.procedure.rawValue
         case .changeLibraries: Kind.changeLibraries.rawValue
@@ -97,12 +100,14 @@ package enum Mutation: Sendable {
         case .watchAbsent, .twoPhase: 3
         case .step(_, let unlocksFlushes): unlocksFlushes ? 4 : 3
         case .resetClock, .cancel: 4
+        case .shared: 6
         }
     }
 
     package var keys: CommandKeys {
         switch self {
         case .write(let write): write.routedKeys
+        case .shared(let shared): .several(shared.keys)
         case .transaction(let transaction): transaction.keys
         case .twoPhase(let step): step.keys
         case .procedure(let procedure): procedure.keys.isEmpty ? .none : .several(procedure.keys)
@@ -119,7 +124,7 @@ package enum Mutation: Sendable {
         case .twoPhase(let step): step.firstKey
         case .procedure(let procedure): procedure.keys.first ?? []
         case .removeExpired(let keys, _): keys.first ?? []
-        case .changeLibraries, .transfer, .watchAbsent, .step, .resetClock, .cancel, .openSession, .keepSession, .compareTables,
+        case .shared, .changeLibraries, .transfer, .watchAbsent, .step, .resetClock, .cancel, .openSession, .keepSession, .compareTables,
             .compareRows:
             []
         }
@@ -132,6 +137,7 @@ package enum Mutation: Sendable {
     package var needsRoom: Bool {
         switch self {
         case .write(let write): !write.operation.onlyRemoves
+        case .shared(let shared): !shared.writes.allSatisfy(\.operation.onlyRemoves)
         case .transaction(let transaction): !transaction.isReadOnly
         case .twoPhase(let step): step.needsRoom
         case .procedure, .changeLibraries: true
@@ -160,10 +166,9 @@ package enum Mutation: Sendable {
             let last = transaction.writes.last { $0.keyUses.contains { $0.key == key && $0.access.contains(.write) } }
             return last.map { $0.events(of: key, isRemoved: isRemoved, at: time) } ?? [isRemoved ? .del : .string("set")]
         case .removeExpired: return [isRemoved ? KeyEvent("expired", "x") : .hash("hexpired")]
-        // Keys that move to another shard stay as they are for clients. The others change no keys.
-        case .transfer, .twoPhase, .procedure, .changeLibraries, .watchAbsent, .step, .resetClock, .cancel, .openSession, .keepSession,
-            .compareTables,
-            .compareRows:
+        // Keys that move to another shard stay as they are for clients. Shared writes report their changes one by one.
+        case .transfer, .shared, .twoPhase, .procedure, .changeLibraries, .watchAbsent, .step, .resetClock, .cancel, .openSession,
+            .keepSession, .compareTables, .compareRows:
             return []
         }
     }
@@ -172,6 +177,7 @@ package enum Mutation: Sendable {
     package var byteCount: Int {
         switch self {
         case .write(let write): write.byteCount
+        case .shared(let shared): shared.byteCount
         case .transaction(let transaction): transaction.byteCount + 8
         case .procedure(let procedure): procedure.byteCount
         case .changeLibraries(let change): change.byteCount
@@ -187,6 +193,7 @@ package enum Mutation: Sendable {
     func writeRest(to writer: inout ByteWriter) {
         switch self {
         case .write(let write): write.operation.writeRest(to: &writer)
+        case .shared(let shared): shared.write(to: &writer)
         case .transaction(let transaction): transaction.write(to: &writer)
         case .procedure(let procedure): procedure.write(to: &writer)
         case .changeLibraries(let change): change.write(to: &writer)
@@ -219,6 +226,7 @@ package enum Mutation: Sendable {
                 return
             }
             self = .twoPhase(try TwoPhaseCommand(kind, from: &reader))
+        case .shared: self = .shared(try SharedWrites(from: &reader))
         case .transaction: self = .transaction(try Transaction(from: &reader))
         case .procedure: self = .procedure(try Procedure(from: &reader))
         case .changeLibraries: self = .changeLibraries(try LibraryChange(from: &reader))
@@ -258,6 +266,7 @@ extension Mutation: Hashable {
     package static func == (left: Mutation, right: Mutation) -> Bool {
         switch (left, right) {
         case (.write(let left), .write(let right)): left.operation.isEqual(to: right.operation)
+        case (.shared(let left), .shared(let right)): left.writes.elementsEqual(right.writes) { $0.operation.isEqual(to: $1.operation) }
         case (.transaction(let left), .transaction(let right)): left == right
         case (.procedure(let left), .procedure(let right)): left == right
         case (.changeLibraries(let left), .changeLibraries(let right)): left == right

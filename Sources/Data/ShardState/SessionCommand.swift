@@ -66,7 +66,7 @@ package struct SessionCommand: Hashable, Sendable {
 /// The ledger's views read this form, in SQL (`migrations/ledger`).
 ///
 /// A command whose effect depends on time ends with the group's time, u64, in milliseconds since 1970. Clients send 0, and the leader writes the time over it.
-/// From feature level 3 on, the leader inserts `answerBytesMax`, u32, before the time of a transaction or a command on collections.
+/// From feature level 3 on, the leader inserts `answerBytesMax`, u32, before the time of a transaction, of shared writes, or of a command on collections.
 /// `workMax`, u16, follows it, or else the operands. From feature level 4 on, the level, u8, follows the two.
 ///
 /// Version 2 needs feature level 3, and is only for a first key of more than 65,535 bytes. It has k = 0, and the key precedes the rest, as a
@@ -77,6 +77,8 @@ extension SessionCommand: ByteForm {
     /// The longest first key of version 1. A database's mark can make a stored key longer.
     package static let keyBytesMax = Int(UInt16.max)
 
+    /// Where `SharedWrites` begin. Their entry has no first key.
+    private static let sharedOffset = 36
     private static let limitByteCount = MemoryLayout<UInt32>.size
     private static let workByteCount: Int = MemoryLayout<UInt16>.size
     private static let timeByteCount = MemoryLayout<UInt64>.size
@@ -134,8 +136,22 @@ extension SessionCommand: ByteForm {
     /// Whether the command has the form of version 2.
     package static func hasLongKey(_ bytes: [UInt8]) -> Bool { bytes.first == longKeyVersion }
 
+    /// Calls `body` with the first key of each command in an entry, and decodes nothing else.
+    package static func forEachFirstKey(in bytes: [UInt8], _ body: (Key) -> Void) {
+        guard isShared(bytes) else { return firstKey(in: bytes).map(body) ?? () }
+        bytes[sharedOffset...].withUnsafeBytes {
+            var reader = ByteReader($0)
+            try? SharedWrites.forEachWrite(in: &reader) { _, key, _ in body(key) }
+        }
+    }
+
+    /// How many commands an entry counts for in limits.
+    package static func commandCount(in bytes: [UInt8]) -> Int { isShared(bytes) ? Int(bytes[sharedOffset]) : 1 }
+
+    private static func isShared(_ bytes: [UInt8]) -> Bool { bytes.count > sharedOffset && bytes[1] == Mutation.Kind.shared.rawValue }
+
     /// Reads that one field; nil if it is empty.
-    package static func firstKey(in bytes: [UInt8]) -> Key? {
+    private static func firstKey(in bytes: [UInt8]) -> Key? {
         let count = bytes.count > 4 ? Int(bytes[2]) << 8 | Int(bytes[3]) : 0
         return count > 0 ? Key(bytes[4...].prefix(count)) : nil
     }
@@ -209,7 +225,7 @@ extension SessionCommand: ByteForm {
     package static func needsRoom(_ bytes: [UInt8]) -> Bool { (try? SessionCommand(bytes: bytes))?.mutation.needsRoom ?? true }
 
     static func hasAnswerLimit(kind: UInt8) -> Bool {
-        kind == Mutation.Kind.transaction.rawValue || kind == Mutation.Kind.collection.rawValue
+        kind == Mutation.Kind.transaction.rawValue || kind == Mutation.Kind.collection.rawValue || kind == Mutation.Kind.shared.rawValue
             || TwoPhaseCommand.Kind(rawValue: kind) != nil
     }
 

@@ -76,7 +76,12 @@ package struct StateMachine: Hashable, Sendable {
             if case .cancel(let ids) = command.mutation {
                 try refuse(deferred.cancel(Set(ids)), with: .failed(.conflict), stamp: stamp, &rows, report)
             }
-            let outcome = try holdBack(command, slot: slot, at: rows.time) ?? begin(command, slot: slot, on: &rows, report: report)
+            let outcome =
+                if case .shared(let shared) = command.mutation {
+                    try SharedRun(shared: shared, command: command, slot: slot).perform(&deferred, &interpreter, on: &rows, report: report)
+                } else {
+                    try holdBack(command, slot: slot, at: rows.time) ?? begin(command, slot: slot, on: &rows, report: report)
+                }
             sessions.keep(outcome, of: command, at: index)
             if let refusal = RefusedCommands(of: command.mutation, outcome) { try report(.refused(refusal, slot: slot), &rows) }
             return outcome
@@ -102,7 +107,7 @@ package struct StateMachine: Hashable, Sendable {
         guard command.mutation != .resetClock(wallTime: 0) else { return .failed(.clocksDisagree) }
         guard ClockReset.milliseconds(of: command, after: clockOffset) != 0 else { return .integer(0) }
         guard !transfers.isMovingKeys, !deferred.hasClockReset else { return .failed(.resetBlocked) }
-        deferred.add(clockReset: DeferredCommand(command, slot: slot, CommandProgress(time: time)))
+        deferred.add(ready: DeferredCommand(command, slot: slot, CommandProgress(time: time)))
         return .failed(.deferred)
     }
 
@@ -122,14 +127,15 @@ package struct StateMachine: Hashable, Sendable {
         _ report: (ApplyEvent, inout Base) throws -> Void
     ) throws {
         for refused in commands {
-            try report(.finished(refused.command.id, outcome), &rows)
-            try report(.refused(.all, slot: refused.slot), &rows)
+            let whole = refused.outcome(endingWith: outcome)
+            try report(.finished(refused.command.id, whole), &rows)
+            try report(.refused(RefusedCommands(of: refused.command.mutation, whole) ?? .all, slot: refused.slot), &rows)
             // This wakes the reads that have waited behind a request for locks.
             if case .twoPhase(let step) = refused.command.mutation, let id = step.id {
                 try report(.part(id, deferred.parts[id]?.open), &rows)
             }
         }
-        deferred.outcomes.add(commands.map { .init(outcome, of: $0.command.id, slot: $0.slot, stamp: stamp) })
+        deferred.outcomes.add(commands.map { .init($0.outcome(endingWith: outcome), of: $0.command.id, slot: $0.slot, stamp: stamp) })
     }
 
     private func obstacle(to command: TransferCommand) -> CommandFailure? {
@@ -210,7 +216,8 @@ package struct StateMachine: Hashable, Sendable {
         var kept = [DeferredOutcomes.Kept]()
         var room = 0
         var interpreter = interpreter
-        func finish(_ next: DeferredCommand, with outcome: Outcome) throws -> Bool {
+        func finish(_ next: DeferredCommand, with ending: Outcome) throws -> Bool {
+            let outcome = next.outcome(endingWith: ending)
             try report(.finished(next.command.id, outcome), &rows)
             if let refusal = RefusedCommands(of: next.command.mutation, outcome) { try report(.refused(refusal, slot: next.slot), &rows) }
             if next.command.session != .none { kept.append(.init(outcome, of: next.command.id, slot: next.slot, stamp: stamp)) }

@@ -23,6 +23,7 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 11, name: "V0011_clock_reset", release: "0.4.0", sql: PackageResources.V0011_clock_reset_sql),
         Migration(number: 12, name: "V0012_guide", release: "0.5.0", sql: PackageResources.V0012_guide_sql),
         Migration(number: 13, name: "V0013_ledger_guards", release: "0.6.0", sql: PackageResources.V0013_ledger_guards_sql),
+        Migration(number: 14, name: "V0014_shared_entries", release: "0.6.0", sql: PackageResources.V0014_shared_entries_sql),
     ]
     package static let table = [
         Migration(number: 1, name: "V0001_table", release: "0.1.0", sql: PackageResources.V0001_table_sql),

@@ -112,7 +112,11 @@ package final class ShardAccess {
         endIteration()
     }
 
-    package func endIteration() { if server == nil { timer.arm(at: clients.deadline, timing) } }
+    package func endIteration() {
+        guard server == nil else { return }
+        clients.flush()
+        timer.arm(at: clients.deadline, timing)
+    }
 
     package var load: ShardLoad { server?.load ?? ShardLoad(of: clients) }
 }

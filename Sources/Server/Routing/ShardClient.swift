@@ -53,7 +53,9 @@ final class ShardClient {
     /// If not, an idle session expires, and the next write opens another one.
     var isKeptAlive: Bool = true
     private var writes = PendingRing<PendingWrite>()
-    private var run: SessionRun = SessionRun(from: 1)
+    /// How many more commands than entries the unanswered shared writes are.
+    private var sharedExtraCount = 0
+    private var run = SessionRun(from: 1)
     /// How far a run may go beyond its first active write. A leader that refuses one write refuses all that were sent after it, and they
     /// are sent again. So after a refusal few are sent, and one more with each answer.
     private var window = UInt64.max
@@ -93,7 +95,8 @@ final class ShardClient {
 
     private var leader: NodeID? { search.leader }
     var waits: [Wait] { deferred.waits(at: timing.now) }
-    var writeCount: Int { writes.openCount + deferred.count }
+    var writeCount: Int { writes.openCount + deferred.count + sharedExtraCount }
+    var writeRoom: Int { limits.writesMax - writeCount }
     var queryCount: Int { queries.count }
     private var keepAliveInterval: TimeSpan { limits.sessionTimeToLive / 3 }
     private var keepAliveAt: Instant { isKeptAlive && session.isOpen && writes.isEmpty ? lastSentAt + keepAliveInterval : .distantFuture }
@@ -102,11 +105,20 @@ final class ShardClient {
 
     func write(_ mutation: Mutation, of connection: ConnectionID, completion: @escaping Completion) {
         if let refusal = limits.refusal(of: .mutation(mutation)) { return completion(.failed(refusal)) }
-        guard writeCount < limits.writesMax else { return completion(.failed(failures.full)) }
+        guard writeRoom > 0 else { return completion(.failed(failures.full)) }
         openSessionIfNeeded()
         _ = writes.append(
             PendingWrite(mutation: mutation, connection: connection, deadline: timing.now + requestTimeout, completion: completion))
         sendRun()
+    }
+
+    func write(_ shared: SharedWrites, of connection: ConnectionID, completion: @escaping Completion) {
+        let extraCount = shared.writes.count - 1
+        sharedExtraCount += extraCount
+        write(.shared(shared), of: connection) { [unowned self] reply in
+            sharedExtraCount -= extraCount
+            completion(reply)
+        }
     }
 
     func query(_ query: Query, of connection: ConnectionID = .node, completion: @escaping Completion) {

@@ -9,6 +9,7 @@ import DecreeSharding
 package final class ShardClients: ClientPort {
     /// For plain commands, and for the scripts among them.
     private let main: ShardClient
+    private let gatherer: WriteGatherer
     /// For pipelines of scripts. A leader below feature level 4 holds up the whole session of a slow one. Nil before the first.
     private var forProcedures: ShardClient?
     /// For locks and prepares, which may wait at the leader. Nil before the first.
@@ -37,6 +38,7 @@ package final class ShardClients: ClientPort {
         subscription = ChangeSubscription(stalenessMax: settings.cluster.stalenessMax)
         self.settings = settings
         main = ShardClient(settings, timing, isLongPolling: false, send: send)
+        gatherer = WriteGatherer(for: main, settings.limits)
         main.onOverdue = { [unowned self] in cancel($0) }
     }
 
@@ -45,6 +47,10 @@ package final class ShardClients: ClientPort {
     }
 
     func dispatch(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+        if case .mutation(.write(let write)) = command, featureLevel >= .v6, connection.isClient, SharedWrites.admits(write) {
+            return gatherer.add(write, of: connection, completion: completion)
+        }
+        flush()
         switch command {
         case .mutation(let mutation): client(for: mutation).write(mutation, of: connection, completion: completion)
         case .query(.read(let read)) where read is AwaitElements || read is StopAwaiting:
@@ -59,6 +65,8 @@ package final class ShardClients: ClientPort {
         case .query(let query): main.query(query, of: connection, completion: completion)
         }
     }
+
+    package func flush() { gatherer.flush() }
 
     private func client(for mutation: Mutation) -> ShardClient {
         switch mutation {

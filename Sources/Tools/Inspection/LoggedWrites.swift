@@ -36,11 +36,13 @@ struct LoggedWrites {
         guard refusals[entry.slot] != .all, case .command(let bytes) = entry.entry.content, !SessionCommand.isTransfer(bytes),
             let command = try? SessionCommand(bytes: bytes)
         else { return [] }
-        let origin = KeyWatch.Origin(slot: entry.slot, stamp: entry.entry.stamp, session: command.session)
+        let origin = KeyWatch.Origin(slot: entry.slot, stamp: entry.entry.stamp, of: command)
         switch command.mutation {
         case .write(let write) where write.operation.mayChange(key): return [Write(origin: origin, mutation: command.mutation)]
         case .removeExpired(let keys, _) where keys.contains { key == nil || Database.name(of: $0) == key }:
             return [Write(origin: origin, mutation: command.mutation)]
+        case .shared(let shared):
+            return writes(of: Transaction(conditions: [], commands: shared.writes.map { .mutation(.write($0)) }), origin).map(\.write)
         case .transaction(let transaction):
             return writes(of: transaction, origin, isDoubtful: !transaction.conditions.isEmpty && entry.slot <= refusals.unknownUpTo).map(
                 \.write)

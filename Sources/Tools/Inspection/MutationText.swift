@@ -9,8 +9,9 @@ enum MutationText {
     static func of(_ mutation: Mutation) -> String {
         switch mutation {
         case .write(let write): write.operation.text(keys)
+        case .shared(let shared): "pipeline: " + text(shared.writes.map(\.operation))
         case .removeExpired(let keys, _): keys.isEmpty ? "advance the time" : "remove expired \(Self.keys(keys))"
-        case .transaction(let transaction): (transaction.reply == nil ? "EXEC " : "EVAL ") + text(transaction)
+        case .transaction(let transaction): (transaction.reply == nil ? "EXEC " : "EVAL ") + text(transaction.writes)
         case .watchAbsent(let all): "WATCH \(keys(all))"
         case .procedure(let procedure): "\(counted(procedure.requests.count, "request")) of a procedure"
         case .changeLibraries(.delete(let name)): "FUNCTION DELETE \(KeyText.quoted(name))"
@@ -50,7 +51,7 @@ enum MutationText {
     private static func text(_ step: TwoPhaseCommand) -> String {
         switch step {
         case .lock(let id, let locks, _): "lock \(keys(locks.locks.map { $0.key ?? Array("all keys".utf8) })) for transaction \(id)"
-        case .prepare(let prepare): "prepare transaction \(prepare.id): \(text(prepare.transaction))"
+        case .prepare(let prepare): "prepare transaction \(prepare.id): \(text(prepare.transaction.writes))"
         case .ask(let id): "has transaction \(id) been prepared?"
         case .commit(let id, _): "commit transaction \(id)"
         case .abort(let id): "abort transaction \(id)"
@@ -59,8 +60,8 @@ enum MutationText {
         }
     }
 
-    private static func text(_ transaction: Transaction) -> String {
-        let writes = transaction.writes.map { $0.text(keys) }
+    private static func text(_ operations: [any WriteOperation]) -> String {
+        let writes = operations.map { $0.text(keys) }
         let shown = writes.prefix(4).joined(separator: "; ")
         return writes.count > 4 ? "\(shown) … (\(writes.count) writes)" : shown
     }

@@ -32,6 +32,7 @@ struct UnwrittenLog {
         guard !SessionCommand.isTransfer(bytes), let command = try? SessionCommand(bytes: bytes) else { return true }
         switch command.mutation {
         case .write(let write): return write.operation.mayChange(key)
+        case .shared(let shared): return shared.writes.contains { $0.operation.mayChange(key) }
         case .transaction(let transaction): return transaction.writes.contains { $0.mayChange(key) }
         case .twoPhase(.prepare(let prepare)): return key == nil || prepare.transaction.writes.contains { $0.mayChange(key) }
         // Without keys the entry only logs the time. A new leader does that before it knows whether any key has a TTL.

@@ -113,7 +113,7 @@ final class LogTail {
     private static func keys(of mutation: Mutation) -> [Key] {
         switch mutation {
         case .transaction(let transaction) where transaction.isReadOnly: []
-        case .write, .transaction, .removeExpired: mutation.isFlush ? [] : mutation.keys.all
+        case .write, .shared, .transaction, .removeExpired: mutation.isFlush ? [] : mutation.keys.all
         default: []
         }
     }

@@ -49,7 +49,7 @@ final class ProposalSummary {
         locksWholeDatabase = whole.usesWholeDatabase
         switch command.mutation {
         case .transaction(let transaction) where transaction.isReadOnly: break
-        case .write, .transaction, .removeExpired: footprint = whole
+        case .write, .shared, .transaction, .removeExpired: footprint = whole
         case .procedure: footprint = Footprint(namedKeys, isExclusive: true)
         case .twoPhase(let step):
             footprint = whole

@@ -79,14 +79,16 @@ final class ProposalQueue {
         return true
     }
 
-    /// The last command may go beyond `byteRoom`. The caller has to propose them, and to call `assign`.
-    func take(atMost countMax: Int, byteRoom: Int) -> [[UInt8]] {
+    /// The last entry may go beyond `commandRoom` and `byteRoom`. The caller has to propose them, and to call `assign`.
+    func take(atMost countMax: Int, commandRoom: Int, byteRoom: Int) -> [[UInt8]] {
         invariant(taken.isEmpty, "the last batch has got its slots")
         var commands: [[UInt8]] = []
         commands.reserveCapacity(min(countMax, queued.count))
         var room = byteRoom
-        while commands.count < countMax, room > 0, hasWork {
+        var commandCount = 0
+        while commands.count < countMax, commandCount < commandRoom, room > 0, hasWork {
             let proposal = queued.removeFirst()
+            commandCount += SessionCommand.commandCount(in: proposal.command)
             queuedByteCount -= proposal.command.count
             room -= proposal.command.count
             commands.append(proposal.command)

@@ -10,6 +10,7 @@ package final class AnyWrite: Sendable {
     package let hasTTL: Bool
     package let hasKeyPatterns: Bool
     package let isFlush: Bool
+    package let isShort: Bool
     package let mayAnswerManyElements: Bool
     package let hasProcedureFallback: Bool
 
@@ -21,6 +22,7 @@ package final class AnyWrite: Sendable {
         hasTTL = summary.hasTTL
         hasKeyPatterns = operation.hasKeyPatterns
         isFlush = operation.isFlush
+        isShort = operation.isShort
         mayAnswerManyElements = operation.mayAnswerManyElements
         hasProcedureFallback = operation.hasProcedureFallback
     }

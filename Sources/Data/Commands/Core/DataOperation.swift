@@ -87,6 +87,10 @@ package protocol WriteOperation: DataOperation {
     /// Whether it removes keys that it does not name.
     var isFlush: Bool { get }
 
+    /// Whether it may share an entry: it has one key, and its operands bound its work and its answer. A log may hold such entries, so this
+    /// never becomes false for an operation, and becomes true only with a new feature level.
+    var isShort: Bool { get }
+
     /// The string that it changes, if the work takes only microseconds once memory has that key.
     var briefKey: Key? { get }
 
@@ -226,6 +230,7 @@ extension WriteOperation {
     package var hasShortAnswer: Bool { !keyUses.contains { $0.access == .readWrite } }
     package var mayAnswerManyElements: Bool { false }
     package var isFlush: Bool { false }
+    package var isShort: Bool { false }
     package var briefKey: Key? { nil }
     package func undoing(_ outcome: Outcome) -> (any WriteOperation)? { nil }
 

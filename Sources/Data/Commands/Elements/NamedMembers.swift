@@ -73,6 +73,7 @@ struct RemoveMembers: WriteOperation {
     }
 
     var code: OperationCode { .collection(kind == .hash ? 11 : kind == .set ? 31 : 51) }
+    var isShort: Bool { true }
     var variants: [RemoveMembers] { [RemoveMembers(kind: .hash), RemoveMembers(kind: .set), RemoveMembers(kind: .sortedSet)] }
     var name: String { kind == .hash ? "hash remove" : kind == .set ? "set remove" : "sorted set remove" }
     var onlyRemoves: Bool { true }

@@ -54,6 +54,11 @@ extension Rows {
     /// Requires that the key has a hash, or does not exist.
     package mutating func removeDueFields(of key: Key, slot: UInt64) throws { try openExistingHash(key)?.finish(in: &self, slot: slot) }
 
+    package func hasDueFields(of key: Key, moreThan count: Int) throws -> Bool {
+        guard case .collection(let hash)? = try found(at: key, reading: 0)?.content, hash.kind == .hash else { return false }
+        return try isDue(hash.details.first, at: time) && elements(in: FieldExpiry.through(time), of: hash, limit: count + 1).count > count
+    }
+
     /// Returns true if the step has room for all due fields. Otherwise it removes some. One always stays, so that the key keeps its row.
     package mutating func leaveFewDueFields(of key: Key, _ progress: inout WriteProgress, slot: UInt64) throws -> Bool {
         guard var hash = try OpenCollection(existing: key, .hash, in: self), isDue(hash.header.details.first, at: time) else { return true }

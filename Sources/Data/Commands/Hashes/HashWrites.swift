@@ -29,6 +29,7 @@ package struct HashSet: WriteOperation {
     }
 
     package var code: OperationCode { .collection(10) }
+    package var isShort: Bool { true }
     package var changedHash: Key? { key }
 
     package mutating func operands(_ coder: inout OperandCoder) {
@@ -106,6 +107,7 @@ package struct HashIncrement: WriteOperation {
     ) { .write(HashIncrement(key: try $0.key(1), amount: try $0.integer(3), field: try $0.value(2)), .integer) }
 
     package var code: OperationCode { .collection(12) }
+    package var isShort: Bool { true }
     package var changedHash: Key? { key }
     package var hasShortAnswer: Bool { true }
 

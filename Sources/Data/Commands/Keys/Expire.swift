@@ -54,6 +54,7 @@ package struct Expire: WriteOperation {
     }
 
     package var code: OperationCode { .kind(20, hasTime: true) }
+    package var isShort: Bool { true }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)

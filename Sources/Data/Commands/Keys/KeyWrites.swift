@@ -20,6 +20,7 @@ package struct DeleteKeys: WriteOperation, SplitsByShard {
 
     package static var answersEachKey: Bool { false }
     package var code: OperationCode { .kind(3, level: 1, takesSteps: true) }
+    package var isShort: Bool { keys.count == 1 }
     package var onlyRemoves: Bool { true }
 
     package mutating func operands(_ coder: inout OperandCoder) { coder.keys(&keys, .write) }

@@ -23,6 +23,7 @@ struct ListPush: WriteOperation {
     }
 
     var code: OperationCode { .collection(70) }
+    var isShort: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)

@@ -36,6 +36,7 @@ struct SetAdd: WriteOperation {
     ) { .write(SetAdd(key: try $0.key(1), members: try $0.values(from: 2)), .integer) }
 
     var code: OperationCode { .collection(30) }
+    var isShort: Bool { true }
 
     mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .write)

@@ -70,6 +70,7 @@ package struct SortedSetAdd: WriteOperation {
     }
 
     package var code: OperationCode { .collection(50) }
+    package var isShort: Bool { true }
     package var hasShortAnswer: Bool { true }
 
     package mutating func operands(_ coder: inout OperandCoder) {

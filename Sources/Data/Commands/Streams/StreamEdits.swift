@@ -53,6 +53,7 @@ struct StreamAdd: SteppedWrite {
     }
 
     var code: OperationCode { trimming.policy == .keep ? .collection(90) : .collection(148, level: 4) }
+    var isShort: Bool { trimming == StreamTrimming() }
     var variants: [StreamAdd] { [StreamAdd(), StreamAdd(trimming: StreamTrimming(policy: .delete))] }
 
     mutating func operands(_ coder: inout OperandCoder) {

@@ -34,6 +34,7 @@ package struct Increment: WriteOperation {
     }
 
     package var code: OperationCode { .kind(6, level: 1) }
+    package var isShort: Bool { true }
     package var hasShortAnswer: Bool { true }
     package var briefKey: Key? { key }
 

@@ -126,6 +126,7 @@ package struct SetString: WriteOperation {
     package var code: OperationCode {
         box == nil || timeToLive == nil ? .kind(1, level: 1) : .kind(Self.kindWithTTL, level: options.keepsAnyTTL ? 3 : 2, hasTime: true)
     }
+    package var isShort: Bool { !returnsPrevious }
     package var variants: [SetString] { [SetString(), SetString(timeToLive: .unlimited)] }
     package var briefKey: Key? { key }
 

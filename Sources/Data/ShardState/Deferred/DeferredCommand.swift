@@ -15,9 +15,14 @@ struct DeferredCommand: Sendable {
         self.command = command
         self.slot = slot
         self.progress = progress
-        self.footprint = footprint ?? Footprint(.mutation(command.mutation))
+        self.footprint = footprint ?? Footprint(.mutation(command.mutation.deferredPart(in: progress)))
         self.checksum = checksum ?? Checksum.of(command.bytes)
         if let flushed = flushedRows { self.footprint = Footprint(deletingRowsOf: flushed.database) }
+    }
+
+    /// What its client gets. Some writes of a shared entry have had their outcomes since its slot.
+    func outcome(endingWith ending: Outcome) -> Outcome {
+        if case .shared(let shared) = command.mutation { shared.outcome(after: progress, failure: ending) } else { ending }
     }
 
     /// The database of a flush that is all that a running command has left to do.
@@ -50,7 +55,19 @@ struct DeferredCommand: Sendable {
     var grownKey: Key? { if case .write(let write) = command.mutation, write.operation.onlyAdds { write.firstKey } else { nil } }
 
     /// Whether keys come and go between its steps. Any other command makes its key in its first step or its last, and then keeps it.
-    var changesKeysBetweenSteps: Bool { if case .transaction = command.mutation { true } else { footprint.writesSeveral } }
+    var changesKeysBetweenSteps: Bool {
+        switch command.mutation {
+        case .transaction, .shared: true
+        default: footprint.writesSeveral
+        }
+    }
+}
+
+extension Mutation {
+    /// What later entries have to carry out.
+    func deferredPart(in progress: CommandProgress) -> Mutation {
+        if case .shared(let shared) = self { .transaction(shared.deferredWrites(in: progress)) } else { self }
+    }
 }
 
 /// How far a command has come.

@@ -66,11 +66,6 @@ package struct DeferredCommands: Sendable {
     package var isResettingClock: Bool { running.contains(where: \.isClockReset) }
     var hasClockReset: Bool { isResettingClock || waiting.contains(where: \.isClockReset) }
 
-    mutating func add(clockReset command: DeferredCommand) {
-        add(command)
-        mayRelease = true
-    }
-
     /// The commands that have waited for the reset begin at the new `time`.
     mutating func clockWasReset(by milliseconds: UInt64, to time: UInt64) {
         clockOffset = ClockOffset(milliseconds: clockOffset.milliseconds + milliseconds)
@@ -148,6 +143,12 @@ package struct DeferredCommands: Sendable {
     mutating func add(_ command: DeferredCommand) {
         byteCount += command.command.byteCount
         keep(command)
+    }
+
+    /// For a command that may begin at the next step, although no other has finished.
+    mutating func add(ready command: DeferredCommand) {
+        add(command)
+        mayRelease = true
     }
 
     private mutating func keep(_ command: DeferredCommand) {

@@ -50,6 +50,7 @@ package struct Footprint: Hashable, Sendable {
             for part in transaction.commands { add(part) }
         case .query(.read(let operation)): add(operation)
         case .mutation(.write(let write)): add(write.operation)
+        case .mutation(.shared(let shared)): for key in shared.keys { write(key) }
         case .mutation(.removeExpired(let keys, _)), .mutation(.watchAbsent(let keys)): for key in keys { write(key) }
         case .query(.preconditions(let preconditions)): if preconditions.keySet != nil { wholeDatabases.read = Self.allDatabases }
         case .query(let query):

@@ -9,7 +9,7 @@ package enum KeyScope: Sendable {
     /// The keys that a read must not find without this entry.
     package init(changedBy mutation: Mutation) {
         switch mutation {
-        case .write, .transaction, .removeExpired, .watchAbsent:
+        case .write, .shared, .transaction, .removeExpired, .watchAbsent:
             self = mutation.isFlush ? .everything : .keys(Footprint(.mutation(mutation)).writes)
         // A prepare also locks a key against readers if it has only read it, and the key has a TTL.
         case .twoPhase(let step): self.init(usedBy: step.footprint)

@@ -10,11 +10,14 @@ package final class KeyWatch {
         package let slot: Slot
         package let stamp: Stamp
         package let session: SessionID
+        /// The entry's writes are separate commands, and no transaction.
+        package let isShared: Bool
 
-        package init(slot: Slot, stamp: Stamp, session: SessionID) {
+        package init(slot: Slot, stamp: Stamp, of command: SessionCommand?) {
             self.slot = slot
             self.stamp = stamp
-            self.session = session
+            session = command?.session ?? .none
+            isShared = if case .shared? = command?.mutation { true } else { false }
         }
     }
 
@@ -33,7 +36,7 @@ package final class KeyWatch {
 
     private let key: Key
     private let report: Report
-    private var entry = Origin(slot: .none, stamp: .zero, session: .none)
+    private var entry = Origin(slot: .none, stamp: .zero, of: nil)
     /// While a key moves, only one of the two shards that have its row serves it.
     private var isServed = false
     private var hasRow = false
@@ -58,7 +61,7 @@ package final class KeyWatch {
     }
 
     func willApply(_ command: SessionCommand, at slot: Slot, _ stamp: Stamp) {
-        entry = Origin(slot: slot, stamp: stamp, session: command.session)
+        entry = Origin(slot: slot, stamp: stamp, of: command)
         guard case .twoPhase(let step) = command.mutation else { return }
         switch step {
         case .prepare(let request): prepares[request.id] = prepares[request.id] ?? entry

@@ -51,6 +51,7 @@ package struct StoredKeys: Sendable {
         switch mutation {
         case .transaction(let transaction):
             transaction.writes.flatMap { keys(writtenBy: .write($0)) }
+        case .shared(let shared): shared.writes.flatMap { keys(writtenBy: .write($0)) }
         case .twoPhase(.prepare(let prepare)): keys(writtenBy: .transaction(prepare.transaction))
         case .write(let write) where write.operation is DeleteKeys || write.operation is GetAndDelete || write.operation is DeleteIfEqual:
             []

@@ -157,7 +157,7 @@ package final class TableStore: TablePort, Sendable {
 
     /// Applies brief entries on the caller's thread if no other work waits. Two thread switches would take longer.
     private func applyInline(_ entries: [SlottedEntry]) -> Bool {
-        guard entries.count <= AppliedTable.inlineCountMax else { return false }
+        guard entries.count <= AppliedTable.inlineCountMax, entries.commandCount <= AppliedTable.inlineCountMax else { return false }
         return executor.runIfIdle {
             let after = table.perform { (table) throws(StorageError) -> TableFollowUp? in
                 guard table.fitsInline(entries) else { return nil }

@@ -1,9 +1,11 @@
 import DecreeClient
 import DecreeClusterFile
+import DecreeCommands
 package import DecreePaxos
 import DecreeRows
 package import DecreeSQLite
 import DecreeShardState
+import DecreeSharding
 package import DecreeStorage
 
 /// A shard's table, which may be changed, and a log that continues it.
@@ -74,6 +76,17 @@ package enum RestorePoint: Hashable, Sendable {
                 return shard.name == named.name ? slot.advanced(by: -1) : try Self.end(of: shard, at: time)
             }
         }
+    }
+
+    /// A line for the operator if the named entry holds several commands, of which they may have meant only one.
+    func sharedEntryWarning(in shards: [LoggedShard]) throws(StorageError) -> String? {
+        guard case .before(let name, let slot) = self, let shard = shards.first(where: { name == nil || $0.name == name }),
+            case .command(let bytes)? = try shard.log.entry(at: slot)?.content,
+            case .shared(let shared)? = try? SessionCommand(bytes: bytes).mutation
+        else { return nil }
+        let quoting = Quoting(KeyText.quoted)
+        let commands = shared.writes.map { $0.operation.text(quoting) }.joined(separator: "; ")
+        return "slot \(slot) holds \(shared.writes.count) commands of one pipeline, and --before leaves out all of them: \(commands)"
     }
 
     private static func tooEarly(_ shard: LoggedShard) -> ExitFailure {

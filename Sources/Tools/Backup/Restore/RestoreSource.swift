@@ -173,6 +173,7 @@ package struct RestoreSource {
         {
             let rewind: Rewind = try Rewind(shards, of: former, to: point, logsMayLag: nodes != nil, allowsGaps: salvages)
             if case .until(let time) = point { report("the restore goes back to \(TimeText.of(time))") }
+            try point.sharedEntryWarning(in: shards).map(report)
             let used: [LoggedShard] = shards.filter { rewind.cut[$0.name] != nil }
             for shard in used { try describe(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
             let incomplete: Set<String> = try nodes.map { try Self.describeLosses(of: used, in: $0, rewind, report) } ?? []

@@ -30,11 +30,13 @@ struct HistoryLine {
     var appliedAt: Slot?
     /// The command was in the log already while an earlier change took effect. Going back to before its entry may undo that one too.
     var hasWaited = false
+    /// Further commands of its pipeline have the same slot.
+    var isShared = false
 }
 
 extension HistoryLine {
     init(_ mutation: Mutation, of key: Key, in shard: String, from origin: KeyWatch.Origin, _ nodeNames: [NodeID: String]) {
-        self.init(shard: shard, slot: origin.slot, time: origin.stamp.rawValue, cause: .command)
+        self.init(shard: shard, slot: origin.slot, time: origin.stamp.rawValue, cause: .command, isShared: origin.isShared)
         switch mutation {
         case .removeExpired: cause = .expired
         case .transfer: cause = .moved

@@ -81,7 +81,7 @@ struct ListedChanges {
                 else { continue }
                 if case .handOver = command.step { stay.last = max(stay.last, row.slot) }
                 guard case .open = command.step, stay.arrival == nil else { continue }
-                let origin = KeyWatch.Origin(slot: row.slot, stamp: row.entry.stamp, session: .none)
+                let origin = KeyWatch.Origin(slot: row.slot, stamp: row.entry.stamp, of: nil)
                 stay.arrival = LoggedWrites.Write(origin: origin, mutation: .transfer(command))
             }
         }

@@ -48,6 +48,7 @@ struct Keyspace {
 enum WorkloadKind: String, CaseIterable {
     case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds, messages, bulk
     case spans, tokens, pipelines, crossings, ageing, joins, priorities, pairs, types, order, fresh, overtaking, subscribers, moves
+    case shares
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase, countedDatabase, emptiedDatabase) = (7, 9, 11, 12)
@@ -64,7 +65,7 @@ enum WorkloadKind: String, CaseIterable {
             + allCases.filter {
                 ![
                     .values, .sizes, .bulk, .pipelines, .crossings, .ageing, .joins, .priorities, .pairs, .types, .order, .fresh,
-                    .overtaking, .subscribers, .moves,
+                    .overtaking, .subscribers, .moves, .shares,
                 ].contains($0)
             }
         let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
@@ -82,6 +83,7 @@ enum WorkloadKind: String, CaseIterable {
             kinds += [[.fresh], [.fresh], [.fresh], [.fresh], [.overtaking], [.overtaking], []][Int(seed % 7)]
         }
         if seed >= MoveWorkload.firstSeed, run.plan.hasMoves { kinds.append(.moves) }
+        if seed >= ShareWorkload.firstSeed, seed % 3 != 1 { kinds.append(.shares) }
         let favourite = 1 + random.below(run.plan.familyCount - 1)
         let omitted = run.simulation.options.omissions.commands
         return kinds.enumerated().compactMap { index, kind in
@@ -122,6 +124,7 @@ enum WorkloadKind: String, CaseIterable {
         case .fresh: FreshWorkload(space, variant: variant)
         case .overtaking: OvertakingWorkload(space, variant: variant)
         case .moves: MoveWorkload(space, variant: variant)
+        case .shares: ShareWorkload(space, variant: variant)
         case .order: OrderWorkload(space, variant: variant)
         case .crossings: CrossingWorkload(space, variant: variant)
         }

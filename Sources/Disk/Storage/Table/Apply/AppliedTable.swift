@@ -222,13 +222,21 @@ struct AppliedTable: ~Copyable {
     private func fitsInline(_ entry: Entry) -> Bool {
         guard case .command(let bytes) = entry.content else { return true }
         guard bytes.count <= Self.inlineEntryBytesMax, let command = try? SessionCommand(bytes: bytes) else { return false }
-        guard case .write(let write) = command.mutation, let key = write.operation.briefKey else { return false }
+        return switch command.mutation {
+        case .write(let write): fitsInline(write)
+        case .shared(let shared): shared.writes.allSatisfy { fitsInline($0) }
+        default: false
+        }
+    }
+
+    private func fitsInline(_ write: AnyWrite) -> Bool {
+        guard let key = write.operation.briefKey else { return false }
         return rows.holdsString(of: key)
     }
 
     // MARK: Applying
 
-    /// While entries need the file, the keys of so many are fetched together.
+    /// While entries need the file, the keys of so many commands are fetched together.
     private static let aheadCount = 128
 
     /// Asks the disk for the keys of the next work, and yields if it has yet to read some.
@@ -240,13 +248,16 @@ struct AppliedTable: ~Copyable {
             isJobFetched = true
             missing = rows.request(job.keys)
         case .apply(let first) where first.last?.slot ?? .none > fetchedUpTo:
-            guard first.count <= Self.inlineCountMax || rows.stored.checkRecentUse() else { return }
+            guard first.commandCount <= Self.inlineCountMax || rows.stored.checkRecentUse() else { return }
             var entries = first
-            for case .apply(let later) in works where entries.count < Self.aheadCount { entries += later }
+            for case .apply(let later) in works {
+                guard entries.commandCount < Self.aheadCount else { break }
+                entries += later
+            }
             fetchedUpTo = entries.last?.slot ?? .none
-            for case let key? in entries.lazy.map(\.entry.firstKey) { missing += rows.request(CollectionOfOne(key)) }
+            for slotted in entries { slotted.entry.forEachFirstKey { missing += rows.request(CollectionOfOne($0)) } }
             // To decode the entries once more pays only beside a wait for the disk.
-            if !missing.isEmpty { missing += rows.request(entries.flatMap { $0.entry.keys.dropFirst().prefix(Self.aheadCount) }) }
+            if !missing.isEmpty { missing += rows.request(entries.flatMap { $0.entry.furtherKeys.prefix(Self.aheadCount) }) }
         default: return
         }
         if !missing.isEmpty { backlog.yield = TableBacklog.Yield(missing: missing) }
@@ -254,7 +265,13 @@ struct AppliedTable: ~Copyable {
 
     /// The disk reads the first pages of these entries while earlier work waits for its own.
     func requestKeys(ofLater entries: [SlottedEntry]) {
-        if backlog.yield?.missing.isEmpty == false { _ = rows.request(entries.prefix(Self.aheadCount).compactMap(\.entry.firstKey)) }
+        if backlog.yield?.missing.isEmpty == false { _ = rows.request(Self.nextKeys(of: entries[...])) }
+    }
+
+    private static func nextKeys(of entries: ArraySlice<SlottedEntry>) -> [Key] {
+        var keys: [Key] = []
+        for slotted in entries.prefix(aheadCount) where keys.count < aheadCount { slotted.entry.forEachFirstKey { keys.append($0) } }
+        return keys
     }
 
     /// Returns how soon `poll` has to be called; nil unless the table has yielded, and no call is planned.
@@ -276,13 +293,13 @@ struct AppliedTable: ~Copyable {
     }
 
     /// Waits for the disk. No client waits for entries that are replayed.
-    private func fetchAhead(_ entries: some Sequence<SlottedEntry>) {
+    private func fetchAhead(_ entries: ArraySlice<SlottedEntry>) {
         guard rows.stored.checkRecentUse(), !rows.memory.hidesFile, !memory.state.incarnation.isWitness else { return }
         rows.stored.beginReading()
         // A start must not take longer for a larger file.
         rows.stored.nonblocking.readsAround = recorder.isAnswering
         defer { rows.stored.nonblocking.readsAround = true }
-        rows.fetchAhead(entries.prefix(Self.aheadCount).compactMap(\.entry.firstKey))
+        rows.fetchAhead(Self.nextKeys(of: entries))
     }
 
     /// Applies the next entries until memory is full, and returns how many it has applied.
@@ -291,6 +308,7 @@ struct AppliedTable: ~Copyable {
     ) throws(StorageError) -> Int {
         rows.stored.beginReading()
         var count = 0
+        var fetchedCount = 0
         for slotted in entries {
             if isFull { break }
             // A row of long reads must not keep back the outcomes before them, nor the reads of other clients.
@@ -298,7 +316,10 @@ struct AppliedTable: ~Copyable {
                 backlog.yield = TableBacklog.Yield()
                 break
             }
-            if count.isMultiple(of: Self.aheadCount), entries.count > 1, slotted.slot > fetchedUpTo { fetchAhead(entries.dropFirst(count)) }
+            if fetchedCount <= 0, entries.count > 1, slotted.slot > fetchedUpTo {
+                fetchAhead(entries.dropFirst(count))
+                fetchedCount = Self.aheadCount
+            }
             invariant(slotted.slot == memory.state.appliedUpTo.next, "entries are applied in the order of their slots, without a gap")
             if case .command(let bytes) = slotted.entry.content, !memory.state.incarnation.isWitness {
                 outcomes.append(try apply(bytes, at: slotted.slot, slotted.entry.stamp))
@@ -311,8 +332,10 @@ struct AppliedTable: ~Copyable {
             memory.rowsHashes.append(rows.memory.hash, at: slotted.slot)
             recordUnhashedRows()
             if slotted.slot.rawValue.isMultiple(of: hashEvery) { hashes.append(keepHash(at: slotted.slot)) }
-            rows.effort.addWrite()
-            memory.schedule.applied(byteCount: slotted.entry.byteCount)
+            let commandCount = slotted.entry.commandCount
+            fetchedCount -= commandCount
+            rows.effort.addWrite(times: commandCount)
+            memory.schedule.applied(commandCount: commandCount, byteCount: slotted.entry.byteCount)
             count += 1
         }
         backlog.forget(upTo: appliedUpTo)
@@ -581,9 +604,13 @@ struct AppliedTable: ~Copyable {
 }
 
 extension Entry {
-    fileprivate var keys: [Key] {
-        if case .command(let bytes) = content { (try? SessionCommand(bytes: bytes))?.mutation.keys.all ?? [] } else { [] }
+    /// The keys that `forEachFirstKey` leaves out.
+    fileprivate var furtherKeys: ArraySlice<Key> {
+        guard commandCount == 1, case .command(let bytes) = content else { return [] }
+        return (try? SessionCommand(bytes: bytes))?.mutation.keys.all.dropFirst() ?? []
     }
 
-    fileprivate var firstKey: Key? { if case .command(let bytes) = content { SessionCommand.firstKey(in: bytes) } else { nil } }
+    fileprivate func forEachFirstKey(_ body: (Key) -> Void) {
+        if case .command(let bytes) = content { SessionCommand.forEachFirstKey(in: bytes, body) }
+    }
 }

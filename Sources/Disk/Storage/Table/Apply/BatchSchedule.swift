@@ -8,6 +8,8 @@ import DecreePaxos
 struct BatchSchedule {
     /// Applied and in no batch yet.
     private(set) var entryCount = 0
+    /// The limits on entries count each command of a shared entry.
+    private var commandCount = 0
     private var byteCount = 0
     /// Whether any of these entries may be a command.
     var hasCommands = false
@@ -55,7 +57,8 @@ struct BatchSchedule {
     /// Whether there are applied changes that are in no batch yet.
     var isDirty: Bool { entryCount > 0 }
 
-    mutating func applied(byteCount: Int) {
+    mutating func applied(commandCount: Int, byteCount: Int) {
+        self.commandCount += commandCount
         entryCount += 1
         pauses.recordWrite()
         self.byteCount += byteCount
@@ -66,7 +69,7 @@ struct BatchSchedule {
     func isFull(keyCount: UInt64, valueBytes: Int, pagedBytes: Int) -> Bool {
         // Paged strings may exceed the budget, or each small change of one would fill a batch.
         if max(byteCount, valueBytes - pagedBytes) >= budgetBytes { return true }
-        return entryCount >= shared(entriesMax(keyCount: keyCount)) || max(byteCount, valueBytes) >= shared(limits.unwrittenBytesMax)
+        return commandCount >= shared(entriesMax(keyCount: keyCount)) || max(byteCount, valueBytes) >= shared(limits.unwrittenBytesMax)
     }
 
     /// Half of the memory is kept for other commands while a batch is being written.
@@ -86,10 +89,10 @@ struct BatchSchedule {
     /// Enough intervals have passed for the next batch. A paged string is written whole, however little of it has changed. So the batch waits
     /// for further changes.
     func isDue(pagedBytes: Int, keyCount: UInt64, writtenKeyCount: UInt64) -> Bool {
-        if pauses.isPaused, pagedBytes < Self.pagedBytesOfInterval, startIntervals == 0 || entryCount <= Self.startEntriesMax {
+        if pauses.isPaused, pagedBytes < Self.pagedBytesOfInterval, startIntervals == 0 || commandCount <= Self.startEntriesMax {
             return true
         }
-        let isEarly = isQuiet || entryCount <= Self.smallBatchEntriesMax || isFilling(from: writtenKeyCount, to: keyCount)
+        let isEarly = isQuiet || commandCount <= Self.smallBatchEntriesMax || isFilling(from: writtenKeyCount, to: keyCount)
         return intervals >= (isEarly ? 1 : currentShare)
             && intervals >= min(pagedBytes / Self.pagedBytesOfInterval, Self.pagedIntervalsMax)
     }
@@ -99,7 +102,7 @@ struct BatchSchedule {
     /// negligible only in a small table.
     private func isFilling(from before: UInt64, to now: UInt64) -> Bool {
         guard startIntervals == 0, now > before, now <= Self.fillingKeysMax else { return false }
-        return now - before >= max(before / 4, UInt64(entryCount - entryCount / 8))
+        return now - before >= max(before / 4, UInt64(commandCount - commandCount / 8))
     }
 
     mutating func batchTaken() {
@@ -108,6 +111,7 @@ struct BatchSchedule {
         startIntervals = 0
         hasCommands = false
         entryCount = 0
+        commandCount = 0
         byteCount = 0
         intervals = 0
         isQuiet = false

@@ -95,6 +95,6 @@ final class TableEffort {
 
     func add(scriptSteps: Int) { count += scriptSteps / Self.stepsOfUnit }
 
-    /// For an entry, or an element that is written.
-    func addWrite() { count += Self.unitsOfWrite }
+    /// For commands, or elements that are written.
+    func addWrite(times: Int = 1) { count += times * Self.unitsOfWrite }
 }

@@ -1,0 +1,127 @@
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreeRows
+import DecreeShardState
+import Testing
+
+private let session = SessionID(node: 1, random: 1)
+private let transaction = TransactionID(number: 1, coordinator: 7)
+
+private struct Shard {
+    private(set) var table = ReferenceTable()
+    private(set) var late: [Outcome] = []
+    private(set) var refusals: [RefusedCommands] = []
+    private(set) var written: [Mutation] = []
+    private(set) var slot: UInt64 = 0
+    var time: UInt64 = 1000
+
+    init() throws { try apply(.openSession(timeToLive: 1000)) }
+
+    @discardableResult mutating func apply(_ mutation: Mutation, sequence: UInt64? = nil) throws -> Outcome {
+        slot += 1
+        let command = SessionCommand(
+            session: session, sequence: sequence ?? slot, answeredBelow: 0, mutation: mutation, time: time, answerBytesMax: 1 << 20,
+            workMax: 10_000, rules: .newest)
+        var events: [ApplyEvent] = []
+        let outcome = try table.apply(try SessionCommand(bytes: command.bytes), slot: slot, stamp: 0) { event, _ in events.append(event) }
+        for case .finished(_, let outcome) in events { late.append(outcome) }
+        for case .refused(let refusal, _) in events { refusals.append(refusal) }
+        for case .wrote(let write, _, true) in events { written.append(write) }
+        return outcome
+    }
+
+    mutating func lock(_ line: String) throws {
+        let part = Transaction(conditions: [], commands: [.mutation(.request(line))])
+        try apply(.twoPhase(.prepare(PrepareRequest(id: transaction, participants: ["a", "b"], mayWait: false, transaction: part))))
+    }
+
+    func read(_ line: String) throws -> Outcome {
+        table.machine.deferred.lock(.request(line)) ? .failed(.locked) : try table.answer(.request(line))
+    }
+}
+
+@Suite struct SharedWritesTests {
+    private let one = Outcome.value([UInt8(ascii: "1")])
+
+    @Test func eachWriteHasTheOutcomeAndTheEffectThatItHasAlone() throws {
+        var (together, apart) = (try Shard(), try Shard())
+        let alone = try Mutation.shortWrites.map { try apart.apply(.request($0)) }
+        #expect(try together.apply(.shared(Mutation.shortWrites)) == .transaction(alone))
+        #expect(together.written == Mutation.shortWrites.map { .request($0) })
+        for read in ["MGET s t n", "PTTL t", "PTTL l", "HGETALL h", "LRANGE l 0 -1", "SMEMBERS e", "ZRANGE z 0 -1", "XRANGE x - +"] {
+            #expect(try together.read(read) == apart.read(read), "\(read)")
+        }
+    }
+
+    @Test func aRepeatedSharedEntryChangesNothing() throws {
+        var shard = try Shard()
+        let first = try shard.apply(.shared(["INCR a", "INCR b"]))
+        #expect(try shard.apply(.shared(["INCR a", "INCR b"]), sequence: 2) == first)
+        #expect(try shard.read("GET b") == one)
+    }
+
+    @Test func aLockedKeyHoldsUpOnlyItsOwnWrites() throws {
+        var shard = try Shard()
+        try shard.lock("SET k 10")
+        #expect(try shard.apply(.shared(["INCR a", "INCR k", "INCR b", "INCR k"])) == .failed(.deferred))
+        #expect(try shard.read("GET a") == one)
+        #expect(try shard.apply(.request("INCR b")) == .integer(2))
+        try shard.apply(.twoPhase(.commit(transaction, [])))
+        #expect(shard.late == [.transaction([1, 11, 1, 12].map(Outcome.integer))])
+    }
+
+    @Test(arguments: [CommandFailure.conflict, .undecided]) func aRefusalSparesTheWritesThatHaveHappened(failure: CommandFailure) throws {
+        var shard = try Shard()
+        try shard.lock("SET k 10")
+        try shard.apply(.shared(["INCR a", "INCR k", "INCR a"]))
+        try shard.apply(failure == .conflict ? .cancel([CommandID(session: session, sequence: 3)]) : .twoPhase(.stall(transaction)))
+        #expect(shard.late == [.transaction([.integer(1), .failed(failure), .integer(2)])])
+        #expect(shard.refusals == [.commands([1])])
+    }
+
+    @Test func anUndecidedKeyFailsAtOnceAndAlone() throws {
+        var shard = try Shard()
+        try shard.lock("SET k 10")
+        try shard.apply(.twoPhase(.stall(transaction)))
+        #expect(try shard.apply(.shared(["INCR k", "INCR a"])) == .transaction([.failed(.undecided), .integer(1)]))
+    }
+
+    @Test func aKeyOfAnotherShardFailsAlone() throws {
+        var shard = try Shard()
+        try shard.apply(.transfer(.claim(KeyBounds(lower: [], upper: Array("m".utf8)), isAwaited: false)))
+        #expect(try shard.apply(.shared(["INCR z", "INCR a"])) == .transaction([.failed(.keysElsewhere), .integer(1)]))
+    }
+
+    @Test func manyExpiredFieldsAreRemovedInStepsThatLockOnlyTheirHash() throws {
+        var shard = try Shard()
+        try shard.apply(.request("HSETEX h PX 5 FIELDS 100 " + (0..<100).map { "\($0) v" }.joined(separator: " ")))
+        try shard.apply(.request("HSET h stays v"))
+        shard.time += 10
+        #expect(try shard.apply(.shared(["HSET h new v", "INCR a", "DEL h"])) == .failed(.deferred))
+        for _ in 0..<1000 where shard.table.machine.deferred.wantsStep {
+            // A replica that restarts now has to lock the same keys.
+            var written: [UInt64: UInt64] = [:]
+            let records = shard.table.machine.deferred.takeChanges(since: &written).map { ($0.id, $0.bytes ?? []) }
+            let reopened = try DeferredCommands(records: Dictionary(uniqueKeysWithValues: records))
+            #expect(["h", "a"].map { reopened.use(Array($0.utf8)) } == [true, false])
+            try shard.apply(.step(workMax: 200))
+        }
+        #expect(shard.slot > 6)
+        #expect(shard.late == [.transaction([1, 1, 1].map(Outcome.integer))])
+        #expect(try shard.read("EXISTS h") == .integer(0))
+    }
+
+    @Test func watchSeesAKeyThatOneEntrySetsAndDeletes() throws {
+        var shard = try Shard()
+        let keys = [Array("k".utf8)]
+        let versions = try shard.apply(.watchAbsent(keys: keys))
+        try shard.apply(.shared(["SET k 1", "DEL k"]))
+        #expect(try shard.table.answer(.modifiedSlots(keys: keys)) != versions)
+    }
+
+    @Test(arguments: ["DEL a b", "SET a 1 GET", "LTRIM l 0 1", "XADD x MAXLEN 1 * f v", "LPOP l", "RENAME a b"])
+    func anEntryWithAWriteThatMayBeLongIsUnreadable(line: String) {
+        let command = SessionCommand(session: session, sequence: 1, answeredBelow: 0, mutation: .shared(["INCR a", line]))
+        #expect(!SessionCommand.isReadable(command.bytes, atLevel: 6))
+    }
+}
