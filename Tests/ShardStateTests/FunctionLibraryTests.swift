@@ -35,6 +35,15 @@ import Testing
         #expect(try names(shard) == [bytes("x")])
     }
 
+    @Test func aFunctionsNameIsFreeOnceItsLibraryHasGone() throws {
+        for removal in [LibraryChange.delete(name: bytes("a")), .load([library("a", "g")], .replace), .load([], .flush)] {
+            var shard = try Shard()
+            try shard.run(.changeLibraries(.load([library("a", "F")], .append)))
+            try shard.run(.changeLibraries(removal))
+            #expect(try shard.run(.changeLibraries(.load([library("b", "f")], .append))) == .done)
+        }
+    }
+
     /// `FLUSHALL` is for keys.
     @Test func librariesOutliveTheKeys() throws {
         var shard = try Shard()

@@ -46,27 +46,47 @@ package enum LibraryChange: Hashable, Sendable {
 /// The libraries of a shard. They are replicated state beside its rows.
 package struct FunctionLibraries: Hashable, Sendable {
     /// Ascending by name.
-    package private(set) var all: [FunctionLibrary] = []
+    package private(set) var all: [FunctionLibrary]
+    /// With this index, a load need not look at the other libraries.
+    private var functionNames: Set<String>
 
-    package init(_ all: [FunctionLibrary] = []) { self.all = all.sorted { $0.name.lexicographicallyPrecedes($1.name) } }
+    package init(_ all: [FunctionLibrary] = []) {
+        self.all = all.sorted { $0.name.precedes($1.name) }
+        functionNames = Set(all.flatMap(\.lowercasedFunctionNames))
+    }
 
     /// Changes all or nothing. The names of functions are unique over all libraries, whatever their letter case: clients call them in any.
     mutating func apply(_ change: LibraryChange) -> Outcome {
         switch change {
         case .delete(let name):
-            guard let index = all.firstIndex(where: { $0.name == name }) else { return .failed(.noLibrary) }
-            all.remove(at: index)
+            guard let index = index(of: name) else { return .failed(.noLibrary) }
+            functionNames.subtract(all.remove(at: index).lowercasedFunctionNames)
         case .load(let libraries, let policy):
-            var kept = policy == .flush ? [] : all
-            let names = Set(libraries.map(\.name))
-            if policy == .replace { kept.removeAll { names.contains($0.name) } }
-            guard names.count == libraries.count, kept.allSatisfy({ !names.contains($0.name) }) else { return .failed(.libraryExists) }
-            let functions = (kept + libraries).flatMap(\.functions).map { String(decoding: $0.name, as: UTF8.self).lowercased() }
-            guard Set(functions).count == functions.count else { return .failed(.functionExists) }
-            self = FunctionLibraries(kept + libraries)
+            let replaced = policy == .flush ? Array(all.indices) : libraries.compactMap { index(of: $0.name) }
+            let areNamesUnique = Set(libraries.map(\.name)).count == libraries.count
+            guard areNamesUnique, policy != .append || replaced.isEmpty else { return .failed(.libraryExists) }
+            let freed = Set(replaced.flatMap { all[$0].lowercasedFunctionNames })
+            let added = libraries.flatMap(\.lowercasedFunctionNames)
+            let isAnyTaken = added.contains { functionNames.contains($0) && !freed.contains($0) }
+            guard Set(added).count == added.count, !isAnyTaken else { return .failed(.functionExists) }
+            functionNames.subtract(freed)
+            functionNames.formUnion(added)
+            for index in replaced.sorted(by: >) { all.remove(at: index) }
+            for library in libraries { all.insert(library, at: firstIndex(notBelow: library.name)) }
         }
         return .done
     }
+
+    private func index(of name: Bytes) -> Int? {
+        let index = firstIndex(notBelow: name)
+        return index < all.count && all[index].name == name ? index : nil
+    }
+
+    private func firstIndex(notBelow name: Bytes) -> Int { all.partitioningIndex { !$0.name.precedes(name) } }
+}
+
+extension FunctionLibrary {
+    fileprivate var lowercasedFunctionNames: [String] { functions.map { String(decoding: $0.name, as: UTF8.self).lowercased() } }
 }
 
 /// The byte form of a library: name, source, count of functions, and for each its name, whether it only reads u8, and its optional description.

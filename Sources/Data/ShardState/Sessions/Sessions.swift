@@ -133,15 +133,7 @@ package struct Sessions: Sendable {
         return index
     }
 
-    private func firstIndex(notBelow id: SessionID) -> Int {
-        var low = 0
-        var high = entries.count
-        while low < high {
-            let middle = (low + high) / 2
-            if entries[middle].session.id < id { low = middle + 1 } else { high = middle }
-        }
-        return low
-    }
+    private func firstIndex(notBelow id: SessionID) -> Int { entries.partitioningIndex { $0.session.id >= id } }
 }
 
 /// Two values are equal if the same sessions are open and keep the same outcomes, whatever `takeChanges` has returned.
