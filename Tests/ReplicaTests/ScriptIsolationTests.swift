@@ -47,6 +47,11 @@ private final class Leader: ProcedurePort {
         current = Run(name: String(decoding: procedure.requests[0].all[0], as: UTF8.self), time: time, rows: rows, completion: completion)
     }
 
+    /// What the script's thread has yet to do.
+    var encoding: (() -> Void)?
+
+    func encode(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) { encoding = { completion(work()) } }
+
     func settle() { shard.run(for: .milliseconds(20)) }
 
     /// Without `connection`, each command comes from a connection of its own.
@@ -123,6 +128,19 @@ private final class Leader: ProcedurePort {
 }
 
 @Suite struct ScriptIsolationTests {
+    @Test func longEffectsAreEncodedOffTheEventLoopWhileTheirKeysStayClaimed() throws {
+        let leader = try Leader()
+        leader.sendScript("script", key: "k")
+        let effects = Transaction(conditions: [], commands: Array(repeating: .mutation(.request("INCR k")), count: 5000), reply: [1])
+        leader.current?.completion(ProcedureResult(transaction: effects))
+        leader.send("later", .request("INCR k"))
+        leader.send("other", .request("INCR other"))
+        #expect(leader.answered == ["other"])
+        leader.encoding?()
+        leader.shard.run()
+        #expect(leader.outcomes["later"] == .integer(5001))
+    }
+
     private func row(_ text: String) -> FoundRow { FoundRow(content: .string(bytes(text)), expiresAt: nil) }
 
     @Test(arguments: [FeatureLevel.v2, .v3, .v4]) func writesOfAScriptsKeysWaitForIt(level: FeatureLevel) throws {

@@ -172,10 +172,7 @@ final class Replica {
         guard sessions.follows(previous, of: session) else { return refuse(.notLeader(nil)) }
         guard hasProposalRoom else { return refuse(.busy) }
         if let refusal = refusal(of: command, isProcedure: call != nil) { return refuse(refusal) }
-        if command.count >= Settings.longEntryBytes {
-            step(.longCommandComes(byteCount: command.count))
-            network.flush()
-        }
+        announce(commandOf: command.count)
         if status.isQuiescent, SessionCommand.isClockReset(command) { step(.wakeWanted) }
         var command = command
         if call == nil {
@@ -187,6 +184,13 @@ final class Replica {
         sessions.proposed(sequence, of: session)
         proposals.add(Proposal(origin: origin, session: session, sequence: sequence, command: command, call: call))
         timing.requestIteration()
+    }
+
+    /// Asks the followers for a longer lease before a long command.
+    func announce(commandOf byteCount: Int) {
+        guard byteCount >= Settings.longEntryBytes else { return }
+        step(.longCommandComes(byteCount: byteCount))
+        network.flush()
     }
 
     /// Nil if there is room for the command. A procedure needs room on the disk only if it turns out to write.

@@ -138,6 +138,10 @@ private final class ShardScripts: ProcedurePort, QuickProcedurePort {
         return engine.unlisted.insert(text).hash == source.hash ? text : nil
     }
 
+    func encode(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) {
+        thread.submit(for: eventLoop, work).assumeIsolated().whenSuccess(completion)
+    }
+
     func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {
         engine.run(procedure, at: rows.time, keys.withLock { $0 }, .quick(rows))
     }

@@ -26,9 +26,12 @@ package protocol ProcedurePort: ScriptPort {
     /// Runs a procedure on a thread of its own, one at a time. `time` is the group's, in milliseconds since 1970. Calls `completion` once, on the owner's thread. Nil if the rows could not be read,
     /// and nothing has happened.
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void)
+    /// Runs `work` on the same thread as a procedure, and `completion` on the owner's.
+    func encode(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void)
 }
 
 extension ProcedurePort {
+    package func encode(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) { completion(work()) }
     package func use(keys: [KeyRange]) {}
 
     /// Returns the procedure with the texts of its scripts; nil if this node lacks one.
@@ -107,6 +110,9 @@ package final class ProcedureResult: Sendable {
         self.changes = changes
         self.isStopped = isStopped
     }
+
+    /// Whether it would take an event loop more than some milliseconds to encode or to summarize the entry.
+    var isLong: Bool { (found?.rows.count ?? 0) + written.count + effects.commands.count > 4096 }
 
     /// What the log gets. It holds the reply. It takes a hash of each long value, which a procedure without an entry is spared.
     package var transaction: Transaction {

@@ -90,11 +90,33 @@ final class SlowProcedures {
     }
 
     private func finished(with result: ProcedureResult?) {
-        guard let run = run.take() else { return }
+        guard let run else { return }
         if waiting.running === run.waiter {
             run.rows.runHasEnded()
+            if let result, result.isLong, run.rows.failure == nil { return proposeLong(result, of: run) }
             settle(run, run.rows.failure == nil ? result : nil)
         }
+        endRun()
+    }
+
+    /// An event loop that went through these keys would miss its heartbeats, and the next leader would run the script again.
+    /// So the script's thread encodes the entry, which then counts as one that writes all keys.
+    private func proposeLong(_ result: ProcedureResult, of run: Run) {
+        port.encode { [call = run.call, preconditions = run.rows.preconditions, offset = run.clockOffset, level = replica.status.level] in
+            call.entry(result.transaction, preconditions, offset, at: level).bytes
+        } completion: { [weak self] entry in
+            guard let self else { return }
+            replica.announce(commandOf: entry.count)
+            if waiting.running === run.waiter {
+                runAnsweredAt = replica.timing.now
+                propose(entry, of: run.waiter, ProposalSummary(writingAllKeysAfter: run.call.previous))
+            }
+            endRun()
+        }
+    }
+
+    private func endRun() {
+        run = nil
         replica.proposals.admitWaiters()
         onFinish()
         replica.timing.requestIteration()
@@ -128,17 +150,23 @@ final class SlowProcedures {
 
     private func propose(_ effects: Transaction, of run: Run, _ preconditions: Preconditions, written: [Key: FoundRow?] = [:]) {
         let entry: [UInt8] = run.call.entry(effects, preconditions, run.clockOffset, at: replica.status.level).bytes
-        guard let refusal = replica.refusal(of: entry) else { return finish(run.waiter, with: entry, written: written) }
-        refuse(run.waiter, replica.errorText(of: refusal))
+        let summary = written.isEmpty ? nil : ProposalSummary(entry)
+        summary?.written = written
+        propose(entry, of: run.waiter, summary)
+    }
+
+    private func propose(_ entry: [UInt8], of waiter: Waiter, _ summary: ProposalSummary?) {
+        guard let refusal = replica.refusal(of: entry) else { return finish(waiter, with: entry, summary) }
+        refuse(waiter, replica.errorText(of: refusal))
     }
 
     private func refuse(_ waiter: Waiter, _ error: String) {
         guard let call = waiter.proposal.call else { return }
-        finish(waiter, with: call.entry(answering: error, at: replica.status.level).bytes, written: [:])
+        finish(waiter, with: call.entry(answering: error, at: replica.status.level).bytes, nil)
     }
 
-    private func finish(_ waiter: Waiter, with entry: [UInt8], written: [Key: FoundRow?]) {
-        if replica.proposals.finish(waiter, with: entry, written: written) { onReorder() }
+    private func finish(_ waiter: Waiter, with entry: [UInt8], _ summary: ProposalSummary?) {
+        if replica.proposals.finish(waiter, with: entry, summary) { onReorder() }
         replica.timing.requestIteration()
     }
 }

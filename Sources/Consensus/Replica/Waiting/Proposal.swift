@@ -41,6 +41,12 @@ final class ProposalSummary {
     /// When it first had to wait. It keeps that rank if it has to wait again.
     var waitsSince: Instant?
 
+    init(writingAllKeysAfter previous: UInt64) {
+        self.previous = previous
+        locksWholeDatabase = true
+        footprint = .allKeys(isExclusive: true)
+    }
+
     init(_ bytes: [UInt8]) {
         guard let command = try? SessionCommand(bytes: bytes) else { return }
         previous = command.previous
