@@ -28,6 +28,8 @@ private final class FourShards: CrossShardPort, NodeDescriber {
     var lostShard: Int?
     /// A prepare with this key is refused at once.
     var refusedKey = ""
+    /// A read of this key times out in a shard that answers.
+    var busyKey = ""
 
     /// Returns what the shards are asked in each round trip, without decisions and the checks of reads.
     func run(_ pipeline: String) throws -> [String] {
@@ -54,7 +56,11 @@ private final class FourShards: CrossShardPort, NodeDescriber {
                 let (keys, outcome) = answer(command)
                 let names = keys.map { String(decoding: $0, as: UTF8.self) }
                 if !names.isEmpty { asked.append(names.joined(separator: "+")) }
-                if index == lostShard { now = now + .milliseconds(5_000) }
+                if index == lostShard || names.contains(busyKey) { now = now + .milliseconds(5_000) }
+                if names.contains(busyKey) {
+                    completion(.failed(.busy("locked")))
+                    continue
+                }
                 completion(index == lostShard || names.contains(refusedKey) ? .failed(.unavailable("refused")) : .outcome(outcome))
             }
         }
@@ -104,6 +110,12 @@ private final class FourShards: CrossShardPort, NodeDescriber {
         shards.refusedKey = "b2"
         _ = try shards.run("DEL a1 b1;DEL a2 b2;DEL a3 b3;DEL a4 b4")
         #expect(shards.succeeded == [0: true, 1: false, 2: true, 3: true])
+    }
+
+    @Test func aBusyKeyFailsNoLaterReadOfOtherKeys() throws {
+        shards.busyKey = "a1"
+        _ = try shards.run("SCARD a1;SINTER a1 b1;SCARD a3;EXISTS a4 b4")
+        #expect(shards.succeeded == [0: false, 1: false, 2: true, 3: true])
     }
 
     @Test func aLostShardCostsOneTimeoutAndLocksNothing() throws {

@@ -165,11 +165,21 @@ final class PipelineRun {
         advance()
     }
 
+    /// The shards answer, so commands on other keys go on.
+    private func refuseWaiting(onKeysOf batch: Batch, _ reply: ServiceReply) {
+        let keys = Set(batch.members.flatMap { commands[$0].command.usedKeys })
+        for index in exchange(&waiting, with: []) {
+            let isAffected = batch.members.contains(index) || index < plainFrom && !keys.isDisjoint(with: commands[index].command.usedKeys)
+            if isAffected { commands[index].completion(reply) } else { waiting.append(index) }
+        }
+    }
+
     /// The commands for the same shard would each wait for a timeout in turn.
     private func refuseWaiting(behind batch: Batch, _ reply: ServiceReply) {
         let layout: ShardLayout = coordinator.layout()
         let silent: Set<String> = batch.shards.filter(coordinator.links.isSilent)
         let lost: Set<String> = silent.isEmpty ? batch.shards : silent
+        if case .failed(.busy) = reply, silent.isEmpty { return refuseWaiting(onKeysOf: batch, reply) }
         for index in exchange(&waiting, with: []) {
             if index >= plainFrom || lost.isDisjoint(with: shards(of: index, layout)) {
                 waiting.append(index)
