@@ -52,14 +52,15 @@ package final class GatewayServer {
 
     private func open(_ entrance: Entrance, at address: Address?) -> EventLoopFuture<Void> {
         guard let address, addresses[entrance] == nil else { return eventLoop.makeSucceededVoidFuture() }
-        let bootstrap: ServerBootstrap = makeBootstrap(entrance, encryption: encryption)
-            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
+        // Accepted sockets inherit these options. To set them for each would be a fifth of what a new connection costs.
+        let bootstrap = makeBootstrap(entrance, encryption: encryption)
+            .serverChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             // If a client's machine or network has gone, the kernel probes it after a minute, and closes the connection within three.
-            .childChannelOption(.socketOption(.so_keepalive), value: 1)
-            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: 60)
-            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: 20)
-            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPCNT)), value: 6)
-            .childChannelOption(.tcpOption(.init(rawValue: TCP_USER_TIMEOUT)), value: 180_000)
+            .serverChannelOption(.socketOption(.so_keepalive), value: 1)
+            .serverChannelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: 60)
+            .serverChannelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: 20)
+            .serverChannelOption(.tcpOption(.init(rawValue: TCP_KEEPCNT)), value: 6)
+            .serverChannelOption(.tcpOption(.init(rawValue: TCP_USER_TIMEOUT)), value: 180_000)
         return Listening.start(bootstrap, at: address, eventLoop: eventLoop)
             .flatMapErrorThrowing { throw GatewayError(listener: "\(entrance) port \(address)", cause: $0) }
             .assumeIsolated()
@@ -96,7 +97,8 @@ package final class GatewayServer {
         let gateways = gateway.members
         let log = NIOLoopBound(log, eventLoop: eventLoop)
         return ServerBootstrap(group: eventLoop, childGroup: group)
-            .serverChannelOption(.backlog, value: 1024)
+            // A client that finds the queue full tries again only after a second. The kernel lowers this to `net.core.somaxconn`.
+            .serverChannelOption(.backlog, value: 16_384)
             // A busy loop comes by only every few milliseconds, and by default would take four new clients each time.
             .serverChannelOption(.maxMessagesPerRead, value: 256)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
