@@ -214,6 +214,17 @@ import Testing
         #expect(read(replica, 161, 260) == Array(161...260))
     }
 
+    @Test func shortRowsOverLongOnesShareTheirPages() throws {
+        let replicas = Replicas()
+        let replica = try replicas.open(recorder)
+        let long = String(repeating: "x", count: 3000)
+        replica.ledger.commit(LedgerWrite(number: 1, entries: (1...1023).map { set($0, "a", long) }, chosenUpTo: Slot(1023)))
+        replica.ledger.compact(upTo: Slot(1023), durableUpTo: Slot(1023))
+        replica.ledger.commit(LedgerWrite(number: 2, entries: (1024...2047).map { set($0, "a", "b") }))
+        let used = try shell(replicas.ledgerPath, "SELECT page_count - freelist_count FROM pragma_page_count, pragma_freelist_count")
+        #expect(try #require(Int(used)) < 150)
+    }
+
     @Test func aFileKeepsItsSizeOfSegments() throws {
         try filled(through: 9).close()
         var other = replicas

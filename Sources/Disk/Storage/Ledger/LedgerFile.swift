@@ -118,6 +118,7 @@ struct LedgerFile: ~Copyable {
             for slotted in write.entries where slotted.slot > next.compactedUpTo {
                 let place: Int64 = try segmentMap.take(slotted.slot) { (places) throws(StorageError) in try file.deleteLongRows(at: places)
                 }
+                try file.deleteLongRow(at: place, before: slotted.entry)
                 try LogRow.write(slotted, at: place, with: file.writeRow)
             }
             if let membership = write.membership {

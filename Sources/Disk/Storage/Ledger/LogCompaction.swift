@@ -16,6 +16,9 @@ struct LogCompaction {
     private var pageCount = 0
     private var freePageCount = 0
 
+    /// The position that is being written over, if its obsolete rows are so long that few share a page.
+    var sparse: (places: Range<Int64>, rowBytesMax: Int)?
+
     /// Whether pages went back to the file system since the last checkpoint, which alone makes the file shorter.
     var hasReleasedPages = false
 
@@ -149,13 +152,21 @@ extension LedgerFile {
     ///
     /// A long row splits its page. SQLite merges pages after a delete, but not when a short row replaces a long one. Long rows come at other
     /// places each time, so the file would grow with each use of the position.
-    borrowing func deleteLongRows(at places: Range<Int64>) throws(StorageError) {
+    mutating func deleteLongRows(at places: Range<Int64>) throws(StorageError) {
         let rows: String = "FROM log_rows WHERE place >= \(places.lowerBound) AND place < \(places.upperBound)"
         let sizes = try connection.rows("SELECT avg(length(payload)), max(length(payload)) \(rows)") { ($0.integer(0), $0.integer(1)) }
         guard let (average, longest) = sizes.first else { return }
+        compaction.sparse = average >= DatabaseKind.pageBytes / 4 ? (places, Int(longest)) : nil
         let least: Int64 = max(2 * average, LogCompaction.longRowBytes.lowerBound)
         guard longest >= least else { return }
         try connection.execute("DELETE \(rows) AND length(payload) BETWEEN \(least) AND \(LogCompaction.longRowBytes.upperBound)")
+    }
+
+    /// Where most obsolete rows are long, as after pipelines, to delete them all would delay a commit. So each goes just before a much shorter
+    /// row takes its place. That row would otherwise keep a page to itself.
+    borrowing func deleteLongRow(at place: Int64, before entry: Entry) throws(StorageError) {
+        guard let sparse = compaction.sparse, sparse.places.contains(place), 2 * entry.byteCount <= sparse.rowBytesMax else { return }
+        try connection.execute("DELETE FROM log_rows WHERE place = \(place) AND length(payload) >= \(2 * entry.byteCount)")
     }
 
     /// Does a small piece of maintenance in a transaction of its own. `isIdle` means that no commit has come lately, which allows more of it, and
