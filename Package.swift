@@ -193,7 +193,7 @@ let package = Package(
         tests("Node", ["Node"]),
         tests("Paxos", ["Fuzzing", "VirtualWorld"]),
         tests("Replica", ["Routing", "Fuzzing", "VirtualWorld", "Checkers", "CommandFixtures"]),
-        tests("ShardState", ["ShardState", "RESPWriter"], exclude: ["released-entries.txt"]),
+        tests("ShardState", ["ShardState", "RESPWriter", "CommandFixtures"], exclude: ["released-entries.txt"]),
         tests("Sharding", ["Sharding"]),
         tests("Simulator", ["Fuzzing", "Simulator"]),
         tests("Sockets", ["Sockets", "NIOEmbedded"]),

@@ -3,6 +3,7 @@ import DecreeCommands
 import DecreePaxos
 import DecreeReplica
 import DecreeRouting
+import DecreeRows
 import DecreeShardState
 import Testing
 
@@ -82,7 +83,8 @@ private final class Writer {
 
     @Test func theTailOfTheLogCountsSharedCommands() {
         var policy = CompactionPolicy(tailSlots: 100)
-        let command = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .shared(Array(repeating: "INCR a", count: 20)))
+        let command = SessionCommand(
+            session: .none, sequence: 0, answeredBelow: 0, mutation: .shared(Array(repeating: "INCR a", count: 20)))
         let entry = Entry(ballot: .zero, stamp: .zero, content: .command(command.bytes))
         for slot: UInt64 in 1...500 { policy.record([SlottedEntry(slot: Slot(slot), entry: entry)]) }
         #expect(policy.upTo(durable: Slot(500), chosen: Slot(500), needed: []) == Slot(495))

@@ -7,7 +7,7 @@ import Testing
 private let session = SessionID(node: 1, random: 1)
 private let transaction = TransactionID(number: 1, coordinator: 7)
 
-private struct Shard {
+private struct SharingShard {
     private(set) var table = ReferenceTable()
     private(set) var late: [Outcome] = []
     private(set) var refusals: [RefusedCommands] = []
@@ -31,12 +31,12 @@ private struct Shard {
     }
 
     mutating func lock(_ line: String) throws {
-        let part = Transaction(conditions: [], commands: [.mutation(.request(line))])
+        let part = Transaction(conditions: [], commands: [.mutation(try .request(line))])
         try apply(.twoPhase(.prepare(PrepareRequest(id: transaction, participants: ["a", "b"], mayWait: false, transaction: part))))
     }
 
     func read(_ line: String) throws -> Outcome {
-        table.machine.deferred.lock(.request(line)) ? .failed(.locked) : try table.answer(.request(line))
+        try table.machine.deferred.lock(.request(line)) ? .failed(.locked) : table.answer(.request(line))
     }
 }
 
@@ -44,24 +44,24 @@ private struct Shard {
     private let one = Outcome.value([UInt8(ascii: "1")])
 
     @Test func eachWriteHasTheOutcomeAndTheEffectThatItHasAlone() throws {
-        var (together, apart) = (try Shard(), try Shard())
+        var (together, apart) = (try SharingShard(), try SharingShard())
         let alone = try Mutation.shortWrites.map { try apart.apply(.request($0)) }
         #expect(try together.apply(.shared(Mutation.shortWrites)) == .transaction(alone))
-        #expect(together.written == Mutation.shortWrites.map { .request($0) })
+        #expect(try together.written == Mutation.shortWrites.map { try .request($0) })
         for read in ["MGET s t n", "PTTL t", "PTTL l", "HGETALL h", "LRANGE l 0 -1", "SMEMBERS e", "ZRANGE z 0 -1", "XRANGE x - +"] {
             #expect(try together.read(read) == apart.read(read), "\(read)")
         }
     }
 
     @Test func aRepeatedSharedEntryChangesNothing() throws {
-        var shard = try Shard()
+        var shard = try SharingShard()
         let first = try shard.apply(.shared(["INCR a", "INCR b"]))
         #expect(try shard.apply(.shared(["INCR a", "INCR b"]), sequence: 2) == first)
         #expect(try shard.read("GET b") == one)
     }
 
     @Test func aLockedKeyHoldsUpOnlyItsOwnWrites() throws {
-        var shard = try Shard()
+        var shard = try SharingShard()
         try shard.lock("SET k 10")
         #expect(try shard.apply(.shared(["INCR a", "INCR k", "INCR b", "INCR k"])) == .failed(.deferred))
         #expect(try shard.read("GET a") == one)
@@ -71,7 +71,7 @@ private struct Shard {
     }
 
     @Test(arguments: [CommandFailure.conflict, .undecided]) func aRefusalSparesTheWritesThatHaveHappened(failure: CommandFailure) throws {
-        var shard = try Shard()
+        var shard = try SharingShard()
         try shard.lock("SET k 10")
         try shard.apply(.shared(["INCR a", "INCR k", "INCR a"]))
         try shard.apply(failure == .conflict ? .cancel([CommandID(session: session, sequence: 3)]) : .twoPhase(.stall(transaction)))
@@ -80,20 +80,20 @@ private struct Shard {
     }
 
     @Test func anUndecidedKeyFailsAtOnceAndAlone() throws {
-        var shard = try Shard()
+        var shard = try SharingShard()
         try shard.lock("SET k 10")
         try shard.apply(.twoPhase(.stall(transaction)))
         #expect(try shard.apply(.shared(["INCR k", "INCR a"])) == .transaction([.failed(.undecided), .integer(1)]))
     }
 
     @Test func aKeyOfAnotherShardFailsAlone() throws {
-        var shard = try Shard()
+        var shard = try SharingShard()
         try shard.apply(.transfer(.claim(KeyBounds(lower: [], upper: Array("m".utf8)), isAwaited: false)))
         #expect(try shard.apply(.shared(["INCR z", "INCR a"])) == .transaction([.failed(.keysElsewhere), .integer(1)]))
     }
 
     @Test func manyExpiredFieldsAreRemovedInStepsThatLockOnlyTheirHash() throws {
-        var shard = try Shard()
+        var shard = try SharingShard()
         try shard.apply(.request("HSETEX h PX 5 FIELDS 100 " + (0..<100).map { "\($0) v" }.joined(separator: " ")))
         try shard.apply(.request("HSET h stays v"))
         shard.time += 10
@@ -112,7 +112,7 @@ private struct Shard {
     }
 
     @Test func watchSeesAKeyThatOneEntrySetsAndDeletes() throws {
-        var shard = try Shard()
+        var shard = try SharingShard()
         let keys = [Array("k".utf8)]
         let versions = try shard.apply(.watchAbsent(keys: keys))
         try shard.apply(.shared(["SET k 1", "DEL k"]))

@@ -35,7 +35,8 @@ import Testing
     ])
     func aSharedWriteHasTheRowThatItHasAlone(columns: String) throws {
         let lines = Mutation.shortWrites
-        let all = try rows([.shared(lines)] + lines.map { .request($0) }, "SELECT \(columns) ORDER BY slot, position").split(separator: "\n")
+        let all = try rows([.shared(lines)] + lines.map { .request($0) }, "SELECT \(columns) ORDER BY slot, position").split(
+            separator: "\n")
         #expect(all.count == 2 * lines.count)
         #expect(all.prefix(lines.count) == all.suffix(lines.count))
     }

@@ -36,7 +36,9 @@ final class WriteGatherer {
     func flush() {
         guard !writes.isEmpty else { return }
         byteCount = 0
-        guard writes.count > 1 else { return client.write(.write(writes.removeLast()), of: connection, completion: completions.removeLast()) }
+        guard writes.count > 1 else {
+            return client.write(.write(writes.removeLast()), of: connection, completion: completions.removeLast())
+        }
         // This node knows the feature level, which spares the leader the decoding.
         let shared = SharedWrites(writes.map { Corrections.applied(to: $0, atLevel: Corrections.neededLevel) })
         let completions = completions

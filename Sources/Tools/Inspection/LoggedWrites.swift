@@ -10,19 +10,18 @@ struct LoggedWrites {
         let origin: KeyWatch.Origin
         /// One write of a client, or the removal of expired keys.
         let mutation: Mutation
+        /// Its place among the commands of a transaction or of a shared entry.
+        var position = 0
         /// `WATCH` may have aborted it.
         var isDoubtful = false
         /// For a transaction across shards, the slot of its first lock. The writes that the log has behind that may have waited for it.
         var lockedAt: Slot?
     }
 
-    /// A write, and the position of its command in a transaction.
-    private typealias Placed = (position: Int, write: Write)
-
     var refusals: RefusalTable
     private let key: Key?
     /// A transaction across shards counts at its commit.
-    private var prepared: [TransactionID: [Placed]] = [:]
+    private var prepared: [TransactionID: [Write]] = [:]
     private var locks: [TransactionID: Slot] = [:]
 
     /// With `key`, it leaves out the commands that do not name that key in any database.
@@ -42,10 +41,9 @@ struct LoggedWrites {
         case .removeExpired(let keys, _) where keys.contains { key == nil || Database.name(of: $0) == key }:
             return [Write(origin: origin, mutation: command.mutation)]
         case .shared(let shared):
-            return writes(of: Transaction(conditions: [], commands: shared.writes.map { .mutation(.write($0)) }), origin).map(\.write)
+            return writes(of: Transaction(conditions: [], commands: shared.writes.map { .mutation(.write($0)) }), origin)
         case .transaction(let transaction):
-            return writes(of: transaction, origin, isDoubtful: !transaction.conditions.isEmpty && entry.slot <= refusals.unknownUpTo).map(
-                \.write)
+            return writes(of: transaction, origin, isDoubtful: !transaction.conditions.isEmpty && entry.slot <= refusals.unknownUpTo)
         case .twoPhase(.lock(let id, _, _)): locks[id] = locks[id] ?? entry.slot
         case .twoPhase(.prepare(let request)):
             prepared[request.id] = writes(of: request.transaction, origin, lockedAt: locks.removeValue(forKey: request.id) ?? entry.slot)
@@ -59,16 +57,16 @@ struct LoggedWrites {
     }
 
     mutating func commit(_ id: TransactionID, refusing refusal: RefusedCommands? = nil) -> [Write] {
-        (prepared.removeValue(forKey: id) ?? []).filter { refusal?.covers($0.position) != true }.map(\.write)
+        (prepared.removeValue(forKey: id) ?? []).filter { refusal?.covers($0.position) != true }
     }
 
-    private func writes(of transaction: Transaction, _ origin: KeyWatch.Origin, isDoubtful: Bool = false, lockedAt: Slot? = nil) -> [Placed]
+    private func writes(of transaction: Transaction, _ origin: KeyWatch.Origin, isDoubtful: Bool = false, lockedAt: Slot? = nil) -> [Write]
     {
         transaction.commands.enumerated().compactMap { position, command in
             guard case .mutation(.write(let write)) = command, write.operation.mayChange(key),
                 refusals[origin.slot]?.covers(position) != true
             else { return nil }
-            return (position, Write(origin: origin, mutation: .write(write), isDoubtful: isDoubtful, lockedAt: lockedAt))
+            return Write(origin: origin, mutation: .write(write), position: position, isDoubtful: isDoubtful, lockedAt: lockedAt)
         }
     }
 }

@@ -87,14 +87,16 @@ final class WritesView {
         func named(_ keys: [Key]) -> WritesFile.Row.Keys { .named(keys.map { (Database(of: $0).number, Database.name(of: $0)) }) }
         guard case .write(let erased) = write.mutation else {
             return WritesFile.Row(
-                write.origin, node: nil, keys: named(write.mutation.keys.all), command: "expired", redisCommand: "# expired")
+                write.origin, position: write.position, node: nil, keys: named(write.mutation.keys.all), command: "expired",
+                redisCommand: "# expired")
         }
         let operation = erased.operation
         let text = operation.text(Quoting(countMax: Self.wordsMax, Self.word)).utf8.prefix(Self.commandBytesMax)
         let flush = operation.isFlush ? operation as? Flush : nil
         hasFlush = hasFlush || flush != nil
         return WritesFile.Row(
-            write.origin, node: node, keys: flush.map { .flushed(database: $0.database?.number) } ?? named(operation.writtenKeys),
+            write.origin, position: write.position, node: node,
+            keys: flush.map { .flushed(database: $0.database?.number) } ?? named(operation.writtenKeys),
             command: String(decoding: text, as: UTF8.self),
             redisCommand: operation.redisText + (write.isDoubtful ? "\n# unless WATCH has aborted it" : ""))
     }

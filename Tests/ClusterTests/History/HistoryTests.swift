@@ -57,6 +57,27 @@ extension Cluster {
 extension ClusterTests {
     @Suite("shows a key's past")
     struct KeysPast {
+        @Test(.timeLimit(.minutes(5))) func writesThatShareAnEntryKeepTheirOwnRows() async throws {
+            try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
+                try cluster.startAll()
+                cluster.insist("RPUSH", "list", "a")
+                let client = try RESPClient(cluster.nodes[0].client, seconds: 60)
+                let lines = ["EXPIRE list 1000", "SET list text KEEPTTL", "SET k 5", "SET k 0 NX", "INCR list", "INCR k", "PERSIST list"]
+                try client.send(lines.map { $0.split(separator: " ").map(String.init) })
+                let replies = try lines.map { _ in try client.reply() }
+                #expect(replies.suffix(2) == [.integer(6), .integer(1)])
+                let changes = try cluster.history(of: "k", in: "dc1").changes
+                #expect(changes.map(\.value) == ["5", "6"])
+                #expect(changes.map(\.hasWaited) == [false, false])
+                let slot = try #require(changes.first?.slot)
+                for (view, positions) in [("log_entries", "2,3,5"), ("log_writes", "2,3,5"), ("writes", "2,5")] {
+                    let query = "SELECT group_concat(position) FROM \(view) WHERE key = 'k' AND slot = \(slot)"
+                    try cluster.script("decree sql dc1 \"\(query)\"", says: positions)
+                }
+                try cluster.script("decree sql dc1 --before \(slot) 'SELECT 1'", says: "holds 7 commands of one pipeline")
+            }
+        }
+
         @Test(.timeLimit(.minutes(10))) func thePastOfRandomCommandsIsWhatClientsHaveRead() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: whole)) { cluster in
                 try cluster.startAll()

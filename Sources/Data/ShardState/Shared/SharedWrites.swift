@@ -1,5 +1,5 @@
 package import DecreeCommands
-package import DecreeRows
+import DecreeRows
 
 /// Neighbouring short writes of one connection, in one entry of the log (docs/internals/shared-entries.md). They are no transaction: each
 /// has its own outcome and events. The entry's outcome is `Outcome.transaction` with one item for each.

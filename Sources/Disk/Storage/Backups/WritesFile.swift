@@ -13,15 +13,17 @@ package final class WritesFile {
         }
 
         let slot: Slot
+        let position: Int
         let stamp: Stamp
         let node: String?
         let keys: Keys
         let command: String
         let redisCommand: String
 
-        package init(_ origin: KeyWatch.Origin, node: String?, keys: Keys, command: String, redisCommand: String) {
+        package init(_ origin: KeyWatch.Origin, position: Int, node: String?, keys: Keys, command: String, redisCommand: String) {
             slot = origin.slot
             stamp = origin.stamp
+            self.position = position
             self.node = node
             self.keys = keys
             self.command = command
@@ -40,11 +42,12 @@ package final class WritesFile {
             """
             PRAGMA synchronous = OFF;
             CREATE TABLE logged_commands (
-                id INTEGER PRIMARY KEY, stamp INTEGER, node TEXT, command TEXT, shard TEXT, slot INTEGER, redis_command TEXT);
+                id INTEGER PRIMARY KEY, stamp INTEGER, node TEXT, command TEXT, shard TEXT, slot INTEGER, redis_command TEXT,
+                position INTEGER);
             CREATE TABLE logged_keys (id INTEGER, key TEXT, database INTEGER);
             CREATE VIEW writes AS
             SELECT strftime('%Y-%m-%d %H:%M:%f', stamp / 1000.0, 'unixepoch') AS time, node, key, command, database, shard, slot,
-                redis_command
+                redis_command, position
             FROM logged_keys CROSS JOIN logged_commands USING (id)
             """)
     }
@@ -55,14 +58,14 @@ package final class WritesFile {
         try connection.execute("PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF")
         let transaction: Transaction = try connection.begin()
         var id: Int64 = try connection.integer("SELECT max(id) FROM logged_commands") ?? 0
-        let commands: Statement = try connection.prepare("INSERT INTO logged_commands VALUES (?1, ?2, nullif(?3, ''), ?4, ?5, ?6, ?7)")
+        let commands: Statement = try connection.prepare("INSERT INTO logged_commands VALUES (?1, ?2, nullif(?3, ''), ?4, ?5, ?6, ?7, ?8)")
         let keys: Statement = try connection.prepare("INSERT INTO logged_keys VALUES (?1, CAST(?2 AS TEXT), ?3)")
         if flushes?.shard != shard { flushes = (shard, Array(repeating: try Self.lastRow(connection), count: DecreeRows.Database.count)) }
         for row in rows {
             id += 1
             try commands.run(
                 with: id, Int64(clamping: row.stamp.rawValue), row.node ?? "", row.command, shard, Int64(clamping: row.slot.rawValue),
-                row.redisCommand)
+                row.redisCommand, Int64(row.position))
             switch row.keys {
             case .flushed(let database): try addFlush(id, of: database, connection)
             case .named(let all):
