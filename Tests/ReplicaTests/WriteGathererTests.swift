@@ -5,11 +5,12 @@ import DecreeReplica
 import DecreeRouting
 import DecreeRows
 import DecreeShardState
+import DecreeSharding
 import Testing
 
 /// A node with an open session, whose leader the test plays.
 private final class Writer {
-    private let clock: LoneShard
+    let clock: LoneShard
     private(set) var clients: ShardClients!
     private(set) var sent: [SessionCommand] = []
     private(set) var replies: [ServiceReply] = []
@@ -64,6 +65,16 @@ private final class Writer {
         let writer = try Writer()
         writer.send(Array(repeating: "SET k " + String(repeating: "v", count: valueBytes), count: 70))
         #expect(writer.counts == counts)
+    }
+
+    @Test func keysThatLeaveTheShardShareNoEntryWithThoseThatStay() throws {
+        let writer = try Writer()
+        let own = writer.clock.server.settings
+        let receiver = ShardDescription(id: ShardID(name: "z"), name: "z", keys: try KeyRange(text: "m.."), preferredLeader: nil)
+        writer.clients.use(
+            ShardServer.Settings(shard: own.shard, node: own.node, nodes: [own.node], cluster: own.cluster, receivers: [receiver]))
+        writer.send(["INCR a", "INCR b", "INCR x", "INCR y", "INCR c"])
+        #expect(writer.counts == [2, 2, 1])
     }
 
     @Test func aRetryKeepsItsEntries() throws {

@@ -14,6 +14,7 @@ private struct SharingShard {
     private(set) var written: [Mutation] = []
     private(set) var slot: UInt64 = 0
     var time: UInt64 = 1000
+    var workMax: UInt16 = 10_000
 
     init() throws { try apply(.openSession(timeToLive: 1000)) }
 
@@ -21,7 +22,7 @@ private struct SharingShard {
         slot += 1
         let command = SessionCommand(
             session: session, sequence: sequence ?? slot, answeredBelow: 0, mutation: mutation, time: time, answerBytesMax: 1 << 20,
-            workMax: 10_000, rules: .newest)
+            workMax: workMax, rules: .newest)
         var events: [ApplyEvent] = []
         let outcome = try table.apply(try SessionCommand(bytes: command.bytes), slot: slot, stamp: 0) { event, _ in events.append(event) }
         for case .finished(_, let outcome) in events { late.append(outcome) }
@@ -79,6 +80,22 @@ private struct SharingShard {
         #expect(shard.refusals == [.commands([1])])
     }
 
+    @Test(arguments: [Outcome.integer(11), .failed(.undecided), .failed(.conflict)])
+    func eachKeyOfAnEntryWaitsOnlyForItsOwnLock(outcome: Outcome) throws {
+        var shard = try SharingShard()
+        try shard.lock("SET k 10")
+        shard.workMax = 20
+        try shard.apply(.request("SADD long " + (0..<100).map(String.init).joined(separator: " ")))
+        try shard.apply(.shared(["SADD long last", "INCR k"]))
+        if outcome == .failed(.undecided) { try shard.apply(.twoPhase(.stall(transaction))) }
+        if outcome == .failed(.conflict) { try shard.apply(.cancel([CommandID(session: session, sequence: 4)])) }
+        try shard.apply(.twoPhase(.commit(transaction, [])))
+        #expect(try shard.read("GET k") == .value(Array((outcome == .integer(11) ? "11" : "10").utf8)))
+        #expect(try shard.read("SCARD long") == .failed(.locked))
+        try shard.apply(.step(workMax: .max))
+        #expect(shard.late.last == .transaction([.integer(1), outcome]))
+    }
+
     @Test func anUndecidedKeyFailsAtOnceAndAlone() throws {
         var shard = try SharingShard()
         try shard.lock("SET k 10")
@@ -97,6 +114,7 @@ private struct SharingShard {
         try shard.apply(.request("HSETEX h PX 5 FIELDS 100 " + (0..<100).map { "\($0) v" }.joined(separator: " ")))
         try shard.apply(.request("HSET h stays v"))
         shard.time += 10
+        shard.workMax = 200
         #expect(try shard.apply(.shared(["HSET h new v", "INCR a", "DEL h"])) == .failed(.deferred))
         for _ in 0..<1000 where shard.table.machine.deferred.wantsStep {
             // A replica that restarts now has to lock the same keys.

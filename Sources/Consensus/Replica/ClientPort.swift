@@ -37,7 +37,6 @@ package protocol ClientPort: AnyObject {
     /// The closure sends a message to any node, which may be this one.
     typealias Factory = (ShardServer.Settings, any TimingPort, @escaping (ServiceMessage, NodeID) -> Void) -> any ClientPort
 
-    var peers: [NodeID] { get set }
     /// A level that the group is known to have reached.
     var featureLevel: FeatureLevel { get }
     /// How many reads of this node's connections have gone to a leader on another node.
@@ -54,6 +53,8 @@ package protocol ClientPort: AnyObject {
 
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
     func received(_ message: ServiceMessage, from node: NodeID)
+    /// Switches to other peers, or other ranges that leave the shard.
+    func use(_ settings: ShardServer.Settings)
     func raiseLevel(to level: FeatureLevel)
     /// Takes the leader and the read lease from this node's replica. Unless the node has one that is a member, the client also asks the peers.
     func follow(_ status: GroupStatus?)

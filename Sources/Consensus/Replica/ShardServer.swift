@@ -129,7 +129,7 @@ package final class ShardServer: CommandExecutor {
             || next.target?.id != settings.target?.id
         settings = next
         if let claim { claim.use(next) } else { procedurePort?.use(keys: next.possibleKeys) }
-        clients.peers = next.peers
+        clients.use(next)
         snapshots.peers = next.peers
         replica.use(
             firstMembers: next.firstMembers, otherNodes: next.otherNodes, preferredLeader: next.shard.preferredLeader,

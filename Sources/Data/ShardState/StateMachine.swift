@@ -78,7 +78,7 @@ package struct StateMachine: Hashable, Sendable {
             }
             let outcome =
                 if case .shared(let shared) = command.mutation {
-                    try SharedRun(shared: shared, command: command, slot: slot).perform(&deferred, &interpreter, on: &rows, report: report)
+                    try begin(shared, of: command, slot: slot, on: &rows, report: report)
                 } else {
                     try holdBack(command, slot: slot, at: rows.time) ?? begin(command, slot: slot, on: &rows, report: report)
                 }
@@ -161,6 +161,19 @@ package struct StateMachine: Hashable, Sendable {
         return .failed(.deferred)
     }
 
+    private mutating func begin<Base: Rows>(
+        _ shared: SharedWrites, of command: SessionCommand, slot: UInt64, on rows: inout Base,
+        report: (ApplyEvent, inout Base) throws -> Void
+    ) throws -> Outcome {
+        let obstacles = deferred.isIdle ? [:] : deferred.obstacles(to: shared.keys)
+        guard obstacles.isEmpty || !deferred.isFull else { return .failed(.outOfOrder) }
+        var run = SharedRun(shared, of: command, slot: slot, CommandProgress(time: rows.time), room: Int(command.workMax ?? .max))
+        if try run.proceed(despite: obstacles, &interpreter, on: &rows, report: report) { return .transaction(run.progress.outcomes) }
+        let rest = DeferredCommand(command, slot: slot, run.progress)
+        if deferred.isReady(rest) { deferred.add(ready: rest) } else { deferred.add(rest) }
+        return .failed(.deferred)
+    }
+
     /// Below feature level 4, the keys that are in use wait together. So one that stays locked holds up the others.
     private mutating func removeExpired(_ keys: [Key], skipsUsed: Bool, _ command: SessionCommand, slot: UInt64, on rows: inout some Rows)
         throws -> Outcome
@@ -216,8 +229,7 @@ package struct StateMachine: Hashable, Sendable {
         var kept = [DeferredOutcomes.Kept]()
         var room = 0
         var interpreter = interpreter
-        func finish(_ next: DeferredCommand, with ending: Outcome) throws -> Bool {
-            let outcome = next.outcome(endingWith: ending)
+        func finish(_ next: DeferredCommand, with outcome: Outcome) throws -> Bool {
             try report(.finished(next.command.id, outcome), &rows)
             if let refusal = RefusedCommands(of: next.command.mutation, outcome) { try report(.refused(refusal, slot: next.slot), &rows) }
             if next.command.session != .none { kept.append(.init(outcome, of: next.command.id, slot: next.slot, stamp: stamp)) }
@@ -252,8 +264,15 @@ package struct StateMachine: Hashable, Sendable {
             interpreter.wasClockReset = true
         }
         room = Self.waitingShare * workMax
-        try deferred.beginWaiting { next, parts in
+        try deferred.beginWaiting { next, parts, obstacles in
             guard room > 0 else { return nil }
+            if let shared = next.sharedWrites {
+                var run = SharedRun(shared, of: next.command, slot: next.slot, next.progress, room: workMax)
+                let isDone = try run.proceed(despite: obstacles, &interpreter, on: &rows, report: report)
+                next.narrow(to: run.progress)
+                room -= workMax - run.room
+                return try isDone && finish(next, with: .transaction(run.progress.outcomes))
+            }
             if parts.stall(next.footprint) { return try finish(next, with: .failed(.undecided)) }
             guard case .twoPhase(let step) = next.command.mutation else { return try turn(&next) }
             room -= Work.lookUp + Work.write + step.byteCount / Self.preparedBytesOfUnit

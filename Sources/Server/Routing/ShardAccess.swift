@@ -9,7 +9,7 @@ import DecreeSharding
 /// One shard, as this node's clients reach it. Its sessions last as long as the process, so commands keep their order and get their answers
 /// while a replica comes and goes. Without a replica it asks the peers for the leader. Confined to one thread, like a `ShardServer`.
 package final class ShardAccess {
-    package var settings: ShardServer.Settings { didSet { clients.peers = settings.peers } }
+    package var settings: ShardServer.Settings { didSet { clients.use(settings) } }
     private let network: any NetworkPort
     private let timing: any TimingPort
     /// Nil without a replica.

@@ -22,9 +22,8 @@ package final class ShardClients: ClientPort {
     private var others: [ShardClient] = []
     private let send: (ServiceMessage, NodeID) -> Void
     private let timing: any TimingPort
-    package var peers: [NodeID] { didSet { for client in [main] + others { client.peers = peers } } }
     package private(set) var featureLevel: FeatureLevel = .v1
-    private let settings: ShardServer.Settings
+    private var settings: ShardServer.Settings
     private lazy var gate = FeatureLevelGate(self, settings, timing)
     private var subscription: ChangeSubscription
     package var onChanges: (KeyChanges?) -> Void = { _ in }
@@ -34,12 +33,20 @@ package final class ShardClients: ClientPort {
     package init(_ settings: ShardServer.Settings, _ timing: any TimingPort, send: @escaping (ServiceMessage, NodeID) -> Void) {
         self.send = send
         self.timing = timing
-        peers = settings.peers
         subscription = ChangeSubscription(stalenessMax: settings.cluster.stalenessMax)
         self.settings = settings
         main = ShardClient(settings, timing, isLongPolling: false, send: send)
         gatherer = WriteGatherer(for: main, settings.limits)
         main.onOverdue = { [unowned self] in cancel($0) }
+        use(settings)
+    }
+
+    private var peers: [NodeID] { main.peers }
+
+    package func use(_ next: ShardServer.Settings) {
+        settings = next
+        gatherer.leavingRanges = next.receivers.map(\.keys)
+        for client in [main] + others { client.peers = next.peers }
     }
 
     package func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
@@ -88,7 +95,6 @@ package final class ShardClients: ClientPort {
     private func client(_ stored: inout ShardClient?, isLongPolling: Bool = false) -> ShardClient {
         if let client = stored { return client }
         let client = ShardClient(settings, timing, isLongPolling: isLongPolling, send: send)
-        client.peers = peers
         client.featureLevel = featureLevel
         client.onOverdue = { [unowned self] in cancel($0) }
         client.leaderIs(leader, isNotMember: isNotMember)

@@ -1,10 +1,13 @@
 import DecreeCommands
 import DecreeReplica
 import DecreeShardState
+import DecreeSharding
 
 /// Gathers the neighbouring short writes that a connection sends to a shard within one iteration of the event loop
 /// (docs/internals/shared-entries.md). The shard's client gets them as one write, so a retry never groups them anew.
 final class WriteGatherer {
+    /// The ranges that leave the shard, or have left it.
+    var leavingRanges: [KeyRange] = []
     private let client: ShardClient
     private let bytesMax: Int
     private var connection = ConnectionID.node
@@ -30,6 +33,8 @@ final class WriteGatherer {
     private func admits(_ write: AnyWrite, of connection: ConnectionID) -> Bool {
         guard let last = writes.last else { return true }
         guard connection == self.connection, write.operation.onlyRemoves == last.operation.onlyRemoves else { return false }
+        // A `KeyRoute` holds up all commands for moved keys until its writes are answered. They must not wait for a key that stays.
+        guard leavingRanges.allSatisfy({ $0.contains(write.firstKey) == $0.contains(last.firstKey) }) else { return false }
         return writes.count < min(SharedWrites.countMax, client.writeRoom) && byteCount + write.byteCount <= bytesMax
     }
 

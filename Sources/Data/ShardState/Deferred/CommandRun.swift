@@ -30,7 +30,7 @@ struct CommandRun {
         }
         interpreter.followRules(of: command)
         defer { interpreter.followRules(of: nil) }
-        switch command.mutation.deferredPart(in: progress) {
+        switch command.mutation {
         case .write(let write):
             let outcome = try proceed(write, &interpreter, on: &rows)
             // Most commands finish in their own entry, and need no report.
@@ -41,11 +41,10 @@ struct CommandRun {
         }
     }
 
-    /// Nil for writes, which find out by themselves whether they are short.
+    /// Nil for a write, which finds out by itself whether it is short.
     private mutating func performIfShort<Base: Rows>(
         _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome? {
-        if case .shared = command.mutation { return nil }
         // A write without a limit in its entry has the rules of an earlier release, or is always short.
         if case .write = command.mutation, command.workMax != nil, interpreter.serves(command.mutation, rules: command.rules) { return nil }
         let limit = WorkLimit(room, countsWholeStrings: command.rules < .fourth)

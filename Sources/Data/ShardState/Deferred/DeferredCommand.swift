@@ -15,15 +15,32 @@ struct DeferredCommand: Sendable {
         self.command = command
         self.slot = slot
         self.progress = progress
-        self.footprint = footprint ?? Footprint(.mutation(command.mutation.deferredPart(in: progress)))
+        self.footprint = footprint ?? Footprint(.mutation(command.mutation))
         self.checksum = checksum ?? Checksum.of(command.bytes)
         if let flushed = flushedRows { self.footprint = Footprint(deletingRowsOf: flushed.database) }
+        if sharedWrites != nil { narrow(to: progress) }
     }
 
-    /// What its client gets. Some writes of a shared entry have had their outcomes since its slot.
-    func outcome(endingWith ending: Outcome) -> Outcome {
-        if case .shared(let shared) = command.mutation { shared.outcome(after: progress, failure: ending) } else { ending }
+    var sharedWrites: SharedWrites? { if case .shared(let shared) = command.mutation { shared } else { nil } }
+
+    /// A shared entry locks only the keys of the writes that still wait.
+    mutating func narrow(to next: CommandProgress) {
+        progress = next
+        let waiting = zip(sharedWrites?.keys ?? [], next.outcomes).filter { $1 == .failed(.deferred) }
+        footprint = Footprint(waiting.map(\.0), isExclusive: true)
     }
+
+    /// Refuses the waiting writes of a shared entry, except those of these keys.
+    mutating func cancelWrites(keeping kept: Set<Key>) {
+        var next = progress
+        for (index, key) in (sharedWrites?.keys ?? []).enumerated() where next.outcomes[index] == .failed(.deferred) {
+            if !kept.contains(key) { next.outcomes[index] = .failed(.conflict) }
+        }
+        narrow(to: next)
+    }
+
+    /// What its client gets. The writes of a shared entry have outcomes of their own.
+    func outcome(endingWith ending: Outcome) -> Outcome { sharedWrites == nil ? ending : .transaction(progress.outcomes) }
 
     /// The database of a flush that is all that a running command has left to do.
     private var finalFlush: Database? {
@@ -55,19 +72,7 @@ struct DeferredCommand: Sendable {
     var grownKey: Key? { if case .write(let write) = command.mutation, write.operation.onlyAdds { write.firstKey } else { nil } }
 
     /// Whether keys come and go between its steps. Any other command makes its key in its first step or its last, and then keeps it.
-    var changesKeysBetweenSteps: Bool {
-        switch command.mutation {
-        case .transaction, .shared: true
-        default: footprint.writesSeveral
-        }
-    }
-}
-
-extension Mutation {
-    /// What later entries have to carry out.
-    func deferredPart(in progress: CommandProgress) -> Mutation {
-        if case .shared(let shared) = self { .transaction(shared.deferredWrites(in: progress)) } else { self }
-    }
+    var changesKeysBetweenSteps: Bool { if case .transaction = command.mutation { true } else { footprint.writesSeveral } }
 }
 
 /// How far a command has come.

@@ -84,6 +84,13 @@ package struct DeferredCommands: Sendable {
     package func use(_ key: Key) -> Bool { !isIdle && (contains { $0.uses(key) } || parts.locks.use(key)) }
     package func write(_ key: Key) -> Bool { !isIdle && (contains { $0.writes(key) } || parts.locks.write(key)) }
 
+    /// For each of these keys that is in use, whether a write has to wait or is refused.
+    func obstacles(to keys: some Sequence<Key>) -> [Key: CommandFailure] {
+        var obstacles: [Key: CommandFailure] = [:]
+        for key in keys where use(key) { obstacles[key] = parts.stall(Footprint([key], isExclusive: true)) ? .undecided : .deferred }
+        return obstacles
+    }
+
     /// Which deferred commands a read has to wait for.
     package enum Wait: Sendable {
         /// Those that may change its answer.
@@ -169,13 +176,17 @@ package struct DeferredCommands: Sendable {
     }
 
     /// Begins the waiting commands that overlap no earlier one, in their order. `turn` returns nil if the step has no more room. It also gets those
-    /// that `TransactionParts.stall`, to refuse them.
-    mutating func beginWaiting(_ turn: (inout DeferredCommand, inout TransactionParts) throws -> Bool?) rethrows {
+    /// that `TransactionParts.stall`, to refuse them. A shared entry gets a turn, with its `obstacles`, as soon as any of its writes can end.
+    mutating func beginWaiting(_ turn: (inout DeferredCommand, inout TransactionParts, [Key: CommandFailure]) throws -> Bool?) rethrows {
         guard exchange(&mayRelease, with: false) else { return }
         waitingFootprint = Footprint()
+        var needsAnotherStep = false
+        defer { mayRelease = mayRelease || needsAnotherStep }
         for var command in exchange(&waiting, with: []) {
-            if !mayRelease, !overlap(command.footprint) || command.command.session != .none && parts.stall(command.footprint) {
-                let isFinished = try turn(&command, &parts)
+            if !mayRelease, isReady(command) || command.command.session != .none && parts.stall(command.footprint) {
+                let obstacles = command.sharedWrites == nil ? [:] : obstacles(to: command.footprint.writes)
+                let isFinished = try turn(&command, &parts, obstacles)
+                if command.sharedWrites != nil, isReady(command) { needsAnotherStep = true }
                 mayRelease = isFinished == nil
                 if isFinished == true {
                     byteCount -= command.command.byteCount
@@ -184,6 +195,10 @@ package struct DeferredCommands: Sendable {
             }
             keep(command)
         }
+    }
+
+    func isReady(_ command: DeferredCommand) -> Bool {
+        command.sharedWrites == nil ? !overlap(command.footprint) : !command.footprint.writes.allSatisfy(use)
     }
 
     /// Removes the locks and prepares that wait, and that use one of these keys. While a long command runs there, that would free nothing.
@@ -213,9 +228,15 @@ package struct DeferredCommands: Sendable {
         var cancelled: [DeferredCommand] = []
         var behindRunning: Footprint = running.reduce(into: Footprint()) { $0.formUnion($1.footprint) }
         waitingFootprint = Footprint()
-        for command in exchange(&waiting, with: []) {
-            if behindRunning.overlaps(command.footprint) {
-                behindRunning.formUnion(command.footprint)
+        for var command in exchange(&waiting, with: []) {
+            var blocked = command.footprint
+            if command.sharedWrites != nil {
+                blocked = Footprint(blocked.writes.filter(behindRunning.uses), isExclusive: true)
+                if ids.contains(command.command.id) { command.cancelWrites(keeping: blocked.writes) }
+                mayRelease = true
+            }
+            if behindRunning.overlaps(blocked) {
+                behindRunning.formUnion(blocked)
             } else if ids.contains(command.command.id), command.command.session != .none {
                 byteCount -= command.command.byteCount
                 mayRelease = true

@@ -1,72 +1,69 @@
 import DecreeCommands
 import DecreeRows
 
-/// The first turn of a shared entry, at its own slot. A write whose key is free happens now, whatever becomes of its neighbours.
-///
-/// The other writes are deferred together. The entry's progress then begins with one outcome for each write, which is `deferred` for those.
-/// Their real outcomes are appended, so the keys that the entry locks never change.
+/// One turn of a shared entry: at its own slot, or when some of its keys have become free. A write whose key is free happens now, whatever
+/// becomes of its neighbours.
 struct SharedRun {
     /// To remove more expired fields of a hash may take steps.
     private static let dueFieldsMax = 32
 
-    let shared: SharedWrites
-    let command: SessionCommand
-    let slot: UInt64
+    private let shared: SharedWrites
+    private let command: SessionCommand
+    private let slot: UInt64
+    /// It has one outcome for each write, which is `deferred` while the write waits.
+    private(set) var progress: CommandProgress
+    private(set) var room: Int
 
-    func perform<Base: Rows>(
-        _ deferred: inout DeferredCommands, _ interpreter: inout Interpreter, on rows: inout Base,
+    /// `slot` is the entry's own. `room` limits only the removal of expired fields.
+    init(_ shared: SharedWrites, of command: SessionCommand, slot: UInt64, _ progress: consuming CommandProgress, room: Int) {
+        if progress.outcomes.isEmpty { progress.outcomes = Array(repeating: .failed(.deferred), count: shared.writes.count) }
+        self.shared = shared
+        self.command = command
+        self.slot = slot
+        self.progress = progress
+        self.room = room
+    }
+
+    /// Returns whether all writes have their outcomes. `locks` is what `DeferredCommands.obstacles` says of their keys.
+    mutating func proceed<Base: Rows>(
+        despite locks: [Key: CommandFailure], _ interpreter: inout Interpreter, on rows: inout Base,
         report: (ApplyEvent, inout Base) throws -> Void
-    ) throws -> Outcome {
-        if deferred.isFull, shared.keys.contains(where: deferred.use) { return .failed(.outOfOrder) }
+    ) throws -> Bool {
+        let now = rows.time
+        rows.setTime(to: progress.time)
+        defer { rows.advance(to: now) }
         interpreter.followRules(of: command)
         defer { interpreter.followRules(of: nil) }
-        let areAllKeysFree = deferred.isIdle && interpreter.transfers.servesAll
-        var progress = CommandProgress(time: rows.time)
-        progress.outcomes.reserveCapacity(shared.writes.count)
-        var waitingKeys: Set<Key> = []
-        for write in shared.writes {
-            var obstacle = areAllKeysFree ? nil : obstacle(to: write, deferred, interpreter.transfers)
-            if obstacle == nil, try waitingKeys.contains(write.firstKey) || needsSteps(write, in: rows) && !deferred.isFull {
-                obstacle = .deferred
-            }
-            if let obstacle {
-                if obstacle == .deferred { waitingKeys.insert(write.firstKey) }
-                progress.outcomes.append(.failed(obstacle))
+        let servesAll = interpreter.transfers.servesAll
+        var obstacles = locks
+        for (index, write) in shared.writes.enumerated() {
+            guard case .failed(.deferred) = progress.outcomes[index] else { continue }
+            let key = write.firstKey
+            if !servesAll, !interpreter.transfers.serves(key) { obstacles[key] = .keysElsewhere }
+            if obstacles[key] == nil, try !leaveFewDueFields(for: write, in: &rows, report: report) { obstacles[key] = .deferred }
+            if let obstacle = obstacles[key] {
+                progress.outcomes[index] = .failed(obstacle)
                 continue
             }
-            progress.outcomes.append(try interpreter.perform(write, slot: slot, on: &rows))
+            progress.outcomes[index] = try interpreter.perform(write, slot: slot, on: &rows)
+            room -= 2 * Work.lookUp + Work.write
             // A later write may delete the key again.
             try interpreter.absentKeys.forgetWritten(by: .write(write), in: rows)
             try report(.wrote(.write(write), slot: slot, isLast: true), &rows)
         }
-        guard !waitingKeys.isEmpty else { return .transaction(progress.outcomes) }
-        let rest = DeferredCommand(command, slot: slot, progress)
-        if deferred.overlap(rest.footprint) { deferred.add(rest) } else { deferred.add(ready: rest) }
-        return .failed(.deferred)
+        return !obstacles.values.contains(.deferred)
     }
 
-    private func obstacle(to write: AnyWrite, _ deferred: borrowing DeferredCommands, _ transfers: KeyTransfers) -> CommandFailure? {
-        guard transfers.serves(write.firstKey) else { return .keysElsewhere }
-        guard deferred.use(write.firstKey) else { return nil }
-        return deferred.parts.stall(Footprint(.mutation(.write(write)))) ? .undecided : .deferred
-    }
-
-    private func needsSteps(_ write: AnyWrite, in rows: borrowing some Rows) throws -> Bool {
-        guard write.code.isCollection, let hash = write.operation.changedHash else { return false }
-        return try rows.hasDueFields(of: hash, moreThan: Self.dueFieldsMax)
-    }
-}
-
-extension SharedWrites {
-    /// The writes that the first turn has deferred.
-    func deferredWrites(in progress: CommandProgress) -> Transaction {
-        let waiting = zip(writes, progress.outcomes).filter { $1 == .failed(.deferred) }
-        return Transaction(conditions: [], commands: waiting.map { write, _ in .mutation(.write(write)) })
-    }
-
-    /// The outcomes of all writes. Those that have not happened get `failure`.
-    func outcome(after progress: CommandProgress, failure: Outcome) -> Outcome {
-        var later = progress.outcomes.dropFirst(writes.count)
-        return .transaction(progress.outcomes.prefix(writes.count).map { $0 == .failed(.deferred) ? later.popFirst() ?? failure : $0 })
+    /// Returns false if the write has to wait for another turn, which removes more of them.
+    private mutating func leaveFewDueFields<Base: Rows>(
+        for write: AnyWrite, in rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
+    ) throws -> Bool {
+        guard let hash = write.operation.changedHash, try rows.hasDueFields(of: hash, moreThan: Self.dueFieldsMax) else { return true }
+        guard room > 0 else { return false }
+        var step = WriteProgress(room: room)
+        defer { room = step.room }
+        if try rows.leaveFewDueFields(of: hash, &step, slot: slot) { return true }
+        try report(.wrote(.removeExpired(keys: [hash]), slot: slot, isLast: true), &rows)
+        return false
     }
 }
