@@ -173,7 +173,8 @@ extension LedgerFile {
     /// `isLongIdle` that none has come for seconds. Returns whether there may be more to do.
     mutating func maintain(isIdle: Bool, isLongIdle: Bool, on executor: any StorageExecutor) throws(StorageError) -> Bool {
         try compaction.measure(connection)
-        let step = isIdle ? try compactionStep(atLeast: 1) : nil
+        // Commits leave out a step of few slots, but those may hold many commands.
+        let step = isIdle || !compaction.isLowOnSpace ? try compactionStep(atLeast: 1) : nil
         let isWanted = compaction.isLowOnSpace ? isIdle : segmentMap.hasManyStale(isLongIdle: isLongIdle)
         let deletes = isWanted && segmentMap.hasDead(compactedUpTo: acceptor.compactedUpTo)
         if step != nil || deletes {
