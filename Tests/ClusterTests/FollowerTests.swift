@@ -74,7 +74,8 @@ extension ClusterTests {
             cluster.insist("SET", "key", "value")
             let connection = try RESPClient(cluster.nodes[0].client, seconds: 60)
             let isCompacted = try Deadline(90).wait {
-                let status = try connection.lastReplies([Array(repeating: ["SET", "key", "value"], count: 1000) + [["DECREE", "STATUS"]]])
+                // Unlike SET, MSET takes a slot of its own in a pipeline.
+                let status = try connection.lastReplies([Array(repeating: ["MSET", "key", "value"], count: 1000) + [["DECREE", "STATUS"]]])
                 return status[0].text?.contains(/"compactedUpTo"\s*:\s*\d{4}/) == true
             }
             guard isCompacted else { return cluster.fail("the log is not compacted") }

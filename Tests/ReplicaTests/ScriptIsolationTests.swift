@@ -131,14 +131,14 @@ private final class Leader: ProcedurePort {
     @Test func longEffectsAreEncodedOffTheEventLoopWhileTheirKeysStayClaimed() throws {
         let leader = try Leader()
         leader.sendScript("script", key: "k")
-        let effects = Transaction(conditions: [], commands: Array(repeating: .mutation(.request("INCR k")), count: 5000), reply: [1])
-        leader.current?.completion(ProcedureResult(transaction: effects))
+        let effects = Transaction(conditions: [], commands: [.mutation(.request("INCR k"))], reply: [1])
+        leader.current?.completion(ProcedureResult(transaction: effects, written: (0..<5000).map { (bytes("gone\($0)"), nil) }))
         leader.send("later", .request("INCR k"))
         leader.send("other", .request("INCR other"))
         #expect(leader.answered == ["other"])
         leader.encoding?()
         leader.shard.run()
-        #expect(leader.outcomes["later"] == .integer(5001))
+        #expect(leader.outcomes["later"] == .integer(2))
     }
 
     private func row(_ text: String) -> FoundRow { FoundRow(content: .string(bytes(text)), expiresAt: nil) }

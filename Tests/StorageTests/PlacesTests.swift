@@ -198,6 +198,18 @@ import Testing
         #expect(read(replica, 291, 300) == Array(291...300))
     }
 
+    @Test func aSlowStepOfShrinkingEndsEarly() throws {
+        let replica = try replicas.open(recorder)
+        let entries = (1...300).map { set($0, "a", String(repeating: "x", count: 60_000)) }
+        replica.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(300)))
+        replica.ledger.compact(upTo: Slot(290), durableUpTo: Slot(300))
+        replicas.executor.workTime.withLock { $0 = .milliseconds(1) }
+        for _ in 1...100 { replicas.executor.runDelayed() }
+        let before = try #require(Int(try sql("PRAGMA freelist_count")))
+        replicas.executor.runDelayed()
+        #expect(Int(try sql("PRAGMA freelist_count")) == before - 4)
+    }
+
     /// While a log is busy, it writes over old rows. Once it rests, they only take room.
     @Test func aRestingLogKeepsFewOldRows() throws {
         let replica = try replicas.open(recorder)
@@ -255,7 +267,7 @@ import Testing
         #expect(read(second, 101, 2100)?.count == 2000)
         second.close()
         #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.sound])
-        #expect(try sql("PRAGMA integrity_check; PRAGMA user_version") == "ok\n13")
+        #expect(try sql("PRAGMA integrity_check; PRAGMA user_version") == "ok\n14")
     }
 
     /// The upgrade must not give a valid checksum to a promise that was changed before.

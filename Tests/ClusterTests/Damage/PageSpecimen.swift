@@ -43,7 +43,8 @@ struct PageSpecimen: Sendable {
             try Self.send(\.late, of: ModelKey.all[5...], cluster)
             let slot = try Self.lastSlot(cluster)
             try Self.wait("the log is not compacted") {
-                _ = AnswerModel.send(Array(repeating: (0, ["SET", Self.filler, "x"]), count: 300), to: cluster.nodes[0])
+                // Unlike SET, MSET takes a slot of its own in a pipeline.
+                _ = AnswerModel.send(Array(repeating: (0, ["MSET", Self.filler, "x"]), count: 300), to: cluster.nodes[0])
                 return try Self.holds("SELECT compacted_up_to > \(slot) FROM acceptor", in: "ledger", cluster)
             }
         }

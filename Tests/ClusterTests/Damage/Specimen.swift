@@ -97,7 +97,8 @@ struct Specimen: Sendable {
         cluster.insist("DBSIZE")
         let client = try RESPClient(cluster.nodes[0].client, seconds: 30)
         let isCompacted = try Deadline(120).wait {
-            _ = try client.lastReplies([Array(repeating: ["SET", "a:filler", "x"], count: 300)])
+            // Unlike SET, MSET takes a slot of its own in a pipeline.
+            _ = try client.lastReplies([Array(repeating: ["MSET", "a:filler", "x"], count: 300)])
             return try cluster.nodes.allSatisfy {
                 try Program.sqlite(cluster.data(of: $0) + "/a/ledger.sqlite", ["SELECT compacted_up_to > 100 FROM acceptor"]) == "1\n"
             }

@@ -168,7 +168,8 @@ struct RollingUpgrade {
             try wait("the replicas of \(shard) show no hashes of one slot") {
                 hashes = replicated.compactMap { cluster.status($0)?.shard(shard)?.tableHash }
                 if hashes.count == replicated.count, hashes.allSatisfy({ $0.slot == hashes[0].slot && $0.slot > begun }) { return true }
-                _ = try? connection.lastReplies([Array(repeating: ["SET", key, "filler"], count: 200)])
+                // Unlike SET, MSET takes a slot of its own in a pipeline.
+                _ = try? connection.lastReplies([Array(repeating: ["MSET", key, "filler"], count: 200)])
                 return false
             }
             cluster.expect(Set(hashes).count == 1, "the tables of \(shard) differ: \(hashes)")

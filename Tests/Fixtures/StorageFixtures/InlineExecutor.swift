@@ -10,6 +10,7 @@ package final class InlineExecutor: StorageExecutor {
     private let held = Mutex<[@Sendable () -> Void]?>(nil)
     /// Without it, all reads take the path of the table's thread.
     package let allowsReads = Atomic(false)
+    package let workTime = Mutex(TimeSpan.zero)
 
     package init() {}
 
@@ -32,6 +33,12 @@ package final class InlineExecutor: StorageExecutor {
 
     package func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {
         delayed.withLock { $0.append(work) }
+    }
+
+    /// How far a step of maintenance gets must not depend on the machine's speed.
+    package func measure(_ work: () -> Void) -> TimeSpan {
+        work()
+        return workTime.withLock { $0 }
     }
 
     package func runDelayed() {
