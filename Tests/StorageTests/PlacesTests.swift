@@ -3,6 +3,7 @@ import DecreeReplica
 import DecreeSQLite
 import DecreeStorage
 import DecreeStorageFixtures
+import Synchronization
 import Testing
 
 /// Tests the log's places, which are reused for later rows.
