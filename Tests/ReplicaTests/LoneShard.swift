@@ -157,6 +157,10 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     /// If it is set, it carries out the procedures.
     var procedurePort: (any ProcedurePort)?
 
+    func encode(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void) {
+        if let procedurePort { procedurePort.encode(work, completion: completion) } else { completion(work()) }
+    }
+
     /// As when the replica moves to another node.
     func removeServer() {
         server.close()

@@ -7,5 +7,8 @@ extension Entry {
 }
 
 extension Sequence<SlottedEntry> {
-    package var commandCount: Int { reduce(0) { $0 + $1.entry.commandCount } }
+    package var commandCount: Int {
+        // A generic loop would allocate for each entry. An array is not copied here.
+        Array(self).reduce(0) { $0 + $1.entry.commandCount }
+    }
 }
