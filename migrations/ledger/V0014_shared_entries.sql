@@ -1,4 +1,6 @@
 -- An entry of kind 46 holds several writes of one pipeline. The views show each in a row of its own, with its `position` in the entry.
+INSERT INTO operations (number, name, steps) VALUES (46, 'shared', '');
+
 DROP VIEW guide;
 DROP VIEW log_writes;
 DROP VIEW log_entries;
