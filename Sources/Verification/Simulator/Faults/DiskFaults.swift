@@ -1,3 +1,4 @@
+import DecreeSQLite
 import DecreeFaultVFS
 import DecreeRandomness
 import Synchronization
@@ -10,6 +11,9 @@ final class DiskFaults: Sendable {
         var armed: (countdown: Int, fault: Fault)?
         /// The fault strikes at the call with this number, whatever the call does.
         var planned: (call: Int, fault: Fault)?
+        /// The planned fault has struck a read of this file that may not wait. Such a read can't tell an error from a refusal, and leaves the
+        /// report to one that waits. So the fault lasts until then.
+        var unreadablePath: String?
         /// The fault strikes, without an error, after this many more writes to a table, its sums or a snapshot.
         var silent: (countdown: Int, fault: Fault)?
         /// The number of calls by the production code since the disk was made.
@@ -73,8 +77,10 @@ final class DiskFaults: Sendable {
             if state.peeks > 0 { return nil }
             state.calls += 1
             if state.isRecording { state.recorded.append(DiskCall(number: state.calls, action: operation.action, path: operation.path)) }
-            if let (call, fault) = state.planned, call == state.calls {
-                state.planned = nil
+            let readPath = operation.action == .read ? operation.path : nil
+            if let (call, fault) = state.planned, call == state.calls || readPath != nil && readPath == state.unreadablePath {
+                state.unreadablePath = NonblockingReads.current == nil ? nil : readPath
+                if state.unreadablePath == nil { state.planned = nil }
                 state.hasStruck = true
                 return fault
             }
