@@ -100,4 +100,21 @@ private final class Writer {
         for slot: UInt64 in 1...500 { policy.record([SlottedEntry(slot: Slot(slot), entry: entry)]) }
         #expect(policy.upTo(durable: Slot(500), chosen: Slot(500), needed: []) == Slot(495))
     }
+
+    @Test func aSharedEntryWithoutWritesCountsAsOne() {
+        var bytes = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .shared(["INCR a", "INCR b"])).bytes
+        for index in bytes.indices.dropFirst(2) { bytes[index] = 0 }
+        #expect(SessionCommand.commandCount(in: bytes) == 1)
+    }
+
+    @Test func aDroppedClientFreesItsOpenQueries() throws {
+        final class Captured {}
+        weak var freed: Captured?
+        do {
+            let (writer, captured) = (try Writer(), Captured())
+            freed = captured
+            writer.clients.execute(.query(.request("GET a")), of: ConnectionID(rawValue: 1)) { [captured] _ in _ = captured }
+        }
+        #expect(freed == nil)
+    }
 }

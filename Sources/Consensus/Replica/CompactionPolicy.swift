@@ -16,7 +16,7 @@ package struct CompactionPolicy {
 
     package mutating func record(_ entries: [SlottedEntry]) {
         guard let last = entries.last?.slot, last > marks.last?.slot ?? .none else { return }
-        let extra = UInt64(clamping: entries.commandCount - entries.count)
+        let extra = UInt64(entries.commandCount - entries.count)
         extraCount += extra
         let position = last.rawValue + extraCount
         if extra > 0 { marks.append((last, position)) }

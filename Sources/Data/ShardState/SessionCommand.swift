@@ -145,8 +145,8 @@ extension SessionCommand: ByteForm {
         }
     }
 
-    /// How many commands an entry counts for in limits.
-    package static func commandCount(in bytes: [UInt8]) -> Int { isShared(bytes) ? Int(bytes[sharedOffset]) : 1 }
+    /// How many commands an entry counts for in limits. A malformed one counts too.
+    package static func commandCount(in bytes: [UInt8]) -> Int { isShared(bytes) ? max(1, Int(bytes[sharedOffset])) : 1 }
 
     private static func isShared(_ bytes: [UInt8]) -> Bool { bytes.count > sharedOffset && bytes[1] == Mutation.Kind.shared.rawValue }
 

@@ -167,7 +167,8 @@ package struct StateMachine: Hashable, Sendable {
     ) throws -> Outcome {
         let obstacles = deferred.isIdle ? [:] : deferred.obstacles(to: shared.keys)
         guard obstacles.isEmpty || !deferred.isFull else { return .failed(.outOfOrder) }
-        var run = SharedRun(shared, of: command, slot: slot, CommandProgress(time: rows.time), room: Int(command.workMax ?? .max))
+        let room = deferred.isFull ? Int.max : Int(command.workMax ?? .max)
+        var run = SharedRun(shared, of: command, slot: slot, CommandProgress(time: rows.time), room: room)
         if try run.proceed(despite: obstacles, &interpreter, on: &rows, report: report) { return .transaction(run.progress.outcomes) }
         let rest = DeferredCommand(command, slot: slot, run.progress)
         if deferred.isReady(rest) { deferred.add(ready: rest) } else { deferred.add(rest) }

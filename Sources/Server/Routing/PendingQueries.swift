@@ -37,6 +37,15 @@ final class PendingQueries {
         queries = PendingRing(base: timing.random() >> (65 - PendingQuery.numberBits) + 1)
     }
 
+    /// A pipeline and its queries refer to each other.
+    deinit {
+        let sent = queries.numbers.compactMap { queries[$0]?.pipeline }
+        for pipeline in sent + locked.map(\.pipeline) + pipelines.values {
+            pipeline.queries = []
+            pipeline.paused = []
+        }
+    }
+
     var count: Int { queries.openCount + pausedCount }
 
     /// The next moment at which `tick` has something to do.
