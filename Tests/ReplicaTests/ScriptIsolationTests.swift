@@ -179,7 +179,7 @@ private final class Leader: ProcedurePort {
         leader.send("earlier", set("other", "1"))
         let view = try leader.openView()
         leader.send("later", set("other", "2"))
-        #expect(try view.row(of: bytes("other")).row == row("1"))
+        #expect(try view.row(of: bytes("other")) == row("1"))
         #expect(leader.answered == ["first", "earlier", "later"])
         #expect(leader.answer(.count) == nil, "the table's keys may not be those of the view")
         leader.giveUp()

@@ -9,7 +9,8 @@ final class FetchedRows {
     let featureLevel: UInt16
     private let thread: any ScriptThread
     private let rows: NIOLoopBound<any ProcedureRows>
-    private(set) var known: [Key: FetchedRow] = [:]
+    /// The rows that trips have brought.
+    private var known: [Key: FetchedRow] = [:]
     /// The collections of which all elements are here.
     private var whole: [UInt64: [Element]] = [:]
     private var tripsBeforeView: Int
@@ -27,12 +28,20 @@ final class FetchedRows {
 
     deinit { view?.close() }
 
+    /// Whether keys that are read together cost less than one by one.
+    var makesTrips: Bool { view == nil }
+
+    /// Returns a row that has been fetched, or that the view has.
+    func row(of key: Key) throws -> FoundRow? { try view == nil ? known[key]?.row : view?.row(of: key) }
+
     /// Fetches the keys that are not known yet, in one trip.
     func fetch(_ keys: [Key]) throws {
+        guard makesTrips else { return }
         let missing: [Key] = keys.filter { known[$0] == nil }
         guard !missing.isEmpty else { return }
         countTrip()
-        let found: [FetchedRow] = try view.map { try missing.map($0.row) } ?? wait { [rows] in rows.value.find(missing, completion: $0) }
+        guard makesTrips else { return }
+        let found: [FetchedRow] = try wait { [rows] in rows.value.find(missing, completion: $0) }
         for (key, row) in zip(missing, found) {
             known[key] = row
             hasGuessed = hasGuessed || row.isGuess

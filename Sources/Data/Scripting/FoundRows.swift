@@ -29,10 +29,14 @@ final class FoundRows: ReadableRows {
     func find(_ keys: [[UInt8]]) throws {
         try source.fetched?.fetch(keys)
         if all.isEmpty { all.reserveCapacity(keys.count) }
-        for key in keys where position(of: key) == nil {
-            all.append((key, try source.row(of: key).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }))
-            index.update(count: all.count) { all[$0].key }
-        }
+        for key in keys where position(of: key) == nil { try add(key) }
+    }
+
+    @discardableResult private func add(_ key: Key) throws -> FoundRow? {
+        let row = try source.row(of: key).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }
+        all.append((key, row))
+        index.update(count: all.count) { all[$0].key }
+        return row
     }
 
     /// Reads together the keys that the patterns of a `SORT` name, since each would cost a round trip. A trial takes them for absent, and so shows
@@ -60,8 +64,12 @@ final class FoundRows: ReadableRows {
     private func row(of key: [UInt8]) throws -> FoundRow? {
         if !hidden.isEmpty, hidden.contains(nil) || hidden.contains(Database(of: key)) { return nil }
         if let position = position(of: key) { return all[position].row }
-        if missed == nil { try find([key]) } else { missed?.append(key) }
-        return position(of: key).flatMap { all[$0].row }
+        guard missed == nil else {
+            missed?.append(key)
+            return nil
+        }
+        try source.fetched?.fetch([key])
+        return try add(key)
     }
 
     func value(of key: [UInt8]) throws -> [UInt8]? { try row(of: key)?.string().bytes }

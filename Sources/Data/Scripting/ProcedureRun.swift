@@ -318,7 +318,7 @@ final class ProcedureRun {
             let which = named.first { !isHere($0) }.map { KeyText.quoted(Database.name(of: $0)) } ?? "a command for all keys"
             throw RequestError("CROSSSHARD the script runs in the shard of its keys, \(keys[0].text), and can't use \(which)")
         }
-        if named.count > 1, source.fetched != nil { try reading { try found.find(command.usedKeys) } }
+        if named.count > 1, source.fetched?.makesTrips == true { try reading { try found.find(command.usedKeys) } }
     }
 
     private func reading<Value>(_ body: () throws -> Value) throws(RequestError) -> Value {

@@ -22,7 +22,7 @@ enum RowSource {
     }
 
     /// Returns the key's row, which may have expired. On its own thread, a run has to fetch the key first.
-    func row(of key: Key) throws -> FoundRow? { try quick?.row(of: key) ?? fetched?.known[key]?.row }
+    func row(of key: Key) throws -> FoundRow? { try quick?.row(of: key) ?? fetched?.row(of: key) }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
         try quick?.element(at: subkey, of: collection) ?? fetched?.element(at: subkey, of: collection)

@@ -86,7 +86,7 @@ final class LockedRows: ProcedureRows {
         }
         replica.openView { [self] rows, machine in
             guard failure == nil else { return }
-            view = rows.map { ScriptView($0, machine, at: preconditions.time, collections: collections) }
+            view = rows.map { ScriptView($0, machine, collections: collections) }
             completion(view)
         }
     }

@@ -15,21 +15,19 @@ package final class ScriptView: Sendable {
     private let state: Mutex<State>
     /// Nil if no key is locked or has left.
     private let machine: StateMachine?
-    private let time: UInt64
 
-    init(_ rows: any RowsView, _ machine: StateMachine, at time: UInt64, collections: [UInt64: (key: Key, row: FoundRow)]) {
+    init(_ rows: any RowsView, _ machine: StateMachine, collections: [UInt64: (key: Key, row: FoundRow)]) {
         state = Mutex(State(rows: rows, unchecked: collections))
         self.machine = machine.areAllKeysFree ? nil : machine
-        self.time = time
     }
 
     var failure: LockedRows.Failure? { state.withLock { $0.failure } }
 
-    package func row(of key: Key) throws -> FetchedRow {
+    /// The row may have expired.
+    package func row(of key: Key) throws -> FoundRow? {
         try read { rows in
             if let obstacle = obstacle(to: key) { throw obstacle }
-            let row = try rows.row(of: key)
-            return FetchedRow(row: isDue(row?.expiresAt, at: time) ? nil : row, time: time)
+            return try rows.row(of: key)
         }
     }
 

@@ -13,7 +13,7 @@ package final class OpenWrites: Sendable {
     private struct State {
         /// Entries are decoded only once a read needs them.
         var undecoded: Deque<SlottedEntry> = []
-        var decoded: Deque<(slot: Slot, keys: Set<Key>)> = []
+        var decoded: Deque<(slot: Slot, keys: KeySet)> = []
         var lastWriters: [Key: Slot] = [:]
         /// Every read needs this slot: its entry is forgotten, or writes everything.
         var floor: Slot = .none

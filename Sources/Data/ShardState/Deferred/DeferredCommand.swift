@@ -31,7 +31,7 @@ struct DeferredCommand: Sendable {
     }
 
     /// Refuses the waiting writes of a shared entry, except those of these keys.
-    mutating func cancelWrites(keeping kept: Set<Key>) {
+    mutating func cancelWrites(keeping kept: KeySet) {
         var next = progress
         for (index, key) in (sharedWrites?.keys ?? []).enumerated() where next.outcomes[index] == .failed(.deferred) {
             if !kept.contains(key) { next.outcomes[index] = .failed(.conflict) }

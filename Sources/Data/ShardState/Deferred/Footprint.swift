@@ -3,8 +3,8 @@ package import DecreeRows
 
 /// What commands read and write. Two commands may change places unless their footprints overlap.
 package struct Footprint: Hashable, Sendable {
-    private(set) var reads: Set<Key> = []
-    private(set) var writes: Set<Key> = []
+    private(set) var reads: KeySet = []
+    private(set) var writes: KeySet = []
     /// A bit for each database that those keys lie in.
     private var databases: Databases = Databases()
     /// A bit for each database of which any key may be concerned.
@@ -46,7 +46,8 @@ package struct Footprint: Hashable, Sendable {
     private mutating func add(_ command: Command) {
         switch command {
         case .query(.transaction(let transaction)), .mutation(.transaction(let transaction)):
-            for key in transaction.conditions.map(\.key) + transaction.expected.map(\.key) { read(key) }
+            for condition in transaction.conditions { read(condition.key) }
+            for row in transaction.expected { read(row.key) }
             for part in transaction.commands { add(part) }
         case .query(.read(let operation)): add(operation)
         case .mutation(.write(let write)): add(write.operation)

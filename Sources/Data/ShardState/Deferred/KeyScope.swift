@@ -3,7 +3,7 @@ package import DecreeRows
 
 /// The keys by which a read and an entry that is not applied yet may get in each other's way (docs/internals/distance.md, "Reads below the horizon").
 package enum KeyScope: Sendable {
-    case keys(Set<Key>)
+    case keys(KeySet)
     case everything
 
     /// The keys that a read must not find without this entry.

@@ -27,7 +27,7 @@ struct LockCounts: Sendable {
     }
 
     private mutating func count(_ footprint: Footprint, by change: Int) {
-        func count(_ keys: Set<Key>, in counts: inout [Key: Int]) {
+        func count(_ keys: KeySet, in counts: inout [Key: Int]) {
             for key in keys {
                 let count: Int = (counts[key] ?? 0) + change
                 invariant(count >= 0, "a lock is released once")

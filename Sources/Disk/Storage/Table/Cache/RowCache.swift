@@ -54,6 +54,7 @@ final class RowCache {
 
     /// Takes what the file has for a key. A row that is not admitted stays for a moment, since a command may ask for it again.
     func add(_ row: ResidentRow?, at key: HashedKey) {
+        guard bytesMax > 0 else { return }
         let isAdmitted: Bool = misses.noteMiss(of: key.hash, cacheBytes: byteCount, bytesMax: bytesMax)
         while transientBytes > min(bytesMax / 16, 1 << 20), let oldest = transients.popFirst() {
             transientBytes -= oldest.byteCount

@@ -172,7 +172,7 @@ struct OverlaidRows: Rows {
     }
 
     /// Returns what a read of these keys needs of `memory`. A whole copy would make the table's next write copy all changes.
-    func memory(for keys: Set<Key>) throws -> Memory {
+    func memory(for keys: KeySet) throws -> Memory {
         var part = memory
         part.changes = RowChanges(after: memory.changes.largestIDBefore, clearsAllRows: memory.changes.clearsAllRows)
         part.batch = RowChanges(after: memory.batch.largestIDBefore, clearsAllRows: memory.batch.clearsAllRows)
