@@ -1,6 +1,6 @@
-import DecreeSQLite
 import DecreeFaultVFS
 import DecreeRandomness
+import DecreeSQLite
 import Synchronization
 
 /// Decides which operations of one disk fail.
