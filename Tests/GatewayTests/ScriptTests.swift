@@ -21,12 +21,28 @@ private let mathLibrary = """
     redis.register_function('Change', function(keys, arguments) return redis.call('SET', keys[1], arguments[1]) end)
     """
 
+/// Has all keys that begin with `job`.
+private final class JobsView: RowsView {
+    func row(of key: Key) -> FoundRow? { key.starts(with: "job".utf8) ? FoundRow(content: .string([1]), expiresAt: nil) : nil }
+    func element(at subkey: Bytes, of collection: UInt64) -> Bytes? { nil }
+    func elements(in range: ElementRange, of collection: UInt64, limit: Int) -> [Element] { [] }
+}
+
 /// Rows in memory, for procedures.
 private final class RowsInMemory: ProcedureRows {
     let table: [[UInt8]: FoundRow]
     let featureLevel: UInt16 = FeatureLevel.newest.rawValue
 
-    init(_ table: [[UInt8]: FoundRow]) { self.table = table }
+    let tripsBeforeView: Int
+
+    init(_ table: [[UInt8]: FoundRow], tripsBeforeView: Int) {
+        self.table = table
+        self.tripsBeforeView = tripsBeforeView
+    }
+
+    func openView(completion: @escaping (ScriptView?) -> Void) {
+        completion(ScriptView(JobsView(), StateMachine(), collections: [:], overtimeMax: .milliseconds(350)))
+    }
 
     func find(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void) {
         completion(keys.map { FetchedRow(row: table[$0], time: 0) })
@@ -50,7 +66,7 @@ private final class RowsInMemory: ProcedureRows {
     }
 }
 
-/// Its clock advances by `tick` whenever it is read. Work runs at once, and can't wait.
+/// Its clock advances by `tick` whenever it is read. Work runs at once, and gets only answers that come at once.
 private final class TickingThread: ScriptThread {
     private let tick: Int64
     private let time = Atomic<Int64>(0)
@@ -69,7 +85,9 @@ private final class TickingThread: ScriptThread {
     }
 
     func wait<Value: Sendable>(on eventLoop: any EventLoop, _ ask: @escaping @Sendable (@escaping (Value?) -> Void) -> Void) -> Value? {
-        nil
+        var answer: Value?
+        ask { answer = $0 }
+        return answer
     }
 }
 
@@ -78,6 +96,7 @@ struct ScriptShard {
     let engine: ScriptEngine
     let shard: ShardDescription
     let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
+    var tripsBeforeView = Int.max
 
     init(requestTimeout: TimeSpanInMilliseconds = 5000, thread: (any ScriptThread)? = nil) throws {
         shard = ShardDescription(id: ShardID(name: "s"), name: "s", keys: try KeyRange(text: "a..z"), preferredLeader: nil)
@@ -93,11 +112,12 @@ struct ScriptShard {
     func run(_ procedure: Procedure) throws -> ProcedureResult {
         let (engine, shard, eventLoop) = (engine, shard, eventLoop)
         let promise = eventLoop.makePromise(of: ProcedureResult?.self)
-        eventLoop.execute {
-            let rows = RowsInMemory([
+        eventLoop.execute { [tripsBeforeView] in
+            let table = [
                 Array("a".utf8): FoundRow(content: .string(Array("5".utf8)), expiresAt: nil),
                 Array("text".utf8): FoundRow(content: .string(Array("words".utf8)), expiresAt: 3_000),
-            ])
+            ]
+            let rows = RowsInMemory(table, tripsBeforeView: tripsBeforeView)
             engine.port(for: [shard.keys], on: eventLoop).run(procedure, at: 1_000, rows: rows) { promise.succeed($0) }
         }
         return try #require(try promise.futureResult.wait())
@@ -116,6 +136,19 @@ struct ScriptShard {
 }
 
 @Suite struct ScriptTests {
+    /// Each call takes a tenth of a millisecond.
+    @Test(arguments: [
+        ("'job' .. i", 2000, ":1"), ("'job'", 2000, "-ERR the script has run for 50 ms, half of request-timeout: nothing"),
+        ("'none' .. i", 2000, "-ERR the script has run for 50 ms, half of request-timeout: nothing"),
+        ("'job' .. i", 9000, "-ERR the script has run for 50 ms, half of request-timeout, and 350 ms more for its data: nothing"),
+    ])
+    func eachStoredKeyGivesAScriptMoreTime(key: String, count: Int, expected: String) throws {
+        var shard = try ScriptShard(requestTimeout: 100, thread: TickingThread(tick: .microseconds(100)))
+        shard.tripsBeforeView = 1
+        let reply = try shard.evaluate("for i = 1, \(count) do redis.call('GET', \(key)) end return 1").reply
+        #expect(reply.hasPrefix(expected), "\(reply)")
+    }
+
     /// As Redis 7 answers.
     @Test(arguments: [
         ("return {1, 2.9, 'x', {true, false}, nil, 3}", "*4\r\n:1\r\n:2\r\n$1\r\nx\r\n*2\r\n:1\r\n$-1\r\n"),

@@ -232,6 +232,37 @@ private final class Leader: ProcedurePort {
         #expect(Array(leader.outcomes.values) == Array(repeating: .value([1]), count: 16))
     }
 
+    /// Starts a script on a list of `count` elements. It reads 24,000 elements, which can earn it 6 s.
+    private func leaderWithLongScript(count: Int, listsKeys: Bool = false) throws -> Leader {
+        let leader = try Leader()
+        leader.send("fill", .request("RPUSH list ?", Array(repeating: [1], count: count)))
+        leader.shard.run()
+        leader.sendScript("script", key: "list")
+        if listsKeys { _ = leader.answer(.count) }
+        let view = try leader.openView()
+        let list = try #require(try view.row(of: bytes("list"))?.collection())
+        for _ in 0..<24_000 / count { _ = try view.elements(in: .all, of: list.id, limit: count) }
+        return leader
+    }
+
+    @Test func writesAndScriptsWaitForAScriptThatWorksThroughMuchData() throws {
+        let leader = try leaderWithLongScript(count: 24_000)
+        leader.send("write", push("list"))
+        leader.sendScript("next", key: "list")
+        leader.shard.run(for: .milliseconds(8000))
+        leader.finish()
+        leader.finish()
+        #expect(leader.answered == ["fill", "script", "write", "next"])
+        #expect(leader.outcomes["script"] == .value([1]) && leader.outcomes["next"] == .value([1]))
+    }
+
+    @Test(arguments: [(100, false, 3200), (4000, true, 3200), (4000, false, 4200)])
+    func onlyStoredDataEarnsOvertime(count: Int, listsKeys: Bool, milliseconds: Int64) throws {
+        let leader = try leaderWithLongScript(count: count, listsKeys: listsKeys)
+        leader.shard.run(for: .milliseconds(milliseconds))
+        #expect(leader.error(of: "script")?.hasPrefix("ERR the script has run for") == true)
+    }
+
     @Test func endlessScriptsDoNotAllGetTheirTurns() throws {
         let leader = try Leader()
         for number in 0..<12 { leader.sendScript("\(number)", key: "k\(number)") }

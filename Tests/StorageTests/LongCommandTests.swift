@@ -65,6 +65,28 @@ import Testing
         replica.close()
     }
 
+    @Test func aShortReadPassesManyLongOnesBetweenWrites() throws {
+        var replicas = Replicas()
+        replicas.limits.readWorkMax = 8
+        let (recorder, reader) = (Recorder(), InlineExecutor())
+        let replica = try replicas.open(recorder, reader: reader)
+        let elements = (0..<130).map { bytes("\($0)") }
+        for entry in [opening, entry(2, .request("RPUSH list ?", Array(elements[..<100])))] { apply(entry, to: replica, of: replicas) }
+        try reader.hold {
+            for index in 100..<130 {
+                let push = entry(UInt64(index - 97), .request("RPUSH list \(index)"))
+                replica.ledger.commit(LedgerWrite(number: push.slot.rawValue, entries: [push], chosenUpTo: push.slot))
+                replica.table.apply([push])
+                replica.table.read([.request("LRANGE list 0 -1")])
+                if index % 10 == 9 { for _ in 1...3 { replicas.executor.runDelayed() } }
+            }
+            replica.table.read([.request("LLEN list")])
+            #expect(recorder.lastAnswer == .integer(130))
+        }
+        #expect(recorder.seen.longAnswers == (100..<130).map { .values(Array(elements[...$0])) })
+        replica.close()
+    }
+
     /// A split matches its answers with the changes that the table reports, so they must not come late.
     @Test func onlyAClientsReadLeavesTheTablesThread() throws {
         var replicas = Replicas()

@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreePaxos
 import DecreeReplica
 import DecreeRows
 import DecreeShardState
@@ -30,6 +31,8 @@ final class FetchedRows {
 
     /// Whether keys that are read together cost less than one by one.
     var makesTrips: Bool { view == nil }
+
+    var overtime: TimeSpan { view?.overtime ?? .zero }
 
     /// Returns a row that has been fetched, or that the view has.
     func row(of key: Key) throws -> FoundRow? { try view == nil ? known[key]?.row : view?.row(of: key) }

@@ -434,9 +434,16 @@ extension ProcedureRun: ScriptCaller {
         if engine.killCount.load(ordering: .relaxed) != killCount {
             stopReason = "Error running script: Script killed by user with SCRIPT KILL"
         } else if elapsed.nanoseconds > engine.timeMax.nanoseconds {
-            stopReason = "the script has run for \(Int(engine.timeMax.milliseconds)) ms, half of request-timeout"
+            checkOvertime(TimeSpan(nanoseconds: elapsed.nanoseconds) - engine.timeMax)
         }
         return stopReason != nil
+    }
+
+    private func checkOvertime(_ excess: TimeSpan) {
+        let overtime = source.fetched?.overtime ?? .zero
+        guard excess > overtime else { return }
+        let more = overtime < .milliseconds(1) ? "" : ", and \(Int(overtime.milliseconds)) ms more for its data"
+        stopReason = "the script has run for \(Int(engine.timeMax.milliseconds)) ms, half of request-timeout\(more)"
     }
 
     func call(_ arguments: Arguments, version: ProtocolVersion) -> Reply {

@@ -20,7 +20,7 @@ package final class ScriptEngine: Sendable {
     let interpreter: Interpreter
     let keysReplyMax: Int
     package let shardCount: Atomic<Int>
-    /// A script that runs for longer is ended. The client's node waits for twice as long.
+    /// A script that runs for longer is ended, unless it has earned overtime.
     let timeMax: TimeSpan
     /// Memory for the variables of a script, in bytes. A script that needs more is ended.
     let memoryMax: Int = 64 << 20

@@ -340,7 +340,7 @@ package struct Interpreter: Hashable, Sendable {
         if let digest = preconditions.libraries, try Preconditions.digest(of: answer(.libraries, from: rows)) != digest { return false }
         // Another client may have seen that a field is gone which the script has still found. A hash's row does not show that.
         guard preconditions.time < rows.time else { return true }
-        for row in expected where try rows.state(of: row.key)?.kind == .hash {
+        for row in expected where try row.content != nil && rows.state(of: row.key)?.kind == .hash {
             guard let hash = try rows.collection(of: row.key), !hash.details.isEmpty else { continue }
             if try rows.hasFields(of: hash, expiringAfter: preconditions.time, through: rows.time) { return false }
         }

@@ -12,8 +12,8 @@ import DecreeSharding
 final class ShardClient {
     /// The delay before a retry after a refusal.
     private static let retryDelay = TimeSpan.milliseconds(10)
-    /// The oldest script may wait at the leader for so many timeouts. The leader ends a wait for locks before that, with a definite error.
-    private static let scriptTimeoutsMax: Int64 = 12
+    /// The oldest command of a client may wait at the leader for so many timeouts. The leader ends a wait for locks before that, with a definite error.
+    private static let waitTimeoutsMax: Int64 = 12
 
     private enum Session {
         case none
@@ -198,8 +198,9 @@ final class ShardClient {
             guard session == self.session.id, sender == leader, sequence < run.next, let write = writes[sequence] else { return }
             write.isWaiting = true
             write.sentAt = timing.now
-            let waitEnd = max(write.deadline, advancedAt) + requestTimeout * Self.scriptTimeoutsMax
-            if sequence == firstWaiting, write.procedure != nil { confirmedAt = min(write.sentAt, waitEnd) }
+            if sequence == firstWaiting, write.connection.isClient || write.procedure != nil {
+                confirmedAt = min(write.sentAt, max(write.deadline, advancedAt) + requestTimeout * Self.waitTimeoutsMax)
+            }
             sendRun()
         case .refused(let session, let sequence, let refusal):
             if session == self.session.id { refused(sequence, refusal, by: sender) }

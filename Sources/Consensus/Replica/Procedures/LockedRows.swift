@@ -33,6 +33,7 @@ final class LockedRows: ProcedureRows {
     private(set) var usesUnapplied: Bool = false
 
     private weak var replica: Replica?
+    private let requestTimeout: TimeSpan
     private var found: [ProcedureResult.KeyRow] = []
     /// By the collection's number.
     private var collections: [UInt64: (key: Key, row: FoundRow)] = [:]
@@ -44,8 +45,9 @@ final class LockedRows: ProcedureRows {
     private var retry: (() -> Void)?
 
     /// Keys expire for the script by its own `time`.
-    init(_ replica: Replica, at time: UInt64) {
+    init(_ replica: Replica, at time: UInt64, requestTimeout: TimeSpan) {
         self.replica = replica
+        self.requestTimeout = requestTimeout
         preconditions = Preconditions(time: time)
         featureLevel = replica.status.level.rawValue
     }
@@ -73,6 +75,14 @@ final class LockedRows: ProcedureRows {
         return replica.limits.tripsBeforeView
     }
 
+    var overtime: TimeSpan { view?.overtime ?? .zero }
+
+    /// A script with all keys holds up every write of the shard. Below feature level 6, nodes may not wait beyond their timeout.
+    private var overtimeMax: TimeSpan {
+        guard featureLevel >= FeatureLevel.v6.rawValue, waiter?.summary.footprint.usesWholeDatabase == false else { return .zero }
+        return requestTimeout / 2 * 7
+    }
+
     func openView(completion: @escaping (ScriptView?) -> Void) {
         guard let completion = begin(completion) else { return }
         openView(after: replica?.proposals.lastWriter(of: .allKeys(isExclusive: false)), completion)
@@ -86,7 +96,7 @@ final class LockedRows: ProcedureRows {
         }
         replica.openView { [self] rows, machine in
             guard failure == nil else { return }
-            view = rows.map { ScriptView($0, machine, collections: collections) }
+            view = rows.map { ScriptView($0, machine, collections: collections, overtimeMax: overtimeMax) }
             completion(view)
         }
     }

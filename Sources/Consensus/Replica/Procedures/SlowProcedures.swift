@@ -51,10 +51,8 @@ final class SlowProcedures {
 
     func endOverdueWaits() {
         let now: Instant = replica.timing.now
-        // The engine stops a script after half of the timeout, unless its thread hangs.
-        if let run, waiting.running === run.waiter, now - run.startedAt >= requestTimeout / 5 * 3 {
-            refuse(run.waiter, "ERR the script has run for more than half of request-timeout: nothing was written")
-        }
+        if let run, waiting.running === run.waiter { checkTime(of: run, at: now) }
+        guard waiting.running?.isInOvertime != true else { return }
         for waiter in waiting.waiters where waiter.proposal.call != nil {
             switch waiter.state {
             case .running, .behind(.earlierCommand), .behind(.copy): break
@@ -64,6 +62,14 @@ final class SlowProcedures {
                 refuse(waiter, "BUSY the script has waited too long for \(waiter.state.reason.rawValue): nothing happened")
             }
         }
+    }
+
+    private func checkTime(of run: Run, at now: Instant) {
+        let excess = now - run.startedAt - requestTimeout / 2
+        run.waiter.isInOvertime = excess >= .zero && excess < run.rows.overtime
+        // The engine stops a script at its limit, unless its thread hangs.
+        guard excess >= run.rows.overtime + requestTimeout / 10 else { return }
+        refuse(run.waiter, "ERR the script has run for more than half of request-timeout: nothing was written")
     }
 
     /// A wait counts only from the last sign that the work before it goes on. A backlog is no reason to fail.
@@ -81,8 +87,9 @@ final class SlowProcedures {
             let call = waiter.proposal.call, !replica.proposals.hasScript(before: waiter)
         else { return }
         waiter.isExclusive = waiter.isExclusive || hasConflicted(call.id)
+        waiter.isInOvertime = false
         waiting.set(.running, of: waiter)
-        let rows: LockedRows = LockedRows(replica, at: time)
+        let rows = LockedRows(replica, at: time, requestTimeout: requestTimeout)
         run = Run(
             waiter: waiter, call: call, rows: rows, clockOffset: replica.expiry.clockOffset, startedAt: replica.timing.now,
             killCount: port.killCount)

@@ -45,6 +45,8 @@ final class WaitQueue {
         var isExclusive: Bool = false
         /// False once a view has failed to read the file. The table's thread will meet the cause, and report it.
         var mayUseView = true
+        /// The running script is past its time limit, and still works through stored data. No write or script stops waiting meanwhile.
+        var isInOvertime = false
         /// When the script first met locks.
         fileprivate(set) var lockedSince: Instant?
         /// When its node is next told that it waits.
@@ -180,9 +182,15 @@ final class WaitQueue {
         }
         if followsWaiter(proposal, summary) { return .earlierCommand }
         if !copiedRanges.isEmpty, summary.locksWholeDatabase || summary.namedKeys.contains(where: isCopied) { return .copy }
-        if proposal.call == nil, let since = summary.waitsSince, timing.now - since >= yieldTimeMax { return nil }
+        if proposal.call == nil, hasYieldedEnough(summary) { return nil }
         guard let request = summary.lockRequest else { return claims.keys.overlaps(summary.footprint) ? .script : nil }
         return request.isLock && !hasLocks(request.id) && barsLocks(summary.footprint, since: summary.waitsSince) ? .script : nil
+    }
+
+    /// A request for locks does not wait for overtime, since its transaction holds up other shards.
+    private func hasYieldedEnough(_ summary: ProposalSummary) -> Bool {
+        guard let since = summary.waitsSince, timing.now - since >= yieldTimeMax else { return false }
+        return summary.lockRequest != nil || running?.isInOvertime != true
     }
 
     private func isCopied(_ key: Key) -> Bool { copiedRanges.contains { $0.contains(key) } }

@@ -269,7 +269,9 @@ package final class TableStore: TablePort, Sendable {
             if let delay = table.planPoll() { after.continuations.append { [self] in resume(after: delay, poll) } }
             // Before `applied`, so that the leader proposes no step too many.
             if let wants = table.takeWantsStep() { after.events.insert(.wantsStep(wants), at: 0) }
-            for (read, view) in table.recorder.longReads.takeAdded() { after.continuations.append { [self] in answer(read, from: view) } }
+            for (read, source) in table.recorder.longReads.takeAdded() {
+                after.continuations.append { [self] in answer(read, from: source) }
+            }
             return after
         }
         if let after { finish(after) }
@@ -287,8 +289,8 @@ package final class TableStore: TablePort, Sendable {
         if delay == .zero { executor.enqueue(work) } else { executor.enqueue(after: delay, work) }
     }
 
-    private func answer(_ read: LongReadViews.Read, from view: TableView) {
-        viewReader.answer(read, from: view) { [self] error in
+    private func answer(_ read: LongReadViews.Read, from source: LongReadViews.Source) {
+        viewReader.answer(read, from: source) { [self] error in
             executor.enqueue { [self] in
                 guard !table.isClosing else { return }
                 runWithFollowUp { (table, after) throws(StorageError) in

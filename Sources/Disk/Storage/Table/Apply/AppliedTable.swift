@@ -412,6 +412,7 @@ struct AppliedTable: ~Copyable {
             }
             return try rows.answer(query, at: time, memory.machine)
         } catch is TooMuchWork {
+            rows.effort.countMax = .max
             let isAdded = try recorder.longReads.add(query, at: time, memory.machine, over: rows, slot: appliedUpTo)
             if !isAdded { waitingReads.obstacle = .longReads }
             return isAdded ? .failed(.takesLong) : nil

@@ -20,25 +20,24 @@ final class ViewReader: Sendable {
     func close() { isClosed.store(true, ordering: .relaxed) }
 
     /// `done` gets the error, if the rows could not be read.
-    func answer(_ read: LongReadViews.Read, from view: TableView, done: @escaping @Sendable (StorageError?) -> Void) {
+    func answer(_ read: LongReadViews.Read, from source: LongReadViews.Source, done: @escaping @Sendable (StorageError?) -> Void) {
         executor.enqueue { [self] in
             guard !isClosed.load(ordering: .relaxed) else { return }
             do {
-                handlers.completed(try event(for: read, view))
+                handlers.completed(try event(for: read, source))
                 done(nil)
             } catch {
-                done(StorageError(reading: error, path: view.path))
+                done(StorageError(reading: error, path: source.view.path))
             }
         }
     }
 
-    private func event(for read: LongReadViews.Read, _ view: TableView) throws -> StorageEvent {
+    private func event(for read: LongReadViews.Read, _ source: LongReadViews.Source) throws -> StorageEvent {
         switch read {
-        case .logged(let read, let memory):
-            .answeredLate(AppliedCommand(read.command.id, late: try view.read(over: memory) { try read.outcome(from: $0) }))
+        case .logged(let read): .answeredLate(AppliedCommand(read.command.id, late: try source.read { try read.outcome(from: $0) }))
         case .query(let number, _, _, _) where number <= droppedUpTo.load(ordering: .relaxed): .longAnswer(number: number, nil)
         case .query(let number, let query, let time, let machine):
-            .longAnswer(number: number, try view.read { try $0.answer(query, at: time, machine) })
+            .longAnswer(number: number, try source.read { try $0.answer(query, at: time, machine) })
         }
     }
 }
