@@ -1,5 +1,6 @@
 import DecreeCommandFixtures
 import DecreeCommands
+import DecreePaxos
 import DecreeReplica
 import DecreeRows
 import DecreeShardState
@@ -65,5 +66,21 @@ import Testing
         #expect(table.read(.count) == .failed(.locked))
         for _ in 0..<100 where table.outcome(of: slot) == .failed(.deferred) { table.step() }
         #expect([table.read(.count), table.read("HLEN h"), table.read("GET k96")] == [.integer(2), .integer(1), .value(bytes("1"))])
+    }
+
+    @Test(arguments: [(100, true), (2000, false)]) func aShortPauseWritesOnlyASmallBatch(count: UInt64, isWritten: Bool) throws {
+        var replicas = Replicas()
+        replicas.limits.looksPerInterval = 5
+        let replica = try replicas.open()
+        let entries = [opening] + (2...count).map { set($0, "a", "\($0)") }
+        replica.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(count)))
+        replica.table.apply(entries)
+        func value(afterLooks looks: Int) throws -> String {
+            for _ in 0..<looks { replicas.executor.runDelayed() }
+            return try shell(replicas.tablePath(), "SELECT value FROM strings")
+        }
+        #expect(try value(afterLooks: 2) == (isWritten ? "\(count)" : ""))
+        #expect(try value(afterLooks: 3) == "\(count)")
+        replica.close()
     }
 }

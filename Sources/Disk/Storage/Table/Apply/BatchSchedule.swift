@@ -36,6 +36,8 @@ struct BatchSchedule {
     private static let pagedIntervalsMax: Int = 20
     /// A batch with at most this many entries is written at the next interval, even if more arrive.
     private static let smallBatchEntriesMax = 16
+    /// Behind more entries, a short pause is probably a slow commit under load. A batch would cause the next one.
+    private static let pauseEntriesMax = 1024
     /// A start writes no more entries than these at a short pause. More would take the processors from the elections.
     private static let startEntriesMax = 8192
     private static let fillingKeysMax: UInt64 = 32_768
@@ -89,10 +91,10 @@ struct BatchSchedule {
     /// Enough intervals have passed for the next batch. A paged string is written whole, however little of it has changed. So the batch waits
     /// for further changes.
     func isDue(pagedBytes: Int, keyCount: UInt64, writtenKeyCount: UInt64) -> Bool {
-        if pauses.isPaused, pagedBytes < Self.pagedBytesOfInterval, startIntervals == 0 || commandCount <= Self.startEntriesMax {
-            return true
-        }
-        let isEarly = isQuiet || commandCount <= Self.smallBatchEntriesMax || isFilling(from: writtenKeyCount, to: keyCount)
+        let isFilling = isFilling(from: writtenKeyCount, to: keyCount)
+        let fitsPause = isFilling || commandCount <= (startIntervals > 0 ? Self.startEntriesMax : Self.pauseEntriesMax)
+        if pauses.isPaused, pagedBytes < Self.pagedBytesOfInterval, fitsPause { return true }
+        let isEarly = isQuiet || commandCount <= Self.smallBatchEntriesMax || isFilling
         return intervals >= (isEarly ? 1 : currentShare)
             && intervals >= min(pagedBytes / Self.pagedBytesOfInterval, Self.pagedIntervalsMax)
     }
