@@ -32,8 +32,8 @@ private final class JobsView: RowsView {
 private final class RowsInMemory: ProcedureRows {
     let table: [[UInt8]: FoundRow]
     let featureLevel: UInt16 = FeatureLevel.newest.rawValue
-
     let tripsBeforeView: Int
+    let overtime: ScriptOvertime? = ScriptOvertime(limit: .milliseconds(350))
 
     init(_ table: [[UInt8]: FoundRow], tripsBeforeView: Int) {
         self.table = table
@@ -41,7 +41,7 @@ private final class RowsInMemory: ProcedureRows {
     }
 
     func openView(completion: @escaping (ScriptView?) -> Void) {
-        completion(ScriptView(JobsView(), StateMachine(), collections: [:], overtimeMax: .milliseconds(350)))
+        completion(ScriptView(JobsView(), StateMachine(), collections: [:]))
     }
 
     func find(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void) {
@@ -147,6 +147,23 @@ struct ScriptShard {
         shard.tripsBeforeView = 1
         let reply = try shard.evaluate("for i = 1, \(count) do redis.call('GET', \(key)) end return 1").reply
         #expect(reply.hasPrefix(expected), "\(reply)")
+    }
+
+    /// Only the view has the key `job`.
+    @Test(arguments: [(100, ":0"), (600, ":1")]) func manyKeysInOneCallBringTheViewSooner(count: Int, expected: String) throws {
+        var shard = try ScriptShard()
+        shard.tripsBeforeView = 128
+        let script = "local t = {} for i = 1, \(count) do t[i] = 'k' .. i end redis.call('MGET', unpack(t)) "
+        #expect(try shard.evaluate(script + "return redis.call('EXISTS', 'job')").reply.hasPrefix(expected))
+    }
+
+    @Test func aLongScriptLogsOnlyTheKeysThatItHasDeleted() throws {
+        var shard = try ScriptShard()
+        shard.tripsBeforeView = 1
+        let (reply, result) = try shard.evaluate("redis.call('GET', 'job') return redis.call('DEL', 'logs', 'job', 'job')")
+        #expect(reply == ":1\r\n")
+        #expect(Set(result.effects.commands.flatMap(\.keys.all)) == [Array("job".utf8)])
+        #expect(result.transaction.expected.map(\.key) == [Array("job".utf8), Array("logs".utf8)])
     }
 
     /// As Redis 7 answers.

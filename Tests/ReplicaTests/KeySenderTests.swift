@@ -56,6 +56,15 @@ struct KeySenderTests {
         #expect(isFinished)
     }
 
+    @Test func theHandOverWaitsForALongScript() throws {
+        let move = try Move()
+        move.hasLongScript = true
+        move.sender.start()
+        #expect(!move.run(steps: 100) { move.sender.stage == .handingOver })
+        move.hasLongScript = false
+        #expect(move.run { move.sender.stage == .finished })
+    }
+
     /// From then on nobody can write the keys until the rest is copied.
     @Test func aLargeCollectionIsCopiedBeforeItsKeyIsHandedOver() throws {
         let move = try Move()

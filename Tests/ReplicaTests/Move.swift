@@ -22,6 +22,7 @@ final class Move: TimingPort {
     private(set) var checked: [MissingRows] = []
     var isLockedUnlessHeld = false
     var transactionsEndAt = Instant.zero
+    var hasLongScript = false
     var now = Instant.zero
     /// Of the link to the receiver, which is then 100 ms away.
     var bytesPerMillisecond: Int64?
@@ -44,7 +45,8 @@ final class Move: TimingPort {
                 }
                 if let bytesPerMillisecond { now = now + .milliseconds(100 + Int64(mutation.byteCount) / bytesPerMillisecond) }
                 pending.append { [unowned self] in completion(reply { try self.target.run(mutation) }) }
-            }, check: { [unowned self] in checked.append($0) }, time: { 0 }, hasLocks: { [unowned self] _ in now < transactionsEndAt })
+            }, check: { [unowned self] in checked.append($0) }, time: { 0 }, hasLocks: { [unowned self] _ in now < transactionsEndAt },
+            hasLongScript: { [unowned self] in hasLongScript })
         var limits = ShardLimits()
         limits.movedElementsMax = elementsAtOnce
         sender = KeySender(shard, access, self, limits: limits, holdMax: .milliseconds(1_000), electionTimeout: electionTimeout)

@@ -112,6 +112,16 @@ private final class Leader {
         #expect(leader.shard.applied.count - batches <= 3)
     }
 
+    @Test(arguments: [(100, 0), (5000, 1)]) func theLeaderForecastsNoEffectsOfManyKeys(keyCount: Int, slowCount: Int) throws {
+        let leader = try Leader()
+        leader.shard.heldCommits = []
+        let absent = (0..<keyCount).map { ExpectedRow(key: bytes("job\($0)"), content: nil, expiresAt: nil) }
+        leader.send(.transaction(Transaction(conditions: [], expected: absent, commands: [.mutation(set("a", "1"))], reply: [1])))
+        leader.send(.procedure(script("increment", "k")))
+        leader.shard.releaseCommits()
+        #expect(leader.shard.running.count == slowCount)
+    }
+
     @Test func aScriptSeesWhatUnappliedCommandsMoveToItsKey() throws {
         let leader = try Leader()
         let entries = leader.shard.commands.count

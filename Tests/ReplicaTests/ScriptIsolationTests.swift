@@ -239,9 +239,8 @@ private final class Leader: ProcedurePort {
         leader.shard.run()
         leader.sendScript("script", key: "list")
         if listsKeys { _ = leader.answer(.count) }
-        let view = try leader.openView()
-        let list = try #require(try view.row(of: bytes("list"))?.collection())
-        for _ in 0..<24_000 / count { _ = try view.elements(in: .all, of: list.id, limit: count) }
+        for case let list? in leader.find("list") ?? [] { leader.current?.rows.overtime?.count(list) }
+        leader.current?.rows.overtime?.count(elements: 24_000)
         return leader
     }
 
@@ -254,6 +253,26 @@ private final class Leader: ProcedurePort {
         leader.finish()
         #expect(leader.answered == ["fill", "script", "write", "next"])
         #expect(leader.outcomes["script"] == .value([1]) && leader.outcomes["next"] == .value([1]))
+    }
+
+    @Test func aScriptGetsItsTurnBehindOneThatHasUsedUpItsOvertime() throws {
+        let leader = try leaderWithLongScript(count: 8000)
+        leader.sendScript("next", key: "list")
+        leader.shard.run(for: .milliseconds(4700))
+        leader.finish(isStopped: true)
+        #expect(leader.current?.name == "next")
+    }
+
+    @Test func aRunThatWasAnsweredOrHasTooManyKeysLosesItsOvertime() throws {
+        let answered = try leaderWithLongScript(count: 400)
+        answered.shard.run(for: .milliseconds(3300))
+        #expect(answered.current?.rows.overtime?.earned == .zero)
+        let overtime = ScriptOvertime(limit: .milliseconds(1000))
+        overtime.count(row("1"))
+        for _ in 1..<250_000 { overtime.count(nil) }
+        #expect(overtime.earned > .zero)
+        overtime.count(nil)
+        #expect(overtime.earned == .zero)
     }
 
     @Test(arguments: [(100, false, 3200), (4000, true, 3200), (4000, false, 4200)])

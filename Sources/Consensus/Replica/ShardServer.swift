@@ -411,7 +411,8 @@ package final class ShardServer: CommandExecutor {
             }, shard: { [unowned self] in shard($0) }, time: { [unowned self] in replica.expiry.shardTime ?? 0 },
             // Blocked clients have to move to the new shard, and no change of a key would wake them.
             keysHaveLeft: { [weak self] in self?.queries.blockedClients?.changed(nil) }, transactions: transactions,
-            check: { [unowned self] in replica.table.check($0) })
+            check: { [unowned self] in replica.table.check($0) },
+            hasLongScript: { [unowned self] in replica.proposals.waiting.running?.overtime?.isLong == true })
         return KeySenders(settings, host, timing)
     }
 

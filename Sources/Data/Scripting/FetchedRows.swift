@@ -1,5 +1,4 @@
 import DecreeCommands
-import DecreePaxos
 import DecreeReplica
 import DecreeRows
 import DecreeShardState
@@ -7,7 +6,11 @@ import NIOCore
 
 /// An event loop's `ProcedureRows`, for a thread that waits for them.
 final class FetchedRows {
+    /// So many keys that are fetched together count as one more trip.
+    private static let keysOfTrip = 4
+
     let featureLevel: UInt16
+    let overtime: ScriptOvertime?
     private let thread: any ScriptThread
     private let rows: NIOLoopBound<any ProcedureRows>
     /// The rows that trips have brought.
@@ -20,7 +23,9 @@ final class FetchedRows {
     /// Whether a key has been taken for absent without a read. The run is then thrown away.
     private(set) var hasGuessed: Bool = false
 
-    init(_ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, tripsBeforeView: Int, thread: any ScriptThread) {
+    init(_ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, tripsBeforeView: Int, overtime: ScriptOvertime?, thread: any ScriptThread)
+    {
+        self.overtime = overtime
         self.tripsBeforeView = tripsBeforeView
         self.rows = rows
         featureLevel = level
@@ -31,8 +36,6 @@ final class FetchedRows {
 
     /// Whether keys that are read together cost less than one by one.
     var makesTrips: Bool { view == nil }
-
-    var overtime: TimeSpan { view?.overtime ?? .zero }
 
     /// Returns a row that has been fetched, or that the view has.
     func row(of key: Key) throws -> FoundRow? { try view == nil ? known[key]?.row : view?.row(of: key) }
@@ -45,6 +48,8 @@ final class FetchedRows {
         countTrip()
         guard makesTrips else { return }
         let found: [FetchedRow] = try wait { [rows] in rows.value.find(missing, completion: $0) }
+        // The view has to come before the script has claimed so many keys that it gets all.
+        if tripsBeforeView > 0 { tripsBeforeView = max(1, tripsBeforeView - missing.count / Self.keysOfTrip) }
         for (key, row) in zip(missing, found) {
             known[key] = row
             hasGuessed = hasGuessed || row.isGuess

@@ -34,6 +34,7 @@ final class FoundRows: ReadableRows {
 
     @discardableResult private func add(_ key: Key) throws -> FoundRow? {
         let row = try source.row(of: key).flatMap { isDue($0.expiresAt, at: time) ? nil : $0 }
+        source.overtime?.count(row)
         all.append((key, row))
         index.update(count: all.count) { all[$0].key }
         return row
@@ -84,10 +85,15 @@ final class FoundRows: ReadableRows {
 
     func collection(of key: [UInt8]) throws -> Collection? { try row(of: key)?.collection() }
 
-    func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]? { try source.element(at: subkey, of: collection) }
+    func element(at subkey: [UInt8], of collection: UInt64) throws -> [UInt8]? {
+        source.overtime?.count(elements: 1)
+        return try source.element(at: subkey, of: collection)
+    }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        try source.elements(in: range, of: collection, limit: limit)
+        let elements = try source.elements(in: range, of: collection, limit: limit)
+        source.overtime?.count(elements: elements.count)
+        return elements
     }
 
     /// Collections that a procedure makes are staged over these rows.

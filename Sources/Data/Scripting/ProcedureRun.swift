@@ -210,7 +210,7 @@ final class ProcedureRun {
         switch parsed {
         case .get(let key): return ReplyForm.value.reply(to: try outcome(of: .get(key: key)))
         case .read(let read, let form): return form.reply(to: try outcome(of: .read(read.inScript)))
-        case .write(let write, let form): return form.reply(to: try outcome(of: write))
+        case .write(let write, let form): return form.reply(to: try outcome(of: withoutAbsentKeys(write)))
         case .blocking(let command, _): return try perform(command)
         case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form):
             let listed: ListedKeys = ListedKeys(pattern: pattern, kind: kind, database: database)
@@ -222,6 +222,15 @@ final class ProcedureRun {
         case .keyspace(.randomKey, let database, _): return .string(try randomKey(seed: engine.parser.random(), in: database))
         case .reply(let reply): return reply
         }
+    }
+
+    /// Job queues delete several keys for each job, and most do not exist. The conditions name those already, and a long entry holds up
+    /// every replica's table.
+    private func withoutAbsentKeys(_ write: AnyWrite) throws(RequestError) -> AnyWrite {
+        guard source.fetched?.makesTrips == false, let deletion = write.operation as? DeleteKeys else { return write }
+        try begin(.mutation(.write(write)))
+        let present = try reading { try deletion.keys.filter { try rows.state(of: $0) != nil } }
+        return present.isEmpty ? write : DeleteKeys(keys: present).erased
     }
 
     private func outcome(of write: AnyWrite) throws(RequestError) -> Outcome {
@@ -440,7 +449,7 @@ extension ProcedureRun: ScriptCaller {
     }
 
     private func checkOvertime(_ excess: TimeSpan) {
-        let overtime = source.fetched?.overtime ?? .zero
+        let overtime = source.overtime?.earned ?? .zero
         guard excess > overtime else { return }
         let more = overtime < .milliseconds(1) ? "" : ", and \(Int(overtime.milliseconds)) ms more for its data"
         stopReason = "the script has run for \(Int(engine.timeMax.milliseconds)) ms, half of request-timeout\(more)"

@@ -13,6 +13,7 @@ enum RowSource {
     var quick: QuickRows? { if case .quick(let rows) = self { rows } else { nil } }
     var fetched: FetchedRows? { if case .fetched(let rows) = self { rows } else { nil } }
     var hasGuessed: Bool { fetched?.hasGuessed ?? false }
+    var overtime: ScriptOvertime? { fetched?.overtime }
 
     var featureLevel: UInt16 {
         switch self {

@@ -27,13 +27,13 @@ final class LockedRows: ProcedureRows {
     private static let keysMax: Int = 1024
 
     let featureLevel: UInt16
+    let overtime: ScriptOvertime?
     private(set) var preconditions: Preconditions
     private(set) var failure: Failure?
     /// Whether a row has come from an earlier slow script whose effects are not applied, and may yet fail.
     private(set) var usesUnapplied: Bool = false
 
     private weak var replica: Replica?
-    private let requestTimeout: TimeSpan
     private var found: [ProcedureResult.KeyRow] = []
     /// By the collection's number.
     private var collections: [UInt64: (key: Key, row: FoundRow)] = [:]
@@ -45,17 +45,20 @@ final class LockedRows: ProcedureRows {
     private var retry: (() -> Void)?
 
     /// Keys expire for the script by its own `time`.
-    init(_ replica: Replica, at time: UInt64, requestTimeout: TimeSpan) {
+    init(_ replica: Replica, at time: UInt64, overtimeMax: TimeSpan) {
         self.replica = replica
-        self.requestTimeout = requestTimeout
         preconditions = Preconditions(time: time)
         featureLevel = replica.status.level.rawValue
+        // Below feature level 6, nodes may not wait beyond their timeout.
+        overtime = replica.status.level >= .v6 ? ScriptOvertime(limit: overtimeMax) : nil
+        withdrawOvertimeForAllKeys()
     }
 
     /// The first failure counts.
     func fail(_ reason: Failure) {
         failure = failure ?? reason
         retry = nil
+        overtime?.withdraw()
         view.take()?.close()
         abort.take()?()
     }
@@ -75,14 +78,6 @@ final class LockedRows: ProcedureRows {
         return replica.limits.tripsBeforeView
     }
 
-    var overtime: TimeSpan { view?.overtime ?? .zero }
-
-    /// A script with all keys holds up every write of the shard. Below feature level 6, nodes may not wait beyond their timeout.
-    private var overtimeMax: TimeSpan {
-        guard featureLevel >= FeatureLevel.v6.rawValue, waiter?.summary.footprint.usesWholeDatabase == false else { return .zero }
-        return requestTimeout / 2 * 7
-    }
-
     func openView(completion: @escaping (ScriptView?) -> Void) {
         guard let completion = begin(completion) else { return }
         openView(after: replica?.proposals.lastWriter(of: .allKeys(isExclusive: false)), completion)
@@ -96,7 +91,7 @@ final class LockedRows: ProcedureRows {
         }
         replica.openView { [self] rows, machine in
             guard failure == nil else { return }
-            view = rows.map { ScriptView($0, machine, collections: collections, overtimeMax: overtimeMax) }
+            view = rows.map { ScriptView($0, machine, collections: collections) }
             completion(view)
         }
     }
@@ -151,7 +146,11 @@ final class LockedRows: ProcedureRows {
     private func claim(_ footprint: Footprint) {
         let takesAllKeys: Bool = waitCount >= Self.waitsMax || found.count >= Self.keysMax
         replica?.proposals.waiting.claim(takesAllKeys ? .allKeys(isExclusive: true) : footprint)
+        withdrawOvertimeForAllKeys()
     }
+
+    /// A script with all keys holds up every write of the shard.
+    private func withdrawOvertimeForAllKeys() { if waiter?.summary.footprint.usesWholeDatabase == true { overtime?.withdraw() } }
 
     private func readRows(_ keys: [Key], then: @escaping ([FoundRow?]) -> Void) {
         guard !keys.isEmpty else { return then([]) }

@@ -22,7 +22,8 @@ final class LogTail {
         var firstIndex: Int = 0
         var restartedAt: Int = 0
         var byKey: [HashedKey: KeyEntries] = [:]
-        var lastFlush: Int = -1
+        /// The index of the last entry that counts as a writer of all keys.
+        var lastBarrier = -1
         /// The commands of `entries`.
         var ids: Set<CommandID> = []
         /// For each key, the index of the last lock or prepare that names it.
@@ -57,6 +58,8 @@ final class LogTail {
     /// Removed elements pile up in a key that always has staged commands, and reads have to skip them. So staging begins again after this
     /// many entries, or after as many as there are, which at most doubles the work.
     private static let entriesBetweenRestartsMin: Int = 256
+    /// To index more keys of a script would make the leader's table so much slower than the others that it hands over.
+    private static let indexedKeysMax = 4096
 
     let table: StagedTable
     let machine: StateMachine
@@ -92,7 +95,7 @@ final class LogTail {
         guard isCarriedOut else { return }
         if command.session != .none { log.ids.insert(command.id) }
         let index = log.firstIndex + log.entries.count
-        if command.mutation.isFlush { log.lastFlush = index }
+        if Self.isBarrier(command.mutation) { log.lastBarrier = index }
         var lockedKeys: [Key] = []
         if case .twoPhase(let step) = command.mutation, case let locks = step.footprint {
             if locks.usesWholeDatabase { log.lastLockOfAllKeys = index }
@@ -109,11 +112,16 @@ final class LogTail {
         log.entries.append(Entry(number: number, id: command.id, bytes: bytes, time: time, keys: keys, lockedKeys: lockedKeys))
     }
 
+    private static func isBarrier(_ mutation: Mutation) -> Bool {
+        guard case .transaction(let effects) = mutation, effects.expected.count > indexedKeysMax else { return mutation.isFlush }
+        return !effects.isReadOnly
+    }
+
     /// None for a command that changes no row that a script can see.
     private static func keys(of mutation: Mutation) -> [Key] {
         switch mutation {
         case .transaction(let transaction) where transaction.isReadOnly: []
-        case .write, .shared, .transaction, .removeExpired: mutation.isFlush ? [] : mutation.keys.all
+        case .write, .shared, .transaction, .removeExpired: isBarrier(mutation) ? [] : mutation.keys.all
         default: []
         }
     }
@@ -157,11 +165,11 @@ final class LogTail {
     }
 
     /// Whether an unapplied command may change the key.
-    func concerns(_ key: HashedKey) -> Bool { log.lastFlush >= log.firstIndex || log.byKey[key] != nil }
+    func concerns(_ key: HashedKey) -> Bool { log.lastBarrier >= log.firstIndex || log.byKey[key] != nil }
 
     /// Stages the entries that name the key, and the earlier ones of the other keys that those name.
     func stage(_ key: HashedKey) throws {
-        guard log.lastFlush < log.firstIndex else { throw NeedsOwnThread() }
+        guard log.lastBarrier < log.firstIndex else { throw NeedsOwnThread() }
         guard log.byKey[key]?.unstaged.isEmpty == false else { return }
         var machine: StateMachine = machine
         var wanted: [(key: HashedKey, through: Int)] = [(key, .max)]

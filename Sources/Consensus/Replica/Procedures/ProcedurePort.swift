@@ -54,6 +54,8 @@ package protocol ProcedureRows: AnyObject {
     /// The group's level, which decides what some commands do.
     var featureLevel: UInt16 { get }
     var tripsBeforeView: Int { get }
+    /// Nil if the run can earn none.
+    var overtime: ScriptOvertime? { get }
     /// The completion gets nil if the rows can't be read now.
     func find(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void)
     /// Answers for the elements of a collection that `find` has returned, for all keys, for libraries and for watched keys. Nil as for `find`.
@@ -64,6 +66,7 @@ package protocol ProcedureRows: AnyObject {
 
 extension ProcedureRows {
     package var tripsBeforeView: Int { .max }
+    package var overtime: ScriptOvertime? { nil }
 
     package func openView(completion: @escaping (ScriptView?) -> Void) { completion(nil) }
 }

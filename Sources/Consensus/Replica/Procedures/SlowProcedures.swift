@@ -24,8 +24,8 @@ final class SlowProcedures {
     private let requestTimeout: TimeSpan
     /// The thread is busy while this is set, also after the script has been answered.
     private var run: Run?
-    /// A run that was stopped is no progress. Endless scripts would otherwise all get their turns.
-    private var runAnsweredAt: Instant = .zero
+    /// When a run was last answered or in overtime. One that is stopped is no progress: endless scripts would otherwise all get their turns.
+    private var runAdvancedAt: Instant = .zero
     /// Called after each run.
     var onFinish: () -> Void = {}
     /// Whether the conditions of this command's last attempt have failed.
@@ -52,7 +52,6 @@ final class SlowProcedures {
     func endOverdueWaits() {
         let now: Instant = replica.timing.now
         if let run, waiting.running === run.waiter { checkTime(of: run, at: now) }
-        guard waiting.running?.isInOvertime != true else { return }
         for waiter in waiting.waiters where waiter.proposal.call != nil {
             switch waiter.state {
             case .running, .behind(.earlierCommand), .behind(.copy): break
@@ -66,15 +65,19 @@ final class SlowProcedures {
 
     private func checkTime(of run: Run, at now: Instant) {
         let excess = now - run.startedAt - requestTimeout / 2
-        run.waiter.isInOvertime = excess >= .zero && excess < run.rows.overtime
+        let overtime = run.rows.overtime?.earned ?? .zero
+        if excess >= .zero, excess < overtime {
+            run.waiter.isInOvertime = true
+            runAdvancedAt = now
+        }
         // The engine stops a script at its limit, unless its thread hangs.
-        guard excess >= run.rows.overtime + requestTimeout / 10 else { return }
+        guard excess >= overtime + requestTimeout / 10 else { return }
         refuse(run.waiter, "ERR the script has run for more than half of request-timeout: nothing was written")
     }
 
     /// A wait counts only from the last sign that the work before it goes on. A backlog is no reason to fail.
     private func isOverdue(_ waiter: Waiter, at now: Instant) -> Bool {
-        let progressAt = max(runAnsweredAt, replica.stepAppliedAt)
+        let progressAt = max(runAdvancedAt, replica.stepAppliedAt)
         guard let lockedSince = waiter.lockedSince else { return now - max(waiter.since, progressAt) >= requestTimeout / 5 * 4 }
         // That work may have nothing to do with the script's locks.
         return now - max(lockedSince, progressAt) >= requestTimeout / 2 || now - lockedSince >= requestTimeout * 10
@@ -89,7 +92,8 @@ final class SlowProcedures {
         waiter.isExclusive = waiter.isExclusive || hasConflicted(call.id)
         waiter.isInOvertime = false
         waiting.set(.running, of: waiter)
-        let rows = LockedRows(replica, at: time, requestTimeout: requestTimeout)
+        let rows = LockedRows(replica, at: time, overtimeMax: requestTimeout / 2 * 7)
+        waiter.overtime = rows.overtime
         run = Run(
             waiter: waiter, call: call, rows: rows, clockOffset: replica.expiry.clockOffset, startedAt: replica.timing.now,
             killCount: port.killCount)
@@ -115,7 +119,7 @@ final class SlowProcedures {
             guard let self else { return }
             replica.announce(commandOf: entry.count)
             if waiting.running === run.waiter {
-                runAnsweredAt = replica.timing.now
+                runAdvancedAt = replica.timing.now
                 propose(entry, of: run.waiter, ProposalSummary(writingAllKeysAfter: run.call.previous))
             }
             endRun()
@@ -132,7 +136,7 @@ final class SlowProcedures {
     private func settle(_ run: Run, _ result: ProcedureResult?) {
         let onlyTime: Preconditions = Preconditions(time: run.rows.preconditions.time)
         if let result, !result.isStopped {
-            runAnsweredAt = replica.timing.now
+            runAdvancedAt = replica.timing.now
             let written: [Key: FoundRow?] = Dictionary(result.written.map { ($0.key, $0.row) }) { $1 }
             return propose(result.transaction, of: run, run.rows.preconditions, written: written)
         }

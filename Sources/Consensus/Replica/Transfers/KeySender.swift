@@ -279,6 +279,8 @@ package final class KeySender {
     private func handOver() {
         invariant(reader.backlog.hasReadScannedKeys && reader.outbox.isEmpty, "every key has been copied once before the hand-over")
         if !reader.throttle.isDraining { releaseWrites() }
+        // The script would run in vain, and the commands behind it would miss the keys' move.
+        guard !access.hasLongScript() else { return wait { $0.nextStep() } }
         requests.write(.handOver(receiver: receiver.id.rawValue, attempt: attempt)) { [self] outcome in
             guard outcome != .failed(.locked) else { return awaitLocks() }
             // Holding writes back would not bring an overdue decision sooner either.

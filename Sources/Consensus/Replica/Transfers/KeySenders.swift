@@ -15,6 +15,7 @@ final class KeySenders {
         let keysHaveLeft: () -> Void
         let transactions: TransactionRecovery
         let check: (MissingRows) -> Void
+        let hasLongScript: () -> Bool
     }
 
     private let senders: [KeySender]
@@ -50,7 +51,7 @@ final class KeySenders {
             receiver: { command, completion in
                 guard let other = host.shard(receiver) else { return completion(.failed(.unavailable("there is no such shard"))) }
                 other.execute(command, isLocal: false, completion: completion)
-            }, check: host.check, time: host.time, hasLocks: host.transactions.hasLocks)
+            }, check: host.check, time: host.time, hasLocks: host.transactions.hasLocks, hasLongScript: host.hasLongScript)
     }
 
     /// The keys whose writes have to wait.

@@ -16,11 +16,14 @@ package struct TransferAccess {
     let time: () -> UInt64
     /// Whether a transaction that is expected to end has locked one of these keys.
     let hasLocks: (KeyBounds) -> Bool
+    /// Whether a script runs that may go on for much longer than its time limit.
+    let hasLongScript: () -> Bool
 
     package init(
         mergedShard: UInt32?, write: @escaping (Mutation, @escaping Completion) -> Void,
         read: @escaping (Query, @escaping Completion) -> Void, receiver: @escaping (Command, @escaping Completion) -> Void,
-        check: @escaping (MissingRows) -> Void, time: @escaping () -> UInt64, hasLocks: @escaping (KeyBounds) -> Bool
+        check: @escaping (MissingRows) -> Void, time: @escaping () -> UInt64, hasLocks: @escaping (KeyBounds) -> Bool,
+        hasLongScript: @escaping () -> Bool
     ) {
         self.mergedShard = mergedShard
         own = write
@@ -29,6 +32,7 @@ package struct TransferAccess {
         self.check = check
         self.time = time
         self.hasLocks = hasLocks
+        self.hasLongScript = hasLongScript
     }
 
     var isMerge: Bool { mergedShard != nil }

@@ -45,7 +45,9 @@ final class WaitQueue {
         var isExclusive: Bool = false
         /// False once a view has failed to read the file. The table's thread will meet the cause, and report it.
         var mayUseView = true
-        /// The running script is past its time limit, and still works through stored data. No write or script stops waiting meanwhile.
+        /// What the script's last run has earned.
+        var overtime: ScriptOvertime?
+        /// The running script is past its time limit, and still works through stored data. No write stops waiting meanwhile.
         var isInOvertime = false
         /// When the script first met locks.
         fileprivate(set) var lockedSince: Instant?
