@@ -235,11 +235,10 @@ private final class Leader: ProcedurePort {
     /// Starts a script on a list of `count` elements. It reads 24,000 elements, which can earn it 6 s.
     private func leaderWithLongScript(count: Int, listsKeys: Bool = false) throws -> Leader {
         let leader = try Leader()
-        leader.send("fill", .request("RPUSH list ?", Array(repeating: [1], count: count)))
-        leader.shard.run()
+        for _ in 0..<count / 100 { _ = leader.ask(.mutation(.request("RPUSH list ?", Array(repeating: [1], count: 100)))) }
         leader.sendScript("script", key: "list")
         if listsKeys { _ = leader.answer(.count) }
-        for case let list? in leader.find("list") ?? [] { leader.current?.rows.overtime?.count(list) }
+        for list in try #require(leader.find("list")) { leader.current?.rows.overtime?.count(list) }
         leader.current?.rows.overtime?.count(elements: 24_000)
         return leader
     }
@@ -251,7 +250,7 @@ private final class Leader: ProcedurePort {
         leader.shard.run(for: .milliseconds(8000))
         leader.finish()
         leader.finish()
-        #expect(leader.answered == ["fill", "script", "write", "next"])
+        #expect(leader.answered == ["script", "write", "next"])
         #expect(leader.outcomes["script"] == .value([1]) && leader.outcomes["next"] == .value([1]))
     }
 
