@@ -44,12 +44,25 @@ final class OverviewTests {
             | a rate limiter in Lua | – | – |
             | `GET`, pipelines of 16 | – | – |
             | `SET`, pipelines of 16 | – | – |
+            | a job queue in Lua | – | – |
+            | a script that reads one key | – | – |
+            | `SET`, in eight shards | – | – |
 
             <!-- end -->
             after
 
             """
         #expect(try read("README.md") == expected)
+    }
+
+    @Test("A part by itself rewrites only its own block, which names its errors")
+    func onePart() throws {
+        let figures = [("Decree", Figure("p99", 2000, .microseconds))]
+        try publish("memory", "large-get", figures, errors: ["BUSY": 7], options: ["--parts", "memory"])
+        let pages = try read("README.md") + read("docs/performance.md")
+        #expect(pages.ranges(of: "stale").count == GeneratedDocs.Block.allCases.count - 1)
+        #expect(pages.contains("4,000,000 keys, in 259 MiB of memory | Decree | – | 2.00 ms |") && pages.contains("BUSY 7"))
+        #expect(try FileManager.default.contentsOfDirectory(atPath: "\(root)/docs/plots") == [])
     }
 
     @Test("A plot escapes names, and its bars are as long as their medians")
@@ -104,7 +117,7 @@ final class OverviewTests {
     @Test(
         "Wrong options are refused",
         arguments: [
-            ("--parts wan --docs .", "all parts"), ("--systems etcd --docs .", "need decree"), ("--systems other", "is no system"),
+            ("--parts tables --docs .", "parts hashes"), ("--systems etcd --docs .", "need decree"), ("--systems other", "is no system"),
             ("--rounds 0", "rounds"), ("--seconds nan", "seconds"), ("--keys 5", "keys"), ("--systems decree --docs /absent", "checkout"),
         ])
     func options(line: String, complaint: String) { #expect(refusal(line)?.contains(complaint) == true) }
@@ -116,13 +129,15 @@ final class OverviewTests {
     }
 
     /// Each figure is one round of a system.
-    private func publish(_ part: String, _ scenario: String, _ figures: [(String, Figure)], errors: [String: Int] = [:]) throws {
+    private func publish(
+        _ part: String, _ scenario: String, _ figures: [(String, Figure)], errors: [String: Int] = [:], options: [String] = []
+    ) throws {
         var measured: FindingReport = FindingReport(title: "t", subtitle: "s", sections: [])
         var report: FindingReport = measured
         for (system, figure) in figures { measured.add(Measurement([figure], errors: errors), scenario, system) }
         report.append(measured, as: part, command: "c")
         let delay: SyncDelay = try #require(try SyncDelay(microseconds: 3000))
-        try GeneratedDocs(root: root).write(OverviewFigures(report, options: Overview.parse([]), delay: delay))
+        try GeneratedDocs(root: root).write(OverviewFigures(report, options: Overview.parse(options), delay: delay))
     }
 
     private func read(_ path: String) throws -> String { try String(contentsOfFile: "\(root)/\(path)", encoding: .utf8) }

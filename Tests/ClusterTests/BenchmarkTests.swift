@@ -76,6 +76,13 @@ extension ClusterTests {
         #expect(findings.allSatisfy { $0.figures.contains { $0.name == "memory" && $0.value > 0 } })
     }
 
+    @Test(.timeLimit(.minutes(2))) func aComparisonAtAFixedRateCountsWhatWasNeverSent() throws {
+        let options = "--systems decree --workloads set --clients 1 --seconds 0.3 --keys 100 --rate 5000000"
+        let figures = try measure(Comparison.parse(words(options)).run).findings.flatMap(\.figures)
+        #expect(figures.contains { $0.name == "never sent" && $0.value > 0 })
+        #expect(figures.contains { $0.name == "p99.9" })
+    }
+
     @Test(.timeLimit(.minutes(4)), arguments: ["decree"] + installedPeers)
     func eachWorkloadGetsTheRepliesThatItExpects(system: String) throws {
         let options: String = "--systems \(system) --workloads all --clients 2 --seconds 0.2 --keys 30"
@@ -101,7 +108,7 @@ extension ClusterTests {
         #expect(report.notes.contains { $0.hasSuffix("can't run get-pipelined, hgetall.") })
     }
 
-    /// It takes a minute and a half. The tests in `BenchTests` can't see whether the parts still name their figures as the docs expect.
+    /// It takes five minutes, and needs root. The tests in `BenchTests` can't see whether the parts still name their figures as the docs expect.
     @Test(.timeLimit(.minutes(10)), .enabled(if: Soak.isRunning, "long, see make soak")) func anOverviewHasEachFigureOfTheDocs() throws {
         let root: String = NSTemporaryDirectory() + "decree-docs-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: "\(root)/docs/plots", withIntermediateDirectories: true)

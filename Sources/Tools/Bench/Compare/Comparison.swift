@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// Runs the same closed loops against each system, one after the other.
+/// Runs the same loads against each system, one after the other.
 package struct Comparison: ParsableArguments {
     @OptionGroup var systems: Systems
 
@@ -33,10 +33,19 @@ package struct Comparison: ParsableArguments {
     @Option(help: "What keys begin with: a are led by the node that is asked, b by another, ab half and half.")
     var prefixes: String = "a"
 
+    @Option(help: "Operations a second, each timed from when it was due. (default: as many as each system answers)")
+    var rate: Double?
+
+    @Option(help: ArgumentHelp("The memory of each server, with the kernel's cache of its files. It needs root.", valueName: "MiB"))
+    var memory: Int?
+
     package init() {}
 
     package func run(on testbed: Testbed) throws -> FindingReport {
         try require(rounds >= 1, "rounds: at least 1")
+        try require(memory.map((128...1 << 20).contains) ?? true, "memory: 128 to 1048576")
+        var testbed = testbed
+        testbed.memoryBytes = memory.map { $0 << 20 }
         let workloads: [Workload] = try chosenWorkloads()
         let drivers: [any SystemDriver] = try systems.drivers(on: testbed)
         // Checks all settings before any server starts.
@@ -94,23 +103,33 @@ package struct Comparison: ParsableArguments {
 
     private func filledCluster(for workload: Workload, _ driver: any SystemDriver, on testbed: Testbed) throws -> Cluster {
         testbed.say("\(driver.name): started and filled")
-        let cluster: Cluster = try testbed.start(driver)
+        let cluster: Cluster = try testbed.start(sharded(driver, for: workload.dataset))
         var fill: LoadSettings = try load(workload, driver, at: cluster.leader(), clients: 1).filling()
         fill.command = workload.dataset.fill
+        // A system that is short of memory may stall its writers for long.
+        fill.timeout = 120
         try fill.run()
         // A fill does not wait for replicas. Their backlog would delay the first measured writes.
         for node in cluster.nodes { try cluster.waitUntilCurrent(node) }
         return cluster
     }
 
+    private func sharded(_ driver: any SystemDriver, for dataset: Workload.Dataset) -> any SystemDriver {
+        guard var decree = driver as? DecreeDriver, let letters = dataset.shardLetters else { return driver }
+        decree.shards = letters.map { "keys: \"\($0)*\", leader: dc1" }
+        return decree
+    }
+
     private func load(_ workload: Workload, _ driver: any SystemDriver, at node: Int, clients: Int) throws -> LoadSettings {
-        var load = driver.load(try KeySpace(count: workload.dataset.keys, prefixes: KeySpace.prefixes(prefixes)), at: node)
+        let prefixes = try KeySpace.prefixes(workload.dataset.shardLetters ?? prefixes)
+        var load = driver.load(try KeySpace(count: workload.dataset.keys, prefixes: prefixes), at: node)
+        load.rate = rate
         load.mix = workload.mix
         load.command = workload.command
         load.valueSize = workload.dataset.valueSize
         load.checksReplies = true
         load.clients = clients
-        load.warmUp = seconds / 4
+        load.warmUp = min(seconds / 4, 10)
         load.seconds = seconds
         load.isBatched = workload.batch != nil
         // etcd's gateway handles one request at a time on a connection.
@@ -120,8 +139,9 @@ package struct Comparison: ParsableArguments {
 
     private func section(_ workload: Workload) -> FindingReport.Section {
         let values: String = workload.hasValues ? ", values of \(workload.dataset.valueSize) bytes" : ""
+        let loop = rate.map { "Open loop of \(Text.number($0)) a second" } ?? "Closed loop"
         let note: String =
-            "\(workload.summary). Closed loop, \(Text.number(workload.dataset.keys)) keys\(values); clients at the leader. CPU, bytes and "
+            "\(workload.summary). \(loop), \(Text.number(workload.dataset.keys)) keys\(values); clients at the leader. CPU, bytes and "
             + "memory are of all servers of a system together (memory: of the largest)."
         return FindingReport.Section(workload.name, "Load: \(workload.name)", note: note, variantTitle: "clients")
     }

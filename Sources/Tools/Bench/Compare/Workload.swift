@@ -6,6 +6,8 @@ package struct Workload: Sendable {
         var valueSize: Int = 256
         /// It is sent once for each key. Nil means SET.
         package var fill: CommandTemplate?
+        /// The first letters of the keys, if Decree is to have a shard for each. One node leads them all.
+        var shardLetters: String?
     }
 
     package let name: String
@@ -44,6 +46,9 @@ extension Workload {
     private static let all: [Workload] = [
         Workload(name: "set", summary: "SET of a random key", mix: .set),
         Workload(name: "set-pipelined", summary: "SET in batches of 16, with at most one wait for replicas each", mix: .set, batch: 16),
+        Workload(
+            name: "set-8-shards", summary: "SET of a random key, which Decree spreads over eight shards", mix: .set,
+            dataset: Dataset(keys: 100_000, shardLetters: "abcdefgh")),
         Workload(name: "get", summary: "GET of a random key", mix: .get),
         Workload(name: "get-pipelined", summary: "GET in batches of 16", mix: .get, batch: 16),
         Workload(name: "mostly-reads", summary: "95 % GET and 5 % SET", mix: .mostlyReads),

@@ -4,15 +4,37 @@ import Foundation
 /// `<!-- measured: NAME -->` and `<!-- end -->`.
 package struct GeneratedDocs {
     package enum Block: String, CaseIterable {
-        case headline, setup, load, recovery, damage, wan, large, operations
+        case headline, setup, load, steady, scripts, tables, memory, recovery, damage, wan, large, operations
 
         package var page: String { self == .headline ? "README.md" : "docs/performance.md" }
+
+        var parts: Set<Overview.Part> {
+            switch self {
+            case .headline, .setup, .load, .scripts: Overview.Part.comparisons
+            case .steady: [.steady]
+            case .tables: [.tables, .hashes]
+            case .memory: [.memory]
+            case .recovery, .damage: [.recovery]
+            case .wan: [.wan]
+            case .large: [.large]
+            case .operations: [.operations]
+            }
+        }
     }
 
     package enum Chart: String, CaseIterable {
         case throughput, latency, shards, recovery, wan
 
         package var path: String { "docs/plots/\(rawValue).svg" }
+
+        var parts: Set<Overview.Part> {
+            switch self {
+            case .throughput, .latency: Overview.Part.comparisons
+            case .shards: [.shards]
+            case .recovery: [.recovery]
+            case .wan: [.wan]
+            }
+        }
     }
 
     private let root: String
@@ -27,7 +49,17 @@ package struct GeneratedDocs {
         }
     }
 
-    package func write(_ figures: OverviewFigures) throws { try write(figures.markdown, Chart.allCases.map { ($0, figures.chart($0)) }) }
+    /// The parts that share a block or a plot with one of these, and are not among them.
+    static func parts(missingFrom parts: Set<Overview.Part>) -> [Overview.Part] {
+        let begun = (Block.allCases.map(\.parts) + Chart.allCases.map(\.parts)).filter { !$0.isDisjoint(with: parts) }
+        return Overview.Part.allCases.filter { begun.joined().contains($0) && !parts.contains($0) }
+    }
+
+    /// Writes the blocks and plots whose parts were measured.
+    package func write(_ figures: OverviewFigures) throws {
+        let charts = Chart.allCases.filter { $0.parts.isSubset(of: figures.parts) }
+        try write({ $0.parts.isSubset(of: figures.parts) ? figures.markdown($0) : nil }, charts.map { ($0, figures.chart($0)) })
+    }
 
     /// Leaves the other blocks and plots as they are.
     func write(_ figures: WanFigures) throws { try write({ $0 == .wan ? figures.markdown : nil }, [(.wan, figures.chart)]) }

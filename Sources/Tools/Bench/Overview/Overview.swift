@@ -4,7 +4,11 @@ import ArgumentParser
 package struct Overview: ParsableArguments {
     /// One run of another benchmark. In the report, its name prefixes the names of its scenarios.
     package enum Part: String, CaseIterable, ExpressibleByArgument {
-        case writes, slowWrites = "slow-writes", loads, latency, slowLatency = "slow-latency", shards, recovery, wan, large, operations
+        case writes, slowWrites = "slow-writes", loads, latency, slowLatency = "slow-latency"
+        case steady, tables, hashes, memory, shards, recovery, wan, large, operations
+
+        /// The docs describe one setup for all of these.
+        static let comparisons: Set<Part> = [.writes, .slowWrites, .loads, .latency, .slowLatency]
 
         var delaysSyncs: Bool { self == .slowWrites || self == .slowLatency }
     }
@@ -18,7 +22,7 @@ package struct Overview: ParsableArguments {
     @Option(help: ArgumentHelp("A checkout of Decree, whose README.md and docs get the figures and plots.", valueName: "dir"))
     var docs: String?
 
-    @Option(parsing: .upToNextOption, help: "What is measured. The docs need all parts.")
+    @Option(parsing: .upToNextOption, help: "What is measured. The docs keep their figures of the other parts.")
     var parts: [Part] = Part.allCases
 
     @Option(parsing: .upToNextOption, help: "The systems, as for decree bench compare.")
@@ -28,10 +32,10 @@ package struct Overview: ParsableArguments {
     var rounds: Int = 3
 
     // Decree writes its tables every 5 s. A shorter load would leave that cost out.
-    @Option(help: "How long SET is measured. Other loads take a part of that.")
+    @Option(help: "How long SET is measured. The other loads scale with it.")
     var seconds: Double = 5
 
-    @Option(help: "How many keys there are. Restarts, large keys, the backup and the split scale with it.")
+    @Option(help: "How many keys there are. Restarts, large keys and tables, the backup and the split scale with it.")
     var keys: Int = 50_000
 
     @Option(help: "The first of 400 ports on 127.0.0.1.")
@@ -43,7 +47,8 @@ package struct Overview: ParsableArguments {
     package func run(on testbed: Testbed) throws -> FindingReport {
         try require(rounds >= 1 && (0.1...1000).contains(seconds), "rounds: at least 1; seconds: 0.1 to 1000")
         try require((100...5_000_000).contains(keys), "keys: 100 to 5000000")
-        try require(docs == nil || Set(parts) == Set(Part.allCases), "the docs need all parts")
+        let missing = GeneratedDocs.parts(missingFrom: Set(parts)).map(\.rawValue)
+        try require(docs == nil || missing.isEmpty, "the docs also need the parts \(missing.joined(separator: " "))")
         try require(docs == nil || systems.contains("decree"), "the docs need decree among the systems")
         // Whatever can be refused is refused before the first of many minutes.
         let drivers: [any SystemDriver] = try Systems.parse(["--systems"] + systems.distinct + ["--port=\(port)"]).drivers(on: testbed)
@@ -53,12 +58,13 @@ package struct Overview: ParsableArguments {
         let pages: GeneratedDocs? = try docs.map { try GeneratedDocs(root: $0) }
         let delay: SyncDelay = testbed.syncDelay ?? SyncDelay(nanoseconds: 2_000_000)
         if parts.contains(where: \.delaysSyncs) { _ = try DiskSupervisor(delay: delay) }
-        var report: FindingReport = FindingReport(
+        if parts.contains(.memory) { _ = try MemoryGroup(byteCount: memoryMiB << 20) }
+        var report = FindingReport(
             title: "Overview", subtitle: try Machine(testbed: testbed).description(drivers), sections: [],
             notes: drivers.map { "\($0.name): \($0.guarantee) \($0.recovery)" })
         let start: UInt64 = Clock.now()
         for part in parts.distinct {
-            guard let plan = try plan(part) else { continue }
+            guard let plan = try plan(part, on: testbed) else { continue }
             var partTestbed: Testbed = testbed
             partTestbed.syncDelay = part.delaysSyncs ? delay : nil
             let command: String = (["decree bench"] + plan.words + (part.delaysSyncs ? ["--sync-delay", delay.argument] : []))
@@ -79,20 +85,48 @@ package struct Overview: ParsableArguments {
         return report
     }
 
+    var tableKeys: Int { keys * 40 }
+    var hashKeys: Int { keys * 20 }
+    var memoryKeys: Int { keys * 80 }
+    /// A quarter of the keys and values, which have 272 bytes each.
+    var memoryMiB: Int { max(128, (memoryKeys * 272 / 4) >> 20) }
+    var steadySeconds: Double { 120 * seconds }
+
+    /// A quarter of the highest rate of Decree's `SET`s.
+    private func steadyRate(on testbed: Testbed) throws -> Int {
+        let line = "compare --rounds \(rounds) --systems decree --workloads set --keys \(keys) --seconds \(Text.short(seconds))"
+        let rates = try plan(line, Comparison.run).run(testbed).findings.figures("throughput").map(\.value)
+        return max(1, Int(rates.median / 4))
+    }
+
+    private func comparison(without others: Set<String> = [], rounds: Int) -> String {
+        "compare --rounds \(rounds) --systems \(systems.distinct.filter { !others.contains($0) }.joined(separator: " "))"
+    }
+
     /// Nil if none of the systems takes part.
-    private func plan(_ part: Part) throws -> Plan? {
-        let compare: String = "compare --rounds \(rounds) --systems \(systems.distinct.joined(separator: " "))"
+    private func plan(_ part: Part, on testbed: Testbed) throws -> Plan? {
+        let compare = comparison(rounds: rounds)
+        let onDisk =
+            comparison(without: Set(systems).subtracting(["decree", "kvrocks"]), rounds: rounds) + " --seconds \(Text.short(2 * seconds))"
         let short: String = Text.short(seconds / 4)
         let recovering: [String] = systems.distinct.filter { $0 != "kvrocks" }
         let hasDecree: Bool = systems.contains("decree")
         switch part {
         case .writes, .slowWrites:
-            return try plan("\(compare) --workloads set --keys \(keys) --seconds \(Text.short(seconds))", Comparison.run)
+            let workloads = part == .writes ? "set set-8-shards" : "set"
+            return try plan("\(compare) --workloads \(workloads) --keys \(keys) --seconds \(Text.short(seconds))", Comparison.run)
         case .loads:
-            let workloads: String = "get get-pipelined set-pipelined script-limiter"
+            let workloads: String = "get get-pipelined set-pipelined script-limiter script-queue script-read"
             return try plan("\(compare) --workloads \(workloads) --keys \(keys) --seconds \(short)", Comparison.run)
         case .latency, .slowLatency:
             return try plan("\(compare) --workloads set --clients 1 --keys 100 --seconds \(Text.short(seconds / 8))", Comparison.run)
+        case .steady where hasDecree:
+            let load = "--keys \(keys) --seconds \(Text.short(steadySeconds)) --rate \(try steadyRate(on: testbed))"
+            return try plan("\(comparison(without: ["kvrocks"], rounds: 1)) --workloads set \(load)", Comparison.run)
+        case .tables where hasDecree: return try plan("\(onDisk) --workloads large-get large-set --keys \(tableKeys)", Comparison.run)
+        case .hashes where hasDecree: return try plan("\(onDisk) --workloads large-hgetall --keys \(hashKeys)", Comparison.run)
+        case .memory where hasDecree:
+            return try plan("\(onDisk) --workloads large-get large-set --keys \(memoryKeys) --memory \(memoryMiB)", Comparison.run)
         case .recovery where !recovering.isEmpty:
             let names: String = Systems.withFailoverVariants(recovering).joined(separator: " ")
             let scenarios: String =
@@ -109,7 +143,7 @@ package struct Overview: ParsableArguments {
         case .operations where hasDecree:
             let sizes: String = "--sizes \(max(1, keys / 1000)) --keys 100 --seconds \(short) --rest 0.1"
             return try plan("cluster --scenarios backup split \(sizes)", ClusterBenchmark.run)
-        case .recovery, .shards, .wan, .large, .operations: return nil
+        case .steady, .tables, .hashes, .memory, .recovery, .shards, .wan, .large, .operations: return nil
         }
     }
 

@@ -14,6 +14,8 @@ package struct OverviewFigures {
         self.delay = delay
     }
 
+    var parts: Set<Overview.Part> { Set(options.parts) }
+
     func chart(_ chart: GeneratedDocs.Chart) -> BarChart {
         let slow: String = "\(delay) more for each sync"
         switch chart {
@@ -42,6 +44,10 @@ package struct OverviewFigures {
         case .headline: headline
         case .setup: setup
         case .load: load
+        case .steady: steady
+        case .scripts: scripts
+        case .tables: tables
+        case .memory: memory
         case .recovery: recovery.markdown
         case .damage: recovery.damageMarkdown
         case .wan: wan.markdown
@@ -57,7 +63,8 @@ package struct OverviewFigures {
         let loads: [(title: String, scenario: String)] = [
             ("`SET`", "writes/set"), ("`SET`, \(delay) more for each sync", "slow-writes/set"), ("`GET`", "loads/get"),
             ("a rate limiter in Lua", "loads/script-limiter"), ("`GET`, pipelines of 16", "loads/get-pipelined"),
-            ("`SET`, pipelines of 16", "loads/set-pipelined"),
+            ("`SET`, pipelines of 16", "loads/set-pipelined"), ("a job queue in Lua", "loads/script-queue"),
+            ("a script that reads one key", "loads/script-read"), ("`SET`, in eight shards", "writes/set-8-shards"),
         ]
         let peers: [String] = systems("writes/set").filter { $0 != Self.decree }
         let rows: [[String]] = loads.map { title, scenario in
@@ -71,15 +78,13 @@ package struct OverviewFigures {
         return Text.markdownTable([["Decree's throughput relative to"] + peers] + rows)
     }
 
-    /// Kills cause errors on purpose. Other errors lower a throughput, so the reader has to know them.
+    /// Kills cause errors on purpose.
     private var setup: String {
-        let failed: [Finding] = report.findings.filter { !$0.errors.isEmpty && !$0.scenario.hasPrefix("recovery/") }
-        let errors: [String] = failed.map { "\($0.system) in `\($0.scenario)` (\(Text.errors($0.errors)))" }
         let rounds: String =
             options.rounds == 1 ? "Plots show one round." : "Bars are medians of \(options.rounds) rounds, and lines show their range."
         return
             "\(report.subtitle)\nThere are \(Text.number(options.keys)) keys, and `SET` is measured for \(Text.short(options.seconds)) s. "
-            + rounds + (errors.isEmpty ? "" : "\nSome operations failed: \(Text.list(errors)).")
+            + rounds + errors { !$0.hasPrefix("recovery/") }
     }
 
     private var load: String {
@@ -87,6 +92,59 @@ package struct OverviewFigures {
             [system, cell("p99", "writes/set", system), cell("p99", "slow-writes/set", system), cell("memory", "writes/set", system)]
         }
         return Text.markdownTable([["`SET` of 64 clients", "p99", "p99, slower syncs", "memory of the largest server"]] + rows)
+    }
+
+    private var steady: String {
+        let scenario = "steady/set"
+        let rows = systems(scenario).map { system in
+            [system] + ["throughput", "p50", "p99", "p99.9", "longest", "never sent"].map { cell($0, scenario, system) }
+        }
+        let heading = ["`SET` for \(Text.short(options.steadySeconds)) s", "answered", "p50", "p99", "p99.9", "longest", "never sent"]
+        return Text.markdownTable([heading] + rows) + origin(of: [scenario])
+    }
+
+    private var scripts: String {
+        costs(
+            of: [
+                ("a job queue: five calls on a counter, a hash and a list", "loads/script-queue"),
+                ("a script that reads one key", "loads/script-read"),
+            ], ["throughput", "p99", "CPU per operation"])
+    }
+
+    private var tables: String {
+        let keys = Text.number(options.tableKeys)
+        return diskCosts(of: [
+            ("`GET` among \(keys) keys", "tables/large-get"), ("`SET` among them", "tables/large-set"),
+            ("`HGETALL` among \(Text.number(options.hashKeys)) hashes of ten fields", "hashes/large-hgetall"),
+        ])
+    }
+
+    private var memory: String {
+        let size = "\(Text.number(options.memoryKeys)) keys, in \(options.memoryMiB) MiB of memory"
+        return diskCosts(of: [("`GET` among \(size)", "memory/large-get"), ("`SET` among them", "memory/large-set")])
+    }
+
+    private func diskCosts(of loads: [(title: String, scenario: String)]) -> String {
+        costs(of: loads, ["throughput", "p99", "CPU per operation", "written per operation", "memory"]) + origin(of: loads.map(\.scenario))
+    }
+
+    private func costs(of loads: [(title: String, scenario: String)], _ names: [String]) -> String {
+        let rows = loads.flatMap { title, scenario in
+            systems(scenario).enumerated().map { index, system in
+                [index == 0 ? title : "", system] + names.map { cell($0, scenario, system) }
+            }
+        }
+        return Text.markdownTable([["64 clients", "system"] + names] + rows)
+    }
+
+    /// A part may have been measured by itself, on another machine.
+    private func origin(of scenarios: [String]) -> String { "\n\n" + report.subtitle + errors { scenarios.contains($0) } }
+
+    /// Errors lower a throughput, so the reader has to know them.
+    private func errors(in isShown: (_ scenario: String) -> Bool) -> String {
+        let failed = report.findings.filter { !$0.errors.isEmpty && isShown($0.scenario) }
+        let errors = failed.map { "\($0.system) in `\($0.scenario)` (\(Text.errors($0.errors)))" }
+        return errors.isEmpty ? "" : "\nSome operations failed: \(Text.list(errors))."
     }
 
     private var recovery: RecoveryFigures { RecoveryFigures(report: report, prefix: "recovery/") }

@@ -12,6 +12,8 @@ final class Cluster {
     /// The subcommand that `run` has started, and its log.
     private var subcommand: (process: ChildProcess, log: String)?
     private let syncDelay: SyncDelay?
+    /// One for each node, if their memory is limited.
+    private let memoryGroups: [MemoryGroup]?
     /// Nil unless syncs are delayed, or the power is to be cut.
     private(set) var disk: DiskSupervisor?
 
@@ -24,6 +26,7 @@ final class Cluster {
         for endpoint in driver.endpoints { try Self.requireFree(endpoint, for: driver) }
         self.driver = driver
         syncDelay = testbed.syncDelay
+        memoryGroups = try testbed.memoryBytes.map { limit in try driver.endpoints.map { _ in try MemoryGroup(byteCount: limit) } }
         directory = "\(testbed.directory)/system-\(driver.name.lowercased().filter { $0.isASCII && ($0.isLetter || $0.isNumber) })"
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         if mayLosePower || syncDelay != nil {
@@ -50,7 +53,7 @@ final class Cluster {
         guard (try? Server(driver.endpoints[node], timeout: 1)) == nil else {
             throw BenchFailure("\(driver.endpoints[node]) answers while \(driver.name) is down: run no daemon and no container there")
         }
-        let words: [String] = Self.guardian + driver.command(node, directory)
+        let words: [String] = Self.guardian + (memoryGroups?[node].launcher ?? []) + driver.command(node, directory)
         _ = try launch { [servers, log = log(node)] in try servers.start(node, words, log: log) }
     }
 
@@ -207,6 +210,9 @@ final class Cluster {
             Figure("written per operation", (after.written - before.written) / count, .bytes), Figure("memory", after.peakMemory, .bytes),
             Figure("load generator's CPU", result.generator.cpuPerOperation, .microseconds),
         ]
+        if outcome.settings.rate != nil {
+            costs += [Figure("p99.9", result.latency(\.p999), .microseconds), Figure("never sent", result.unsent)]
+        }
         if let syncsBefore, let syncs = disk?.totals, syncs.count > syncsBefore.count {
             let delayed: Double = Double(syncs.count - syncsBefore.count)
             costs.append(Figure("syncs per operation", delayed / count, .ratio))

@@ -13,6 +13,7 @@ struct RedisDriver: SystemDriver {
     let failover: String? = nil
     let kind: Kind
     let port: Int
+    var memoryBytes: Int?
 
     private var isAlone: Bool { kind == .redis }
     var endpoints: [Endpoint] { (0..<(isAlone ? 1 : 3)).map { Endpoint(port: port + $0) } }
@@ -80,9 +81,15 @@ struct RedisDriver: SystemDriver {
             return common + ["--appendonly", "yes", "--appendfsync", "always", "--save", "", "--repl-diskless-sync-delay", "0"]
                 + (node > 0 ? ["--replicaof", "127.0.0.1", "\(port)"] : [])
         }
-        // With group sync, a replica syncs once before each acknowledgement, instead of once for each write. The cache is in MiB.
-        return common + ["--rocksdb.write_options.sync", "yes", "--replication-group-sync", "yes", "--rocksdb.block_cache_size", "256"]
+        // With group sync, a replica syncs once before each acknowledgement, instead of once for each write.
+        return common + ["--rocksdb.write_options.sync", "yes", "--replication-group-sync", "yes"] + cacheOptions
             + ["--log-dir", "stderr"] + (node > 0 ? ["--slaveof", "127.0.0.1 \(port)"] : [])
+    }
+
+    /// In MiB. Kvrocks does not read its memory limit. Its cache gets the same part of it as Decree's.
+    private var cacheOptions: [String] {
+        guard let limit = memoryBytes.map({ $0 >> 20 }) else { return ["--rocksdb.block_cache_size", "256"] }
+        return ["--rocksdb.block_cache_size", "\(min(limit / 8, 256))", "--rocksdb.write_buffer_size", "\(min(limit / 16, 64))"]
     }
 
     func leader() -> Int? { position(0).map { _ in 0 } }

@@ -34,7 +34,7 @@ struct Systems: ParsableArguments {
             case "redis-wait": RedisDriver(kind: .redisWithReplicas, port: port + 300)
             case "valkey": RedisDriver(kind: .valkey, port: port + 310)
             case "valkey-sentinel" where allowsFailoverVariants: SentinelDriver(port: port + 310)
-            case "kvrocks": RedisDriver(kind: .kvrocks, port: port + 320)
+            case "kvrocks": RedisDriver(kind: .kvrocks, port: port + 320, memoryBytes: testbed.memoryBytes)
             default: throw BenchFailure.usage("'\(name)' is no system: one of \(known.joined(separator: ", "))")
             }
         }

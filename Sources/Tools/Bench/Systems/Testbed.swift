@@ -8,6 +8,8 @@ package struct Testbed {
     let directory: String
     /// Nil leaves syncs as fast as the disk is.
     var syncDelay: SyncDelay?
+    /// The memory of each server, with the kernel's cache of its files. Nil sets no limit.
+    var memoryBytes: Int?
     /// Reports progress.
     let say: (String) -> Void
 
@@ -49,7 +51,11 @@ package struct Testbed {
     }
 
     /// What each report says about the testbed.
-    var notes: [String] { syncDelay.map { ["Each fsync and fdatasync of each server is delayed by \($0)."] } ?? [] }
+    var notes: [String] {
+        let delay = syncDelay.map { "Each fsync and fdatasync of each server is delayed by \($0)." }
+        let memory = memoryBytes.map { "Each server has \($0 >> 20) MiB of memory, with the kernel's cache of its files." }
+        return [delay, memory].compactMap(\.self)
+    }
 
     static func subtitle(rounds: Int) -> String {
         "\(ProcessInfo.processInfo.activeProcessorCount) processors, all servers and clients on one machine, every write synced before it is "
