@@ -167,7 +167,9 @@ extension Simulation {
             guard isQuiet, areSettled, ordinals.allSatisfy(areTablesEqual) else { continue }
             // A far replica applies an entry later than the first one, and its batch is due that much later.
             guard now >= unequalAt + .milliseconds(250) || ordinals.allSatisfy(areTablesWritten) else { continue }
-            if areLogsTidy { return true }
+            // Only the scrub finds a bad page that no client needs, and in an idle table its passes are up to a minute apart.
+            let areHealed = nodes.allSatisfy { $0.damage?.hasBadPages != true } || ordinals.allSatisfy(areTablesWritten)
+            if areHealed, areLogsTidy { return true }
             // Reading all ledgers is too slow for each step.
             changedAt = now
         }
