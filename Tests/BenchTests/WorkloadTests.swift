@@ -9,7 +9,7 @@ struct WorkloadTests {
     func names() throws {
         let names: [String] = try Workload.named(["hgetall", "all"]).map(\.name)
         #expect(names.prefix(3) == ["hgetall", "set", "set-pipelined"])
-        #expect(names.count == 13)
+        #expect(names.count == 14)
     }
 
     @Test(
