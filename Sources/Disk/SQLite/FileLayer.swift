@@ -6,6 +6,7 @@ import Glibc
 ///
 /// A paced file is synced after each 256 KiB, and the writer rests. Without this, a checkpoint of thousands of pages would leave them all to
 /// the one sync at its end. Every other sync, the ledgers' too, would have to wait for as long as the disk takes for that.
+/// To discard freed blocks takes a disk about as long, so a paced file is also truncated in pieces.
 package final class FileLayer {
     private typealias File = UnsafeMutablePointer<sqlite3_file>
 
@@ -16,6 +17,10 @@ package final class FileLayer {
     }
 
     private static let pieceBytes: Int = 256 << 10
+    private static let truncatedBytesMax: Int64 = 1 << 20
+    /// A file that loses more than this many pieces gets longer ones, so that the writer's next batch is not late.
+    private static let truncationsMax: Int64 = 64
+    private static let logHeaderBytes = 32
     /// The first of the locks in a log's shared memory is the writer's.
     private static let writeLock: Int32 = 0
     /// The file control whose argument is a `PageSums`. SQLite leaves the numbers above 100 to programs.
@@ -117,9 +122,34 @@ package final class FileLayer {
     }
 
     private func truncate(to size: Int64) -> Int32 {
-        let code: Int32 = base.pointee.xTruncate(file, size)
+        var code = pace == nil ? SQLITE_OK : truncatePieces(above: size)
+        if code == SQLITE_OK { code = base.pointee.xTruncate(file, size) }
         if code == SQLITE_OK, !isLog { checker?.recordTruncation(to: Int(size)) }
         return code
+    }
+
+    /// Leaves at most one piece above `size`.
+    private func truncatePieces(above size: Int64) -> Int32 {
+        var end: Int64 = 0
+        var code = base.pointee.xFileSize(file, &end)
+        guard code == SQLITE_OK, end - size > Self.truncatedBytesMax else { return code }
+        if isLog, size == 0 { code = invalidateLog() }
+        // A copy-on-write file system may have no room for the header. One truncation needs none.
+        if code == SQLITE_FULL { return SQLITE_OK }
+        let step = max(Self.truncatedBytesMax, (end - size) / Self.truncationsMax)
+        while code == SQLITE_OK, end - size > step {
+            let began = ContinuousClock.now
+            end -= step
+            code = base.pointee.xTruncate(file, end)
+            if code == SQLITE_OK { code = syncAndRest(since: began) }
+        }
+        return code
+    }
+
+    /// After a crash, SQLite would lay the first commits of a half truncated log over the newer database. A log without a header counts as empty.
+    private func invalidateLog() -> Int32 {
+        let code = [UInt8](repeating: 0, count: Self.logHeaderBytes).withUnsafeBytes { writeThrough($0, at: 0) }
+        return code == SQLITE_OK ? sync(SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY) : code
     }
 
     private func syncForSQLite(_ flags: Int32) -> Int32 {
@@ -154,11 +184,15 @@ package final class FileLayer {
         let code: Int32 = base.pointee.xWrite(file, bytes.baseAddress, Int32(bytes.count), offset)
         unsyncedBytes += bytes.count
         guard code == SQLITE_OK, pace != nil, unsyncedBytes >= Self.pieceBytes else { return code }
-        let began: ContinuousClock.Instant = .now
-        let syncCode: Int32 = sync(SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY)
-        let now: ContinuousClock.Instant = .now
-        if syncCode == SQLITE_OK, let rest = pace?.rest(after: now - began, at: now) { usleep(UInt32(rest / .microseconds(1))) }
-        return syncCode
+        return syncAndRest(since: .now)
+    }
+
+    /// The rest grows with the time since `began`.
+    private func syncAndRest(since began: ContinuousClock.Instant) -> Int32 {
+        let code = sync(SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY)
+        let now = ContinuousClock.now
+        if code == SQLITE_OK, let rest = pace?.rest(after: now - began, at: now) { usleep(UInt32(rest / .microseconds(1))) }
+        return code
     }
 
     private func sync(_ flags: Int32) -> Int32 {

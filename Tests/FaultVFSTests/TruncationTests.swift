@@ -1,0 +1,64 @@
+import DecreeCommands
+import DecreeFaultVFS
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeStorage
+import DecreeStorageFixtures
+import Synchronization
+import Testing
+
+/// Three batches overwrite the same rows. The checkpoint after them leaves a write-ahead log of 3 MB to be truncated.
+@Suite struct TruncationTests {
+    private static let keys = (0..<10).map { "key\($0)" }
+    private static let rounds = ["a", "b", "c"].map { String(repeating: $0, count: 90_000) }
+
+    private func open(_ machine: Machine, _ reports: Recorder) throws -> OpenReplica {
+        var limits = StorageLimits()
+        limits.unwrittenEntriesMax = Self.keys.count
+        limits.tableCheckpointFrames = 600
+        machine.vfs.isPaced = true
+        let executor = InlineExecutor()
+        return try ReplicaDirectory(nodeDirectory: "/node", owner: Replicas.owner()).open(
+            ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
+            handlers: reports.handlers, medium: StorageMedium(vfs: machine.vfs.name, fileSystem: machine.medium.fileSystem, limits: limits),
+            random: { 0xABC })
+    }
+
+    /// Returns the calls that have changed the disk since the ledger's commit. The power fails at the one with the number `failing`.
+    private func write(on machine: Machine, failing: Int) throws -> [Operation] {
+        let pairs = Self.rounds.flatMap { value in Self.keys.map { ($0, value) } }.dropFirst()
+        let entries = [opening] + zip(2..., pairs).map { set($0, $1.0, $1.1) }
+        let replica = try open(machine, Recorder())
+        replica.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(30)))
+        let calls = Mutex<[Operation]>([])
+        machine.disk.watch { call in
+            guard call.action.changesDisk else { return nil }
+            return calls.withLock { calls in
+                calls.append(call)
+                return calls.count == failing ? .powerLoss : nil
+            }
+        }
+        for entry in entries { replica.table.apply([entry]) }
+        machine.disk.watch(nil)
+        return calls.withLock { $0 }
+    }
+
+    @Test func aPowerCutBetweenThePiecesLeavesASoundTable() throws {
+        let calls = try write(on: try Machine(seed: 0), failing: 0)
+        let cuts = calls.indices.filter { calls[$0].action == .truncate && calls[$0].path.hasSuffix("-wal") }
+        #expect(cuts.count == 3)
+        for failing in try #require(cuts.first) - 2...calls.count {
+            let machine = try Machine(seed: UInt64(failing))
+            _ = try write(on: machine, failing: failing)
+            try machine.crash(seed: UInt64(failing))
+            let reports = Recorder()
+            let replica = try open(machine, reports)
+            replica.table.read(Self.keys.map { .get(key: bytes($0)) })
+            let newestCount = reports.seen.answers.count { $0 == .value(bytes(Self.rounds[2])) }
+            #expect(newestCount == Self.keys.count, "call \(failing)")
+            #expect(reports.seen.notices == [], "call \(failing)")
+            replica.close()
+        }
+    }
+}
