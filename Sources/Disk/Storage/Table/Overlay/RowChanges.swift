@@ -98,6 +98,12 @@ struct RowChanges: Sendable {
         return low
     }
 
+    /// How many changes may go to any page of an index. The others overwrite rows in the order of their pages.
+    var scatteredCount: Int {
+        let rowCount = byKey.values.count { $0.writtenID != $0.row?.id || $0.row?.expiresAt != nil }
+        return elements.values.reduce(rowCount + removedCollections.count) { $0 + $1.count }
+    }
+
     /// The ids of the rows to delete from the file, ascending.
     var removedIDs: [UInt64] {
         byKey.values.compactMap { $0.writtenID == $0.row?.id ? nil : $0.writtenID }.sorted()

@@ -34,6 +34,9 @@ final class TableWriter: Sendable {
     /// A table with a longer write-ahead log was in use when the last process ended.
     private static let idleLogBytesMax: UInt64 = 256 << 10
     private static let largeBatchBytes = 16 << 20
+    private static let batchCacheBytesMin = 2 << 20
+    /// A page of each index, and one of the rows.
+    private static let cacheBytesOfScatteredChange = 3 * DatabaseKind.pageBytes
     /// A table that gets only so many batches within so long after an idle time is closed again at once. Otherwise one write to each of
     /// a thousand shards would keep all their tables open.
     private static let briefUse: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
@@ -99,8 +102,7 @@ final class TableWriter: Sendable {
         let attempt: Attempt? = file.perform { (file) throws(StorageError) in
             guard let batch = file.waiting.first else { return .nothingWaits }
             try yieldSpace(to: &file)
-            // With a small cache, a batch would write the same pages many times.
-            try fitCache(of: &file, atLeast: medium.batchPageBytes)
+            try fitCache(of: &file, to: batch.rows)
             if let obstacle = try file.write(batch) { return .met(obstacle) }
             try fitCache(of: &file)
             file.waiting.removeFirst()
@@ -136,8 +138,16 @@ final class TableWriter: Sendable {
         }
     }
 
-    private func fitCache(of file: inout TableFile, atLeast byteCount: Int = 0) throws(StorageError) {
-        if let share { try file.fitCache(byteCount: max(share.byteCount, byteCount)) }
+    private func fitCache(of file: inout TableFile) throws(StorageError) {
+        if let share { try file.fitCache(byteCount: share.byteCount) }
+    }
+
+    /// The pages that a batch comes back to have to stay in the cache, or SQLite would write them many times. The others leave early, so
+    /// their writes are paced over the whole batch.
+    private func fitCache(of file: inout TableFile, to changes: RowChanges) throws(StorageError) {
+        guard let share else { return }
+        let wanted = Self.batchCacheBytesMin + changes.scatteredCount * Self.cacheBytesOfScatteredChange
+        try file.fitCache(byteCount: min(wanted, max(share.byteCount, medium.batchPageBytes)))
     }
 
     private func reportStall(_ obstacle: StorageObstacle) {
