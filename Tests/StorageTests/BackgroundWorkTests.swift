@@ -3,6 +3,7 @@ import DecreeCommands
 import DecreePaxos
 import DecreeReplica
 import DecreeRows
+import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 import DecreeStorageFixtures
@@ -82,5 +83,40 @@ import Testing
         #expect(try value(afterLooks: 2) == (isWritten ? "\(count)" : ""))
         #expect(try value(afterLooks: 3) == "\(count)")
         replica.close()
+    }
+
+    /// The first node would write after 50 commands each time.
+    @Test func eachLoadBeginsWithAShorterBatchAtOtherNodes() throws {
+        var replicas = Replicas(owner: Replicas.owner(node: "dc3", id: 3))
+        replicas.limits.unwrittenEntriesMax = 50
+        let replica = try replicas.open()
+        func writtenSlot(after slots: ClosedRange<UInt64>) throws -> String {
+            for slot in slots { replica.table.apply([slot == 1 ? opening : set(slot, "a", "\(slot)")]) }
+            return try shell(replicas.tablePath(), "SELECT applied_up_to FROM state")
+        }
+        #expect(try writtenSlot(after: 1...60) == "34")
+        #expect(try writtenSlot(after: 61...110) == "84")
+        for _ in 0..<3 { replicas.executor.runDelayed() }
+        #expect(try writtenSlot(after: 111...170) == "144")
+        replica.close()
+    }
+
+    @Test func aBatchCountsEachSharedCommand() throws {
+        var replicas = Replicas()
+        replicas.limits.unwrittenEntriesMax = 50
+        let replica = try replicas.open()
+        replica.table.apply([opening] + (2...5).map { entry($0, .shared(Array(repeating: "INCR a", count: 20))) })
+        #expect(try shell(replicas.tablePath(), "SELECT value FROM strings") == "60")
+        replica.close()
+    }
+
+    @Test(arguments: [(0, 1), (3, 4), (1000, 600)]) func freeMemoryWaitsForALull(busySeconds: Int, waitedSeconds: Int) {
+        var lull: Lull? = Lull(cpuTime: .zero)
+        var seconds = 0
+        while let waiting = lull {
+            seconds += 1
+            lull = waiting.waiting(afterSecondWith: .milliseconds(500 * min(seconds, busySeconds) + 30 * seconds))
+        }
+        #expect(seconds == waitedSeconds)
     }
 }

@@ -14,6 +14,7 @@ struct LedgerFile: ~Copyable {
     private(set) var segmentMap: SegmentMap
     var compaction: LogCompaction
     let readRows: Statement
+    let deleteRow: Statement
     private let writeRow: Statement
     private let writeAcceptor: Statement
     private var checkpoints: CheckpointSchedule
@@ -61,15 +62,17 @@ struct LedgerFile: ~Copyable {
         let writeRow = try connection.prepare(LogRow.write)
         let writeAcceptor = try connection.prepare(Acceptor.write)
         let readRows = try connection.prepare(LogRow.read)
+        let deleteRow = try connection.prepare(LogRow.deleteIfLong)
         let compaction = try LogCompaction(connection, medium.limits)
         self.acceptor = acceptor
         self.segmentMap = segmentMap
         self.writeRow = writeRow
         self.writeAcceptor = writeAcceptor
         self.readRows = readRows
+        self.deleteRow = deleteRow
         self.compaction = compaction
         self.connection = connection
-        checkpoints = CheckpointSchedule(every: medium.limits.ledgerCheckpointFrames)
+        checkpoints = CheckpointSchedule(every: Stagger(node: owner.node).shorten(medium.limits.ledgerCheckpointFrames))
         gate = WALLimit(framesMax: medium.limits.ledgerFramesMax, medium)
         self.path = path
         self.identity = identity.replica

@@ -166,7 +166,7 @@ extension LedgerFile {
     /// row takes its place. That row would otherwise keep a page to itself.
     borrowing func deleteLongRow(at place: Int64, before entry: Entry) throws(StorageError) {
         guard let sparse = compaction.sparse, sparse.places.contains(place), 2 * entry.byteCount <= sparse.rowBytesMax else { return }
-        try connection.execute("DELETE FROM log_rows WHERE place = \(place) AND length(payload) >= \(2 * entry.byteCount)")
+        try deleteRow.run(with: place, Int64(2 * entry.byteCount))
     }
 
     /// Does a small piece of maintenance in a transaction of its own. `isIdle` means that no commit has come lately, which allows more of it, and

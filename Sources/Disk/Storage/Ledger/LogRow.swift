@@ -13,6 +13,8 @@ enum LogRow {
     /// Reads from a place on, without an upper bound. If rows are not in the order of their places, the file is damaged, and a bound could hide that.
     static let read = "SELECT \(columns), place FROM log_rows WHERE place >= ?1 ORDER BY place"
 
+    static let deleteIfLong = "DELETE FROM log_rows WHERE place = ?1 AND length(payload) >= ?2"
+
     static func write(_ slotted: SlottedEntry, at place: Int64, with statement: borrowing Statement) throws(StorageError) {
         let entry = slotted.entry
         invariant(slotted.slot > .none, "the log begins at slot 1")

@@ -19,9 +19,10 @@ struct BatchSchedule {
     /// Nothing was applied during the last interval.
     private var isQuiet = false
     private var pauses = WritePauses()
-    /// How much memory may hold before the first batch, in fiftieths. Nodes with neighbouring numbers are a third apart, so that no two
-    /// replicas of a group write at the same time.
+    /// How much memory may hold before the next batch, in fiftieths.
     private var share: Int
+    /// The share of the first batch under a load. It differs between nodes, so that no two replicas of a group write at the same time.
+    private let firstShare: Int
     /// How many intervals of the start-up period remain. During it nothing counts as quiet and the share is 100%, so that the replayed
     /// entries are not written during elections. The first batch ends it, since no intervals pass while a table is idle.
     private var startIntervals: Int = 0
@@ -45,7 +46,8 @@ struct BatchSchedule {
     private static let largeTableBatches = 6
 
     init(node: NodeID, _ limits: StorageLimits, _ budget: WriteBudget) {
-        share = Self.intervalsMax - (Int(node.rawValue) - 1) * 17 % Self.intervalsMax
+        firstShare = Stagger(node: node).shorten(Self.intervalsMax)
+        share = firstShare
         self.limits = limits
         self.budget = budget
         budgetBytes = budget.share
@@ -108,8 +110,10 @@ struct BatchSchedule {
     }
 
     mutating func batchTaken() {
+        let isTrickle = intervals > 0 && commandCount <= Self.smallBatchEntriesMax
+        // All replicas see a load begin at the same moment, and would stay in step.
+        share = isQuiet || pauses.isPaused || isTrickle ? firstShare : Self.intervalsMax
         pauses.recordBatch()
-        share = Self.intervalsMax
         startIntervals = 0
         hasCommands = false
         entryCount = 0
