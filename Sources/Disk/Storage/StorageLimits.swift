@@ -18,6 +18,8 @@ package struct StorageLimits: Hashable, Sendable {
     package var cachedBytesMax = 64 << 20
     /// While a batch is written, its pages may take this much, whatever the table's share is.
     package var batchPageBytes = DatabaseKind.table.cacheBytes
+    /// The pages of a batch that changes no index take only this much.
+    package var batchPageBytesMin = 2 << 20
     /// An inline read takes at most so many pages from the kernel, in about 50 µs. With 0 it leaves the file alone.
     package var inlinePagesMax = 16
     /// Once reads have looked at this many elements, the table's other work comes before the next read. They take a few milliseconds.

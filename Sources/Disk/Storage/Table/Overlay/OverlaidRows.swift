@@ -369,6 +369,7 @@ struct OverlaidRows: Rows {
             memory.expiring?.insert(ExpiringRow(place: ExpiringRow.Place(expiresAt: expiresAt, id: id), key: key, isHash: kind == .hash))
         } else if let oldTTL {
             memory.ttlCounts.replace(oldTTL, with: nil, of: key)
+            memory.changes.removedTTLCount += 1
         }
         memory.changes.put(row, at: hashed, isNew: found == nil)
         cache.put(row, at: hashed)

@@ -36,6 +36,8 @@ struct RowChanges: Sendable {
     let clearsAllRows: Bool
     /// Some row expires.
     private(set) var hasExpiring = false
+    /// How many rows have lost their TTLs, and so their entries in the index of those that expire.
+    var removedTTLCount = 0
 
     init(after largestID: UInt64, clearsAllRows: Bool = false) {
         largestIDBefore = largestID
@@ -101,7 +103,7 @@ struct RowChanges: Sendable {
     /// How many changes may go to any page of an index. The others overwrite rows in the order of their pages.
     var scatteredCount: Int {
         let rowCount = byKey.values.count { $0.writtenID != $0.row?.id || $0.row?.expiresAt != nil }
-        return elements.values.reduce(rowCount + removedCollections.count) { $0 + $1.count }
+        return elements.values.reduce(rowCount + removedTTLCount + removedCollections.count) { $0 + $1.count }
     }
 
     /// The ids of the rows to delete from the file, ascending.

@@ -34,7 +34,6 @@ final class TableWriter: Sendable {
     /// A table with a longer write-ahead log was in use when the last process ended.
     private static let idleLogBytesMax: UInt64 = 256 << 10
     private static let largeBatchBytes = 16 << 20
-    private static let batchCacheBytesMin = 2 << 20
     /// A page of each index, and one of the rows.
     private static let cacheBytesOfScatteredChange = 3 * DatabaseKind.pageBytes
     /// A table that gets only so many batches within so long after an idle time is closed again at once. Otherwise one write to each of
@@ -146,7 +145,7 @@ final class TableWriter: Sendable {
     /// their writes are paced over the whole batch.
     private func fitCache(of file: inout TableFile, to changes: RowChanges) throws(StorageError) {
         guard let share else { return }
-        let wanted = Self.batchCacheBytesMin + changes.scatteredCount * Self.cacheBytesOfScatteredChange
+        let wanted = medium.limits.batchPageBytesMin + changes.scatteredCount * Self.cacheBytesOfScatteredChange
         try file.fitCache(byteCount: min(wanted, max(share.byteCount, medium.batchPageBytes)))
     }
 
