@@ -5,7 +5,7 @@ import DecreeStorage
 import DecreeStorageFixtures
 import Testing
 
-/// Flips one bit of a write-ahead log while the process is down.
+/// Damages a write-ahead log while the process is down.
 @Suite struct LogDamageTests {
     private static let ledgerLog = ReplicaRun.ledgerPath + "-wal"
     private static let table = "/node/shard1/table-000001.sqlite"
@@ -48,6 +48,14 @@ import Testing
             }
         }
         #expect(refused > offsets.count / 2)
+    }
+
+    /// SQLite would take the log for empty. A table that lags behind would not show the loss.
+    @Test(arguments: [32, 512, 4096]) func zerosAtTheStartOfALedgersLogAreFound(byteCount: Int) throws {
+        let run = try killedRun(ReplicaScript(writes: 12, payload: 3000, restartEvery: nil))
+        try run.machine.medium.fileSystem.write([UInt8](repeating: 0, count: byteCount), to: Self.ledgerLog, at: 0)
+        let error = #expect(throws: StorageError.self) { _ = try run.open(Recorder()) }
+        #expect(error?.description.contains("-wal is damaged at frame 0") == true)
     }
 
     /// Everything that the table loses is still in the ledger. But the table's file already contains pages that only the later commits of

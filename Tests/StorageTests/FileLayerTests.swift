@@ -1,4 +1,7 @@
+import DecreePaxos
+import DecreeReplica
 import DecreeSQLite
+import DecreeStorage
 import DecreeStorageFixtures
 import Foundation
 import Testing
@@ -28,6 +31,22 @@ import Testing
         let reader = try Connection(path: path, access: .readOnly, busyTimeout: 0)
         #expect(try reader.integer("SELECT sum(length(bytes)) FROM rows") == Int64(rows * 2000))
         #expect(try reader.text("PRAGMA integrity_check") == "ok")
+    }
+
+    /// A node was killed just after it had zeroed the header.
+    @Test func aLogThatWasBeingTruncatedIsNoDamage() throws {
+        let replicas = Replicas()
+        let replica = try replicas.open()
+        defer { replica.close() }
+        replica.ledger.commit(LedgerWrite(number: 1, entries: log(through: 5), chosenUpTo: Slot(5)))
+        replica.table.apply(log(through: 5))
+        for _ in 0..<3 { replicas.executor.runDelayed() }
+        let copy = try replicas.crashed()
+        let file = try FileHandle(forWritingTo: URL(fileURLWithPath: copy.tablePath() + "-wal"))
+        try file.write(contentsOf: Data(count: 32))
+        #expect(try file.seekToEnd() > 4096)
+        try file.close()
+        #expect(TableVerification.findings(inReplica: copy.path).map(\.line) == ["sound: applied up to 5, chosen up to 5"])
     }
 
     /// Its cache is so small that a transaction writes frames before it commits, and never syncs.

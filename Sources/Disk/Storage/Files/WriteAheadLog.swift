@@ -19,6 +19,10 @@ struct WriteAheadLog {
     /// All frames of the file, whether SQLite accepts them or not.
     private(set) var frames: [PageVersion] = []
     private var committedCount = 0
+    private var hasZeroHeader = false
+
+    /// `losesCommits` for a table. Its writer zeroes the header before it truncates a log that the file has whole (`FileLayer`).
+    var losesCommitsOfTable: Bool { losesCommits && !hasZeroHeader }
 
     /// The frames that SQLite will accept.
     var committed: [PageVersion] { Array(frames.prefix(committedCount)) }
@@ -56,7 +60,9 @@ struct WriteAheadLog {
         var computed = FrameChecksum()
         computed.add(header.prefix(24), isBigEndian: isBigEndian)
         links = [stored, computed]
-        if stored == computed {
+        // Zeros match their own checksum.
+        hasZeroHeader = header.allSatisfy { $0 == 0 }
+        if stored == computed, !hasZeroHeader {
             salts = header.dropFirst(16).prefix(8)
         } else {
             // SQLite syncs the header before it writes the first frame, so nothing after the header may be lost. The frames have the same salts.
@@ -70,7 +76,8 @@ struct WriteAheadLog {
         frames.append(PageVersion(page: page, sum: sum))
         let stored = FrameChecksum(stored: frame, at: 16)
         let found = frame.dropFirst(8).prefix(8)
-        if salts == nil { salts = found }
+        // A sector of zeros covers the first frame's header too.
+        if salts == nil, found.contains(where: { $0 != 0 }) { salts = found }
         let isOfThisLog = salts.map { $0.elementsEqual(found) } ?? false
         let computed = links.map { link in
             var checksum = link

@@ -58,7 +58,7 @@ package enum TableVerification {
         var appliedUpTo = Slot.none
         do throws(StorageError) {
             let log = try Reading.writeAheadLog(of: path)
-            if log.losesCommits, let frame = log.firstBad {
+            if log.losesCommitsOfTable, let frame = log.firstBad {
                 lines.append("its write-ahead log is damaged or torn at frame \(frame): SQLite would drop what stands behind it")
             }
             let table = try replica.table()

@@ -30,7 +30,7 @@ struct TableSums {
         _ = try files.renew(path + SumFile.suffix) { bytes += $0 }
         guard let history = bytes.withUnsafeBytes(SumHistory.init) else { return try renew(because: nil) }
         // Unknown sums can't tell whether a log that was cut has left pages of two states.
-        if !history.isVerified, log.losesCommits { return try renew(because: "SQLite has dropped commits of its -wal") }
+        if !history.isVerified, log.losesCommitsOfTable { return try renew(because: "SQLite has dropped commits of its -wal") }
         guard let state = history.state(matching: try newestSums(of: history.openPages, log)) else {
             return try renew(because: "its last commits do not match their sums")
         }
@@ -79,7 +79,7 @@ struct TableSums {
         }
         let pageCount = Int(try connection.integer("PRAGMA page_count") ?? 0)
         let isUpgrade = reason == nil && version < Schema.pageSumsVersion
-        let isChecked = !isUpgrade || log.losesCommits || pageCount * Self.pageBytes <= medium.limits.upgradeCheckBytesMax
+        let isChecked = !isUpgrade || log.losesCommitsOfTable || pageCount * Self.pageBytes <= medium.limits.upgradeCheckBytesMax
         // The check reads the columns of this release's tables, and of the snapshots of all releases.
         if isUpgrade, version < Schema.firstReleasedVersion { return try store([], pageCount, log.committed, isVerified: false) }
         // A process that has ended while it made the table may have left it without a state.
