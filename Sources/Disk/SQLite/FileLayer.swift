@@ -37,6 +37,8 @@ package final class FileLayer {
     private let isWritable: Bool
     private var pace: WritePace?
     private var unsyncedBytes: Int = 0
+    /// SQLite ignores the errors of a truncation to `journal_size_limit`. A sync that succeeds after a failed one would prove nothing.
+    private var truncationFailure: Int32?
 
     private init(_ file: File, _ base: UnsafePointer<sqlite3_io_methods>, isLog: Bool, isWritable: Bool, isPaced: Bool) {
         self.isWritable = isWritable
@@ -123,7 +125,7 @@ package final class FileLayer {
 
     private func truncate(to size: Int64) -> Int32 {
         var code = pace == nil ? SQLITE_OK : truncatePieces(above: size)
-        if code == SQLITE_OK { code = base.pointee.xTruncate(file, size) }
+        if code == SQLITE_OK { code = base.pointee.xTruncate(file, size) } else { truncationFailure = code }
         if code == SQLITE_OK, !isLog { checker?.recordTruncation(to: Int(size)) }
         return code
     }
@@ -197,6 +199,6 @@ package final class FileLayer {
 
     private func sync(_ flags: Int32) -> Int32 {
         unsyncedBytes = 0
-        return base.pointee.xSync(file, flags)
+        return truncationFailure ?? base.pointee.xSync(file, flags)
     }
 }
