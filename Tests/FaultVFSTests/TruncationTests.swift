@@ -2,6 +2,7 @@ import DecreeCommands
 import DecreeFaultVFS
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 import DecreeStorageFixtures
@@ -60,5 +61,24 @@ import Testing
             #expect(reports.seen.notices == [], "call \(failing)")
             replica.close()
         }
+    }
+
+    /// The first commit after a checkpoint truncates the log to its limit, and SQLite ignores the errors of that.
+    @Test func noCheckpointFollowsAFailedSyncBetweenThePieces() throws {
+        let machine = try Machine(seed: 0)
+        machine.vfs.isPaced = true
+        let connection = try Connection(path: "/node/rows.sqlite", access: .readWrite, busyTimeout: 0, vfs: machine.vfs.name)
+        _ = try connection.text("PRAGMA journal_mode = WAL")
+        try connection.execute("PRAGMA synchronous = NORMAL; PRAGMA journal_size_limit = 65536; CREATE TABLE rows (bytes BLOB)")
+        try connection.execute("INSERT INTO rows VALUES (zeroblob(3000000))")
+        #expect(try connection.checkpoint(.passive).isComplete)
+        let (truncation, sync) = (Nth(1), Nth(1))
+        machine.disk.watch { call in
+            if call.action == .truncate { _ = truncation.isReached() }
+            return call.action == .sync && truncation.wasReached && sync.isReached() ? .failedSync : nil
+        }
+        try connection.execute("INSERT INTO rows VALUES (x'01')")
+        #expect(sync.wasReached)
+        #expect(throws: StorageError.self) { _ = try connection.checkpoint(.passive) }
     }
 }
