@@ -97,10 +97,10 @@ final class OverviewTests {
         #expect(try read("docs/performance.md").contains("| Decree | – | 1 |"))
     }
 
-    @Test("The page names errors, except those that kills cause", arguments: [("writes", true), ("recovery", false)])
+    @Test("The page adds up the errors of all rounds, except those that kills cause", arguments: [("writes", true), ("recovery", false)])
     func errors(part: String, isNamed: Bool) throws {
-        try publish(part, "set", [("Decree", Figure("p50", 1, .microseconds))], errors: ["BUSY": 7])
-        #expect(try read("docs/performance.md").contains("BUSY 7") == isNamed)
+        try publish(part, "set", [1, 2].map { ("Decree", Figure("p50", $0, .microseconds)) }, errors: ["BUSY": 7])
+        #expect(try read("docs/performance.md").contains("failed: Decree in `\(part)/set` (BUSY 14).") == isNamed)
     }
 
     @Test(

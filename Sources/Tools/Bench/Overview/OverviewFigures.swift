@@ -143,7 +143,8 @@ package struct OverviewFigures {
     /// Errors lower a throughput, so the reader has to know them.
     private func errors(in isShown: (_ scenario: String) -> Bool) -> String {
         let failed = report.findings.filter { !$0.errors.isEmpty && isShown($0.scenario) }
-        let errors = failed.map { "\($0.system) in `\($0.scenario)` (\(Text.errors($0.errors)))" }
+        func name(_ finding: Finding) -> String { "\(finding.system) in `\(finding.scenario)`" }
+        let errors = failed.map(name).distinct.map { load in "\(load) (\(Text.errors(failed.filter { name($0) == load }.errors)))" }
         return errors.isEmpty ? "" : "\nSome operations failed: \(Text.list(errors))."
     }
 

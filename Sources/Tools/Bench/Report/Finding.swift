@@ -96,6 +96,8 @@ package struct Finding: Encodable, Sendable {
 
 extension [Finding] {
     func figures(_ name: String) -> [Figure] { flatMap(\.figures).filter { $0.name == name } }
+
+    var errors: [String: Int] { reduce([:]) { $0.merging($1.errors, uniquingKeysWith: +) } }
 }
 
 extension [Figure] {

@@ -110,10 +110,7 @@ package struct FindingReport: Encodable {
             [name] + (hasVariants ? [variant] : []) + cells + (hasErrors ? [errors] : [])
         }
         return [line("", section.variantTitle, columns.map { section.headings[$0] ?? $0 }, "errors")]
-            + rows.map { row in
-                let errors = Dictionary(row.flatMap(\.errors).map { ($0.key, $0.value) }, uniquingKeysWith: +)
-                return line(row[0].system, row[0].variant, columns.map { cell(row.figures($0)) }, Text.errors(errors))
-            }
+            + rows.map { row in line(row[0].system, row[0].variant, columns.map { cell(row.figures($0)) }, Text.errors(row.errors)) }
     }
 
     /// For times, also the worst value if there are several rounds.

@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// Measures Measure how Decree scales, what it stores, and what changes of the cluster cost. Each size of a scenario gets a new cluster.
+/// Measures how Decree scales, what it stores, and what changes of the cluster cost. Each size of a scenario gets a new cluster.
 package struct ClusterBenchmark: ParsableArguments {
     enum Scenario: String, CaseIterable, ExpressibleByArgument {
         case clients, values, shards, keys, loops, idle, overwrites, reader, backup, split, grow, datacenter, large
