@@ -211,6 +211,20 @@ import Testing
         #expect(Int(try sql("PRAGMA freelist_count")) == before - 4)
     }
 
+    @Test(arguments: [(1, 20), (10, 80), (100, 250)]) func shrinkingYieldsToBusyCommits(commitTime: Int64, delay: Int64) throws {
+        let replica = try replicas.open(recorder)
+        replica.table.close()
+        replica.snapshots.close()
+        let entries = (1...300).map { set($0, "a", "b") }
+        replica.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(300)))
+        replica.ledger.compact(upTo: Slot(290), durableUpTo: Slot(300))
+        replicas.executor.runDelayed()
+        replicas.executor.workTime.withLock { $0 = .milliseconds(commitTime) }
+        replica.ledger.commit(LedgerWrite(number: 2, entries: [set(301, "a", "b")]))
+        replicas.executor.runDelayed()
+        #expect(replicas.executor.lastDelay.withLock { $0 } == .milliseconds(delay))
+    }
+
     /// While a log is busy, it writes over old rows. Once it rests, they only take room.
     @Test func aRestingLogKeepsFewOldRows() throws {
         let replica = try replicas.open(recorder)

@@ -11,6 +11,7 @@ package final class InlineExecutor: StorageExecutor {
     /// Without it, all reads take the path of the table's thread.
     package let allowsReads = Atomic(false)
     package let workTime = Mutex(TimeSpan.zero)
+    package let lastDelay = Mutex(TimeSpan.zero)
 
     package init() {}
 
@@ -32,6 +33,7 @@ package final class InlineExecutor: StorageExecutor {
     }
 
     package func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {
+        lastDelay.withLock { $0 = delay }
         delayed.withLock { $0.append(work) }
     }
 

@@ -22,6 +22,8 @@ package final class LedgerStore: LedgerPort, Sendable {
         weak var table: TableStore?
         /// Whether anything was committed since the last maintenance run.
         var hasCommitted = false
+        /// How long those commits have taken.
+        var commitTime = TimeSpan.zero
         var wantedExtraBytes = 0
         var maintenanceRuns = 0
         var scheduledRun = 0
@@ -45,6 +47,9 @@ package final class LedgerStore: LedgerPort, Sendable {
     private static let intervalMax = TimeSpan.milliseconds(4000)
     /// The interval while maintenance has a backlog. It is shorter once several runs have seen no commit, or one has on a full disk.
     private static let backlogIntervals = (busy: TimeSpan.milliseconds(20), idle: TimeSpan.milliseconds(1))
+    /// A busy log soon needs its free pages again, and each step would delay its commits. So while those take more than an eighth of the
+    /// time, the backlog's interval grows to `interval`.
+    private static let delayPerCommitTime: Int64 = 8
     /// After this many runs the store checks that the files were not deleted or replaced. If the disk is full, it then also asks the table to write
     /// what it can.
     private static let runsBetweenFileChecks = 4
@@ -162,7 +167,7 @@ package final class LedgerStore: LedgerPort, Sendable {
                 return false
             }
         }
-        noteCommit()
+        noteCommit(taking: time)
         handlers.completed(.ledgerCommitted(SyncReceipt(committed: write, within: time)))
         // The checkpoint comes after the answer, so that the replica continues while pages are copied.
         _ = file.perform { (file) throws(StorageError) in try file.checkpointIfDue() }
@@ -190,9 +195,10 @@ package final class LedgerStore: LedgerPort, Sendable {
         if !hasRoom { state.withLock { $0.table }?.makeDurable() }
     }
 
-    private func noteCommit() {
+    private func noteCommit(taking time: TimeSpan) {
         let wasLong = state.withLock { state in
             state.hasCommitted = true
+            state.commitTime = state.commitTime + time
             guard state.pause > Self.interval else { return false }
             state.pause = Self.interval
             // The files may have been deleted long ago. So the next maintenance run checks them.
@@ -249,8 +255,12 @@ package final class LedgerStore: LedgerPort, Sendable {
             if isIdle, !hasMore { file.connection.releaseCache() }
             return hasMore && obstacle == nil
         }
-        let isUrgent = isLongIdle || isIdle && !state.withLock { $0.room.hasRoom }
-        let backlogInterval = isUrgent ? Self.backlogIntervals.idle : Self.backlogIntervals.busy
+        let backlogInterval = state.withLock { state in
+            let commitTime = exchange(&state.commitTime, with: .zero)
+            if isLongIdle || isIdle && !state.room.hasRoom { return Self.backlogIntervals.idle }
+            let yielded = state.room.hasRoom ? min(commitTime * Self.delayPerCommitTime, Self.interval) : .zero
+            return max(Self.backlogIntervals.busy, yielded)
+        }
         if let hasMore { scheduleMaintenance(hasMore ? backlogInterval : state.withLock { $0.pause }) }
     }
 }
