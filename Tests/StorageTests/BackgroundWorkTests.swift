@@ -86,7 +86,7 @@ import Testing
     }
 
     /// The first node would write after 50 commands each time.
-    @Test func eachLoadBeginsWithAShorterBatchAtOtherNodes() throws {
+    @Test func eachLastingLoadHasOneShorterBatchAtOtherNodes() throws {
         var replicas = Replicas(owner: Replicas.owner(node: "dc3", id: 3))
         replicas.limits.unwrittenEntriesMax = 50
         let replica = try replicas.open()
@@ -94,10 +94,38 @@ import Testing
             for slot in slots { replica.table.apply([slot == 1 ? opening : set(slot, "a", "\(slot)")]) }
             return try shell(replicas.tablePath(), "SELECT applied_up_to FROM state")
         }
-        #expect(try writtenSlot(after: 1...60) == "34")
-        #expect(try writtenSlot(after: 61...110) == "84")
+        #expect(try writtenSlot(after: 1...49) == "0", "a burst is not written twice")
+        #expect(try writtenSlot(after: 50...240) == "234")
+        #expect(try writtenSlot(after: 241...310) == "284")
         for _ in 0..<3 { replicas.executor.runDelayed() }
-        #expect(try writtenSlot(after: 111...170) == "144")
+        #expect(try writtenSlot(after: 311...550) == "544")
+        replica.close()
+    }
+
+    @Test(arguments: [(1, 50), (2, 42), (3, 34)]) func aSteadyLoadsFirstBatchComesAtAnotherTimeOnEachNode(node: UInt16, intervals: UInt64)
+        throws
+    {
+        let replicas = Replicas(owner: Replicas.owner(node: "dc\(node)", id: node))
+        let replica = try replicas.open()
+        replica.table.apply([opening] + (2...100).map { set($0, "a", "b") })
+        for slot in UInt64(101)...155 {
+            replica.table.apply([set(slot, "a", "b")])
+            replicas.executor.runDelayed()
+            if try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") != "0" { break }
+        }
+        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "\(100 + intervals)")
+        replica.close()
+    }
+
+    @Test(arguments: [(3000, [Slot(50)]), (1, [])]) func aFullBatchOfManyPagesGetsItsOwnCheckpoint(valueBytes: Int, durable: [Slot]) throws
+    {
+        var replicas = Replicas()
+        replicas.limits.unwrittenEntriesMax = 50
+        replicas.limits.tableCheckpointFrames = 160
+        let recorder = Recorder()
+        let replica = try replicas.open(recorder)
+        replica.table.apply([opening] + (2...50).map { set($0, "key\($0)", String(repeating: "x", count: valueBytes)) })
+        #expect(recorder.seen.durableUpTo == durable)
         replica.close()
     }
 

@@ -43,6 +43,20 @@ import Testing
         #expect(recorder.seen.outcomes.map(\.sequence) == [9001])
     }
 
+    /// A crash under load leaves a batch that was being written, and the beginning of the next.
+    @Test(arguments: [(199, 100), (450, 400)]) func aStartDoesNotWaitForItsLastFullBatch(last: UInt64, rolled: UInt64) throws {
+        try fill(through: last, applied: 0)
+        let recorder = Recorder()
+        var replicas = replicas
+        replicas.limits.unwrittenEntriesMax = 100
+        replicas.limits.replayEntriesMax = 7
+        let replica = try replicas.open(recorder)
+        #expect(replica.rolledUpTo == Slot(rolled))
+        #expect(count(replica, recorder) == .integer(Int64(last) - 1))
+        #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "\(rolled)")
+        replica.close()
+    }
+
     /// With a mapped file, a disk error would be a signal instead of an error code.
     @Test func theFileIsMappedOnlyUntilTheTableIsRolledForward() throws {
         try fill(through: 30, applied: 5)

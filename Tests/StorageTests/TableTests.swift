@@ -92,8 +92,7 @@ import Testing
         #expect(try shell(copy.tablePath(), "SELECT applied_up_to FROM state") == "40")
     }
 
-    /// The third node of a group writes its first batch after a third of the usual number of entries. Entries that a start applies again
-    /// must not count towards that.
+    /// The third node of a group writes some batches early. Entries that a start applies again must not count towards that.
     @Test(arguments: [16_384, 1])
     func whatAStartHasAppliedIsNotWrittenForAShareOfIt(replayEntriesMax: Int) throws {
         var replicas = Replicas(owner: Replicas.owner(node: "dc3", id: 3))

@@ -14,8 +14,10 @@ package struct HashedKey: CheaplyHashed, Sendable {
     package static func fixSeed() { hasFixedSeed.store(true, ordering: .relaxed) }
 
     package init(_ bytes: [UInt8]) {
-        self.init(bytes, hash: UInt32(truncatingIfNeeded: Checksum.of(bytes, seed: Self.seed)))
+        self.init(bytes, hash: bytes.withUnsafeBytes(Self.hash))
     }
+
+    package static func hash(of key: UnsafeRawBufferPointer) -> UInt32 { UInt32(truncatingIfNeeded: Checksum.of(key, seed: seed)) }
 
     /// The same key always has to come with the same hash.
     package init(_ bytes: [UInt8], hash: UInt32) {

@@ -137,8 +137,8 @@ extension SessionCommand: ByteForm {
     package static func hasLongKey(_ bytes: [UInt8]) -> Bool { bytes.first == longKeyVersion }
 
     /// Calls `body` with the first key of each command in an entry, and decodes nothing else.
-    package static func forEachFirstKey(in bytes: [UInt8], _ body: (Key) -> Void) {
-        guard isShared(bytes) else { return firstKey(in: bytes).map(body) ?? () }
+    package static func forEachFirstKey(in bytes: [UInt8], _ body: (UnsafeRawBufferPointer) -> Void) {
+        guard isShared(bytes) else { return firstKey(in: bytes)?.withUnsafeBytes(body) ?? () }
         bytes[sharedOffset...].withUnsafeBytes {
             var reader = ByteReader($0)
             try? SharedWrites.forEachWrite(in: &reader) { _, key, _ in body(key) }
@@ -151,9 +151,9 @@ extension SessionCommand: ByteForm {
     private static func isShared(_ bytes: [UInt8]) -> Bool { bytes.count > sharedOffset && bytes[1] == Mutation.Kind.shared.rawValue }
 
     /// Reads that one field; nil if it is empty.
-    private static func firstKey(in bytes: [UInt8]) -> Key? {
+    private static func firstKey(in bytes: [UInt8]) -> ArraySlice<UInt8>? {
         let count = bytes.count > 4 ? Int(bytes[2]) << 8 | Int(bytes[3]) : 0
-        return count > 0 ? Key(bytes[4...].prefix(count)) : nil
+        return count > 0 ? bytes[4...].prefix(count) : nil
     }
 
     /// Whether the leader has to add limits to the command, from feature level 3 on.

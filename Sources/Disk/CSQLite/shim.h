@@ -26,3 +26,7 @@ static inline long decree_read_without_waiting(int descriptor, void *bytes, size
     struct iovec piece = {bytes, count};
     return preadv2(descriptor, &piece, 1, offset, 8);
 }
+
+static inline void decree_prefetch(const void *address) {
+    __builtin_prefetch(address);
+}

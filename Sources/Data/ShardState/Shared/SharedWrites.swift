@@ -46,7 +46,7 @@ package struct SharedWrites: Sendable {
         var writes: [AnyWrite] = []
         writes.reserveCapacity(Self.countMax)
         try Self.forEachWrite(in: &reader) { (kind, key, rest) throws(CodingError) in
-            let write = try Mutation.write(kind: kind, firstKey: key, restFrom: &rest)
+            let write = try Mutation.write(kind: kind, firstKey: Key(key), restFrom: &rest)
             try rest.finish()
             guard write.isShort else { throw .malformed("a long write in a shared entry") }
             writes.append(write)
@@ -55,14 +55,15 @@ package struct SharedWrites: Sendable {
     }
 
     static func forEachWrite(
-        in reader: inout ByteReader, _ body: (_ kind: UInt8, Key, _ rest: inout ByteReader) throws(CodingError) -> Void
+        in reader: inout ByteReader,
+        _ body: (_ kind: UInt8, _ key: UnsafeRawBufferPointer, _ rest: inout ByteReader) throws(CodingError) -> Void
     ) throws(CodingError) {
         let count = Int(try reader.read(UInt8.self))
         guard (1...countMax).contains(count) else { throw .malformed("the number of shared writes") }
         for _ in 0..<count {
             var fields = ByteReader(try reader.readView(Int(try reader.readBigEndian(UInt16.self))))
             let kind = try fields.read(UInt8.self)
-            let key = try fields.read(raw: Int(try fields.readBigEndian(UInt16.self)))
+            let key = try fields.readView(Int(try fields.readBigEndian(UInt16.self)))
             try body(kind, key, &fields)
         }
     }

@@ -11,7 +11,7 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     /// Set while the file is closed only until its next use.
     private let opening = Mutex<Opening?>(nil)
     /// Callers of `ifAvailable` take turns, so that none finds the file in use only because of another one.
-    private let inlineUse: Mutex<Void> = Mutex(())
+    private let inlineUse = Mutex(LockRetries())
     private let closing = Atomic(false)
     /// After the first failure nothing is done or answered any more. A sync that succeeds after one that failed proves nothing.
     private let hasFailed = Atomic(false)
@@ -48,16 +48,21 @@ final class GuardedFile<File: ~Copyable>: Sendable {
     }
 
     /// For inline work. It waits only for other such work, and opens nothing. Nil also when the file is in use, is closed or has failed.
-    func ifAvailable<Result: Sendable>(attempts: Int, _ body: (inout File) -> Result?) -> Result? {
+    /// `isCrowded` says that recent callers have used up the retries without a result.
+    func ifAvailable<Result: Sendable>(mayRetry: Bool, _ body: (inout File, _ isCrowded: Bool) -> Result?) -> Result? {
         if hasFailed.load(ordering: .relaxed) { return nil }
         // A table that closes may drop a batch from memory that its file lacks.
-        return inlineUse.withLock { _ in
-            for attempt in 0..<attempts {
-                if attempt > 0 { sched_yield() }
-                if let result = file.withLockIfAvailable({ file -> Result? in file == nil || isClosing ? nil : body(&file!) }) {
+        return inlineUse.withLock { retries in
+            let retriesMax = mayRetry ? retries.grant() : 0
+            let isCrowded = mayRetry && retriesMax == 0
+            for retry in 0...retriesMax {
+                if retry > 0 { sched_yield() }
+                if let result = file.withLockIfAvailable({ file -> Result? in file == nil || isClosing ? nil : body(&file!, isCrowded) }) {
+                    if result == nil { retries.recordWasted(retry) }
                     return result
                 }
             }
+            retries.recordWasted(retriesMax)
             return nil
         }
     }

@@ -114,9 +114,10 @@ package final class TableStore: TablePort, Sendable {
 
     private func borrowTable<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
         var holdsLocks = false
-        let answer: Answer? = table.ifAvailable(attempts: isPolling.load(ordering: .relaxed) ? 200 : 1) { table in
+        let answer: Answer? = table.ifAvailable(mayRetry: isPolling.load(ordering: .relaxed)) { table, isCrowded in
             defer { holdsLocks = table.holdsLocks }
-            return read(&table)
+            // To ask the disk for a page takes as long as a whole read. The table's thread can do that while the loop serves its sockets.
+            return isCrowded ? table.withoutFile(read) : read(&table)
         }
         if holdsLocks, !isReleasePlanned.exchange(true, ordering: .relaxed) {
             executor.enqueue(after: Self.releaseDelay) { [weak self] in

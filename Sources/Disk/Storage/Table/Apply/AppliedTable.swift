@@ -13,6 +13,8 @@ struct TableBatch: Sendable {
     let machine: MachineTables.Changes
     let refusals: [RefusalTable.Row]
     let state: TableState
+    /// The batch has filled its memory, so the next one will probably follow soon.
+    let isFull: Bool
 }
 
 /// A replica's table as of everything applied: the state machine, over rows of which the newest are in memory only (ADR 11). The ledger can rebuild
@@ -51,6 +53,8 @@ struct AppliedTable: ~Copyable {
     /// The keys of the entries up to this slot have been asked of the disk, and so have those of the next job.
     private var fetchedUpTo: Slot = .none
     private var isJobFetched = false
+    /// A buffer for `prefetchRows`.
+    private var nextHashes: [UInt32] = []
     var waitingReads = WaitingReads()
     private let readWorkMax: Int
     private(set) var recorder: ApplyRecorder
@@ -59,6 +63,8 @@ struct AppliedTable: ~Copyable {
     var isPaused = false
 
     static let recentHashesMax = 64
+    /// The rows that are fetched ahead fit into a sixteenth of this, where a full cache keeps what it does not admit.
+    private static let replayedRowBytesMax = 4 << 20
 
     /// `state` is that of the file at `path`, which is open and stays so. With `isRollingForward`, a start has the table to itself and replays the log.
     init(
@@ -102,6 +108,12 @@ struct AppliedTable: ~Copyable {
         // The last batch stays in memory until the next one is taken, though the file has it.
         if isIdle, !isDirty, !isBatchInFlight, !isPaused { _ = rows.takeBatch() }
         if isIdle { memory.rowsHashes.trim(isIdle: true) }
+    }
+
+    /// A replay finds the rows that it has written among its changes. So their cache leaves its memory to the file's pages.
+    mutating func fitCachesToReplay(byteCount: Int) throws(StorageError) {
+        rows.cache.fit(bytesMax: min(byteCount, Self.replayedRowBytesMax))
+        try rows.stored.fitCache(byteCount: max(byteCount, Self.replayedRowBytesMax))
     }
 
     /// `written` is the state of the file, unless a snapshot has replaced the table since.
@@ -196,6 +208,13 @@ struct AppliedTable: ~Copyable {
         return rows.lendString(of: key, until: time, to: body)
     }
 
+    /// Runs an inline read that may use only memory.
+    mutating func withoutFile<Answer>(_ read: (inout AppliedTable) -> Answer) -> Answer {
+        let pagesMax = exchange(&rows.inlinePagesMax, with: 0)
+        defer { rows.inlinePagesMax = pagesMax }
+        return read(&self)
+    }
+
     /// Inline reads keep the file's locks for the next ones, which saves each two system calls.
     var holdsLocks: Bool { rows.stored.holdsLocks }
 
@@ -255,7 +274,8 @@ struct AppliedTable: ~Copyable {
                 entries += later
             }
             fetchedUpTo = entries.last?.slot ?? .none
-            for slotted in entries { slotted.entry.forEachFirstKey { missing += rows.request(CollectionOfOne($0)) } }
+            prefetchRows(of: entries[...])
+            for slotted in entries { slotted.entry.forEachFirstKey { rows.request(Key($0), missing: &missing) } }
             // To decode the entries once more pays only beside a wait for the disk.
             if !missing.isEmpty { missing += rows.request(entries.flatMap { $0.entry.furtherKeys.prefix(Self.aheadCount) }) }
         default: return
@@ -264,14 +284,23 @@ struct AppliedTable: ~Copyable {
     }
 
     /// The disk reads the first pages of these entries while earlier work waits for its own.
-    func requestKeys(ofLater entries: [SlottedEntry]) {
+    mutating func requestKeys(ofLater entries: [SlottedEntry]) {
         if backlog.yield?.missing.isEmpty == false { _ = rows.request(Self.nextKeys(of: entries[...])) }
     }
 
     private static func nextKeys(of entries: ArraySlice<SlottedEntry>) -> [Key] {
         var keys: [Key] = []
-        for slotted in entries.prefix(aheadCount) where keys.count < aheadCount { slotted.entry.forEachFirstKey { keys.append($0) } }
+        for slotted in entries.prefix(aheadCount) where keys.count < aheadCount { slotted.entry.forEachFirstKey { keys.append(Key($0)) } }
         return keys
+    }
+
+    private mutating func prefetchRows(of entries: ArraySlice<SlottedEntry>) {
+        nextHashes.removeAll(keepingCapacity: true)
+        for slotted in entries.prefix(Self.aheadCount) where nextHashes.count < Self.aheadCount {
+            slotted.entry.forEachFirstKey { nextHashes.append(HashedKey.hash(of: $0)) }
+        }
+        rows.cache.prefetch(nextHashes)
+        rows.memory.changes.prefetch(nextHashes)
     }
 
     /// Returns how soon `poll` has to be called; nil unless the table has yielded, and no call is planned.
@@ -317,6 +346,7 @@ struct AppliedTable: ~Copyable {
                 break
             }
             if fetchedCount <= 0, entries.count > 1, slotted.slot > fetchedUpTo {
+                prefetchRows(of: entries.dropFirst(count))
                 fetchAhead(entries.dropFirst(count))
                 fetchedCount = Self.aheadCount
             }
@@ -361,7 +391,9 @@ struct AppliedTable: ~Copyable {
         // The attempts have the disk read the pages of the later reads meanwhile.
         if waitingReads.diskWait.isNew {
             let queries: [Query] = waitingReads.upcoming
-            _ = rows.request(Array(queries.lazy.flatMap(\.keys.all).prefix(Self.aheadCount)))
+            var keys: [Key] = []
+            for query in queries where keys.count < Self.aheadCount { keys += query.keys.all.prefix(Self.aheadCount - keys.count) }
+            _ = rows.request(keys)
             for query in queries.dropFirst() { if case .read = query { _ = inlineAnswer(query, at: ReadPoint()) } }
         }
         return waitingReads.diskWait.delay
@@ -555,6 +587,7 @@ struct AppliedTable: ~Copyable {
 
     /// A table's last batch may be taken while another is being written.
     mutating func takeBatch() -> TableBatch {
+        let wasFull = isFull
         completeHash()
         memory.state.keyCount = rows.count
         memory.state.others = rows.others
@@ -566,7 +599,7 @@ struct AppliedTable: ~Copyable {
         let (changes, obsolete): (RowChanges, ObsoleteChanges) = rows.takeBatch()
         return TableBatch(
             rows: changes, obsolete: obsolete, machine: memory.written.takeChanges(of: &memory.machine),
-            refusals: exchange(&recorder.refusals, with: []), state: memory.state)
+            refusals: exchange(&recorder.refusals, with: []), state: memory.state, isFull: wasFull)
     }
 
     mutating func batchIsWritten() { isBatchInFlight = false }
@@ -611,7 +644,7 @@ extension Entry {
         return (try? SessionCommand(bytes: bytes))?.mutation.keys.all.dropFirst() ?? []
     }
 
-    fileprivate func forEachFirstKey(_ body: (Key) -> Void) {
+    fileprivate func forEachFirstKey(_ body: (UnsafeRawBufferPointer) -> Void) {
         if case .command(let bytes) = content { SessionCommand.forEachFirstKey(in: bytes, body) }
     }
 }

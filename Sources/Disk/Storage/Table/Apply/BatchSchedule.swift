@@ -19,11 +19,10 @@ struct BatchSchedule {
     /// Nothing was applied during the last interval.
     private var isQuiet = false
     private var pauses = WritePauses()
-    /// How much memory may hold before the next batch, in fiftieths.
-    private var share: Int
-    /// The share of the first batch under a load. It differs between nodes, so that no two replicas of a group write at the same time.
-    private let firstShare: Int
-    /// How many intervals of the start-up period remain. During it nothing counts as quiet and the share is 100%, so that the replayed
+    /// How many batches the present load has had.
+    private var batchesOfLoad = 0
+    private let stagger: Stagger
+    /// How many intervals of the start-up period remain. During it nothing counts as quiet and no wait is staggered, so that the replayed
     /// entries are not written during elections. The first batch ends it, since no intervals pass while a table is idle.
     private var startIntervals: Int = 0
     private let limits: StorageLimits
@@ -44,10 +43,11 @@ struct BatchSchedule {
     private static let fillingKeysMax: UInt64 = 32_768
     /// A table counts as large if its keys exceed this number of full batches.
     private static let largeTableBatches = 6
+    /// A smaller batch rewrites about as many pages as a full one. So only a load that has lasted for so many batches gets one.
+    private static let batchesBeforeStagger = 4
 
     init(node: NodeID, _ limits: StorageLimits, _ budget: WriteBudget) {
-        firstShare = Stagger(node: node).shorten(Self.intervalsMax)
-        share = firstShare
+        stagger = Stagger(node: node)
         self.limits = limits
         self.budget = budget
         budgetBytes = budget.share
@@ -73,15 +73,18 @@ struct BatchSchedule {
     func isFull(keyCount: UInt64, valueBytes: Int, pagedBytes: Int) -> Bool {
         // Paged strings may exceed the budget, or each small change of one would fill a batch.
         if max(byteCount, valueBytes - pagedBytes) >= budgetBytes { return true }
-        return commandCount >= shared(entriesMax(keyCount: keyCount)) || max(byteCount, valueBytes) >= shared(limits.unwrittenBytesMax)
+        if commandCount >= staggered(entriesMax(keyCount: keyCount)) { return true }
+        return max(byteCount, valueBytes) >= staggered(limits.unwrittenBytesMax)
     }
 
     /// Half of the memory is kept for other commands while a batch is being written.
-    func hasRoomForSteps(valueBytes: Int) -> Bool { 2 * valueBytes < min(shared(limits.unwrittenBytesMax), budgetBytes) }
+    func hasRoomForSteps(valueBytes: Int) -> Bool { 2 * valueBytes < min(staggered(limits.unwrittenBytesMax), budgetBytes) }
 
-    private func shared(_ count: Int) -> Int { max(1, count * currentShare / Self.intervalsMax) }
+    private func staggered(_ size: Int) -> Int { max(1, batchesOfLoad == Self.batchesBeforeStagger ? stagger.shorten(size) : size) }
 
-    private var currentShare: Int { startIntervals > 0 ? Self.intervalsMax : share }
+    private var intervalsUnderLoad: Int {
+        batchesOfLoad == 0 && startIntervals == 0 ? stagger.shorten(Self.intervalsMax) : Self.intervalsMax
+    }
 
     /// In a table so large that hardly two rows of a batch share a page, a larger batch saves little, and costs every start. Its pages have to fit
     /// into the writer's cache with those of the indexes, or SQLite would write some twice.
@@ -97,7 +100,7 @@ struct BatchSchedule {
         let fitsPause = isFilling || commandCount <= (startIntervals > 0 ? Self.startEntriesMax : Self.pauseEntriesMax)
         if pauses.isPaused, pagedBytes < Self.pagedBytesOfInterval, fitsPause { return true }
         let isEarly = isQuiet || commandCount <= Self.smallBatchEntriesMax || isFilling
-        return intervals >= (isEarly ? 1 : currentShare)
+        return intervals >= (isEarly ? 1 : intervalsUnderLoad)
             && intervals >= min(pagedBytes / Self.pagedBytesOfInterval, Self.pagedIntervalsMax)
     }
 
@@ -112,7 +115,7 @@ struct BatchSchedule {
     mutating func batchTaken() {
         let isTrickle = intervals > 0 && commandCount <= Self.smallBatchEntriesMax
         // All replicas see a load begin at the same moment, and would stay in step.
-        share = isQuiet || pauses.isPaused || isTrickle ? firstShare : Self.intervalsMax
+        batchesOfLoad = isQuiet || pauses.isPaused || isTrickle ? 0 : batchesOfLoad + 1
         pauses.recordBatch()
         startIntervals = 0
         hasCommands = false

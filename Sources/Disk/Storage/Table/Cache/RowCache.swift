@@ -8,6 +8,8 @@ import DequeModule
 final class RowCache {
     /// An odd step reaches every bucket. With a step of 1, the buckets ahead of the hand would fill up, and look-ups there would get long.
     private static let handStep: Int = 0x9E37_79B1
+    /// A row's header, a short key, and the start of its value.
+    private static let prefetchedBytes = 192
 
     private var rows: KeyIndex<CachedRow> = KeyIndex()
     private var hand: Int = 0
@@ -29,6 +31,14 @@ final class RowCache {
         guard let cached = find(key)?.item else { return nil }
         if !cached.header.isUsed { cached.header.isUsed = true }
         return cached
+    }
+
+    func prefetch(_ hashes: [UInt32]) {
+        for hash in hashes { rows.prefetchBucket(of: hash) }
+        for hash in hashes {
+            guard let bucket = rows.likelyBucket(of: hash) else { continue }
+            Prefetch.bytes(at: unsafeBitCast(rows[bucket], to: UnsafeRawPointer?.self), count: Self.prefetchedBytes)
+        }
     }
 
     func put(_ row: ResidentRow?, at key: HashedKey) {

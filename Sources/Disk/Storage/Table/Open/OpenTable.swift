@@ -11,21 +11,28 @@ struct OpenTable: ~Copyable {
         var file = try TableFile(path: path, sums: sums, medium: medium, expected: expected)
         // A start writes batches before the table has its share of the caches.
         try file.fitCache(byteCount: medium.batchPageBytes)
-        applied = AppliedTable(
+        var applied = AppliedTable(
             path: path, sums: sums, file.state, try file.machine(), isRollingForward: true, medium: medium, hashEvery: hashEvery)
+        try applied.fitCachesToReplay(byteCount: medium.limits.cachedBytesMax)
+        self.applied = applied
         self.file = file
     }
 
     /// Applies a part of the log again. Its commands are not answered: their clients belonged to an earlier process. Changes that do not
     /// fit into memory are written into the file.
     mutating func replay(_ entries: [SlottedEntry]) throws(StorageError) {
-        var outcomes: [AppliedCommand] = []
-        var hashes: [TableHash] = []
         var rest = entries[...]
         while !rest.isEmpty {
-            rest = rest.dropFirst(try applied.apply(rest, to: &outcomes, &hashes))
+            rest = rest.dropFirst(try replayUntilFull(rest))
             if applied.isFull { try writeBatch() }
         }
+    }
+
+    /// Returns how many of the entries have fitted into memory.
+    @discardableResult mutating func replayUntilFull(_ entries: ArraySlice<SlottedEntry>) throws(StorageError) -> Int {
+        var outcomes: [AppliedCommand] = []
+        var hashes: [TableHash] = []
+        return try applied.apply(entries, to: &outcomes, &hashes)
     }
 
     mutating func writeBatch() throws(StorageError) {

@@ -50,14 +50,9 @@ struct TableRecovery: Sendable {
         var isMadeAgain = false
         var rest: [SlottedEntry] = []
         let chosenUpTo = ledger.acceptor.chosenUpTo
-        let limits = medium.limits
         while table.applied.appliedUpTo < chosenUpTo {
             let applied = table.applied.appliedUpTo
-            let early = applied.distance(to: chosenUpTo) - limits.replayEntriesMax
-            let entries = try ledger.piece(
-                from: applied.next, through: early > 0 ? applied.advanced(by: early) : chosenUpTo, byteLimit: limits.replayBytesMax,
-                countLimit: limits.replayEntriesMax
-            ).entries
+            let entries = try nextEntries(after: applied, in: ledger, isMemoryFull: table.applied.isFull)
             guard let last = entries.last else {
                 leastSlot = try slotOfNeededSnapshot(ledger, above: applied)
                 break
@@ -67,7 +62,11 @@ struct TableRecovery: Sendable {
                 break
             }
             do throws(StorageError) {
-                try table.replay(entries)
+                if table.applied.isFull {
+                    try table.replay(entries)
+                } else {
+                    try table.replayUntilFull(entries[...])
+                }
             } catch {
                 guard isDamage(error), !isMadeAgain else { throw error }
                 isMadeAgain = true
@@ -75,6 +74,23 @@ struct TableRecovery: Sendable {
             }
         }
         return Recovered(file: table.file, replayed: table.applied.replayed, rest: rest, leastSlot: leastSlot)
+    }
+
+    /// A crash under load leaves up to two batches unwritten. If the second is the last piece, the replica writes the first while it serves.
+    private func nextEntries(after applied: Slot, in ledger: borrowing LedgerFile, isMemoryFull: Bool) throws(StorageError)
+        -> [SlottedEntry]
+    {
+        let (limits, chosenUpTo) = (medium.limits, ledger.acceptor.chosenUpTo)
+        let remaining = applied.distance(to: chosenUpTo)
+        if isMemoryFull, remaining <= limits.unwrittenEntriesMax {
+            let batchBytes = min(limits.unwrittenBytesMax, medium.writeBudget.share)
+            return try ledger.piece(from: applied.next, through: chosenUpTo, byteLimit: batchBytes).entries
+        }
+        let early = remaining - limits.replayEntriesMax
+        return try ledger.piece(
+            from: applied.next, through: early > 0 ? applied.advanced(by: early) : chosenUpTo, byteLimit: limits.replayBytesMax,
+            countLimit: limits.replayEntriesMax
+        ).entries
     }
 
     /// Call it if the row above `slot` is missing or damaged. Returns the lowest slot at which a snapshot can replace what could not be applied.

@@ -34,6 +34,21 @@ package struct KeyIndex<Item> {
         return nil
     }
 
+    @inline(__always) func prefetchBucket(of hash: UInt32) {
+        if !buckets.isEmpty { Prefetch.element(Int(hash) & (buckets.count - 1), of: buckets) }
+    }
+
+    /// The first bucket with this hash, which may be another key's. It touches no item.
+    @inline(__always) func likelyBucket(of hash: UInt32) -> Int? {
+        guard !buckets.isEmpty else { return nil }
+        var index = Int(hash) & (buckets.count - 1)
+        while case .some = buckets[index].item {
+            if buckets[index].hash == hash { return index }
+            index = (index + 1) & (buckets.count - 1)
+        }
+        return nil
+    }
+
     /// Requires that the key has no item.
     package mutating func insert(_ item: Item, hash: UInt32) {
         count += 1

@@ -23,6 +23,24 @@ package struct KeyMap<Value> {
         return nil
     }
 
+    /// Each pass follows the addresses that the one before has fetched.
+    @inline(__always) func prefetch(_ hashes: [UInt32], andContents prefetchContents: (Value) -> Void) {
+        for hash in hashes { index.prefetchBucket(of: hash) }
+        for hash in hashes { if let position = likelyPosition(of: hash) { prefetchEntry(at: position) } }
+        for hash in hashes {
+            guard let position = likelyPosition(of: hash) else { continue }
+            Prefetch.storage(of: keys[position])
+            prefetchContents(values[position])
+        }
+    }
+
+    @inline(__always) func prefetchEntry(at position: Int) {
+        Prefetch.element(position, of: keys)
+        Prefetch.element(position, of: values)
+    }
+
+    private func likelyPosition(of hash: UInt32) -> Int? { index.likelyBucket(of: hash).flatMap { index[$0] }.map(Int.init) }
+
     private func position(of key: HashedKey) -> Int? { index.find(key.hash) { key.bytes.isSame(as: keys[Int($0)]) }.map { Int($0.item) } }
 }
 

@@ -223,11 +223,18 @@ struct OverlaidRows: Rows {
     }
 
     /// Asks the disk for the rows that memory lacks. Returns the keys whose pages are on their way.
-    func request(_ keys: some Sequence<Key>) -> [HashedKey] {
-        let missing: [HashedKey] = keys.lazy.map(HashedKey.init).filter(needsFile)
-        guard !missing.isEmpty, (try? stored.open()) != nil else { return [] }
+    mutating func request(_ keys: [Key]) -> [HashedKey] {
+        var missing: [HashedKey] = []
+        for key in keys { request(key, missing: &missing) }
+        return missing
+    }
+
+    /// Requests one row. It is mutating so that the caller does not copy the rows.
+    @inline(never) mutating func request(_ key: Key, missing: inout [HashedKey]) {
+        let hashed = HashedKey(key)
+        guard needsFile(hashed), (try? stored.open()) != nil else { return }
         stored.beginReading()
-        return missing.filter { pendingPage(of: $0) != nil }
+        if pendingPage(of: hashed) != nil { missing.append(hashed) }
     }
 
     /// Loads the key without a wait. Returns the offset of a page that is still on its way from the disk.

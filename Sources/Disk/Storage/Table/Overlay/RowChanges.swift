@@ -1,4 +1,5 @@
 import DecreeRows
+import DecreeSQLite
 import Synchronization
 
 /// The latest change to one key.
@@ -7,6 +8,8 @@ struct RowChange: Sendable {
     let row: ResidentRow?
     /// The id of the key's row in the file, once everything before these changes is written there. Nil if the file has no row for the key then.
     let writtenID: UInt64?
+
+    @inline(__always) fileprivate func prefetchValue() { if case .flat(let bytes)? = row?.value { Prefetch.storage(of: bytes) } }
 }
 
 /// The changes to a table's rows from one slot to another. The file lacks them, and they are all that has to be written.
@@ -45,6 +48,8 @@ struct RowChanges: Sendable {
     }
 
     subscript(_ key: HashedKey) -> RowChange? { byKey[key] }
+
+    func prefetch(_ hashes: [UInt32]) { byKey.prefetch(hashes) { $0.prefetchValue() } }
 
     mutating func put(_ row: ResidentRow, at key: HashedKey, isNew: Bool) {
         let earlier = byKey.update(key) { RowChange(row: row, writtenID: $0.map(\.writtenID) ?? (isNew ? nil : row.id)) }
@@ -111,14 +116,19 @@ struct RowChanges: Sendable {
         byKey.values.compactMap { $0.writtenID == $0.row?.id ? nil : $0.writtenID }.sorted()
     }
 
-    /// The rows to insert into the file, or to update there. They ascend by id, because neighbours share pages.
-    var upserts: some Sequence<(key: [UInt8], row: ResidentRow, isInserted: Bool)> {
-        let keys = byKey.keys
+    /// Passes the rows to update in the file, and with their keys those to insert. They ascend by id, because neighbours share pages.
+    func forEachUpsert(_ body: (ResidentRow, _ insertedKey: Key?) throws(StorageError) -> Void) throws(StorageError) {
         let changes = byKey.values
         // Two numbers are sorted much faster than a row with its references.
         var order = changes.indices.compactMap { place in (changes[place].row?.id).map { (id: $0, place: place) } }
         order.sort { $0.id < $1.id }
-        return order.lazy.compactMap { id, place in changes[place].row.map { (keys[place], $0, changes[place].writtenID != id) } }
+        for (index, (id, place)) in order.enumerated() {
+            if index + 2 < order.count {
+                byKey.prefetchEntry(at: order[index + 2].place)
+                changes[order[index + 1].place].prefetchValue()
+            }
+            if let row = changes[place].row { try body(row, changes[place].writtenID == id ? nil : byKey.keys[place]) }
+        }
     }
 }
 

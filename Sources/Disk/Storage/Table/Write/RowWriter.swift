@@ -41,16 +41,16 @@ struct RowWriter: ~Copyable {
             try delete.bind(id, at: 1)
             guard try delete.runCounting() == 1 else { throw .missingRow(id: id, of: "key_values", in: delete.path) }
         }
-        for (key, row, isInserted) in changes.upserts {
-            if isInserted {
-                try key.span.withUnsafeBytes { (key) throws(StorageError) in
+        try changes.forEachUpsert { (row, insertedKey) throws(StorageError) in
+            if let insertedKey {
+                try insertedKey.span.withUnsafeBytes { (key) throws(StorageError) in
                     try insert.bind(key, at: 1)
                     try insert.bind(row.kind.number, at: 7)
                     try insert.bind(row.createdSlot, at: 8)
                     try Self.run(insert, row)
                 }
             } else {
-                if row.expiresAt == nil, try Self.isWritten(row, by: updatePersistent) { continue }
+                if row.expiresAt == nil, try Self.isWritten(row, by: updatePersistent) { return }
                 try Self.run(update, row)
             }
         }

@@ -34,6 +34,7 @@ struct TableFile: ~Copyable {
     let gate: WALLimit
     /// The file may have elements of collections that were deleted.
     var hasRemovedCollections = true
+    private var wasLastBatchFull = false
     private var watch: FileWatch
     private var cacheBytes = DatabaseKind.table.cacheBytes
 
@@ -167,6 +168,7 @@ struct TableFile: ~Copyable {
             try batch.state.update(with: updateState)
             try transaction.commit()
             state = batch.state
+            wasLastBatchFull = batch.isFull
             if !batch.rows.removedCollections.isEmpty { hasRemovedCollections = true }
             return nil
         } catch {
@@ -180,8 +182,10 @@ struct TableFile: ~Copyable {
     mutating func checkpoint(isWanted: Bool = false) throws(StorageError) -> Slot? {
         let checkpoint: Checkpoint?
         lacksRoom = false
+        // Memory has room for only one further batch, so writes would stop during a checkpoint of several.
+        let isEarly = exchange(&wasLastBatchFull, with: false) && connection.framesInLog >= framesKept / 4
         do throws(StorageError) {
-            checkpoint = try isWanted ? checkpoints.runNow(connection) : checkpoints.run(connection)
+            checkpoint = try isWanted || isEarly ? checkpoints.runNow(connection) : checkpoints.run(connection)
         } catch {
             // The log keeps what the file has no room for, and the next checkpoint finds it there.
             lacksRoom = error.kind == .full

@@ -1,0 +1,18 @@
+import DecreeStorage
+import Testing
+
+@Suite struct LockRetriesTests {
+    /// How many of 100,000 reads get their retries, if every `period`th one wastes them all.
+    private func grantedCount(wastingEvery period: Int) -> Int {
+        var retries = LockRetries()
+        return (0..<100_000).count { read in
+            let granted = retries.grant()
+            if read.isMultiple(of: period) { retries.recordWasted(granted) }
+            return granted == LockRetries.perRead
+        }
+    }
+
+    @Test func rareColdReadsLeaveCachedOnesTheirRetries() { #expect(grantedCount(wastingEvery: 200) == 100_000) }
+
+    @Test func aFloodOfColdReadsWastesAboutOneRetryEach() { #expect((500...600).contains(grantedCount(wastingEvery: 1))) }
+}
