@@ -12,13 +12,14 @@ import Testing
 /// Three batches overwrite the same rows. The checkpoint after them leaves a write-ahead log of 3 MB to be truncated.
 @Suite struct TruncationTests {
     private static let keys = (0..<10).map { "key\($0)" }
-    private static let rounds = ["a", "b", "c"].map { String(repeating: $0, count: 90_000) }
+    /// The first two batches are too small for checkpoints of their own.
+    private static let rounds = [("a", 20_000), ("b", 20_000), ("c", 230_000)].map { String(repeating: $0, count: $1) }
 
     private func open(_ machine: Machine, _ reports: Recorder) throws -> OpenReplica {
         var limits = StorageLimits()
         limits.unwrittenEntriesMax = Self.keys.count
         limits.tableCheckpointFrames = 600
-        machine.vfs.isPaced = true
+        machine.vfs.pacing = FileLayer.Pacing()
         let executor = InlineExecutor()
         return try ReplicaDirectory(nodeDirectory: "/node", owner: Replicas.owner()).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
@@ -66,8 +67,8 @@ import Testing
     /// The first commit after a checkpoint truncates the log to its limit, and SQLite ignores the errors of that.
     @Test func noCheckpointFollowsAFailedSyncBetweenThePieces() throws {
         let machine = try Machine(seed: 0)
-        machine.vfs.isPaced = true
-        let connection = try Connection(path: "/node/rows.sqlite", access: .readWrite, busyTimeout: 0, vfs: machine.vfs.name)
+        machine.vfs.pacing = FileLayer.Pacing()
+        let connection = try Connection(path: "/node/table-rows.sqlite", access: .readWrite, busyTimeout: 0, vfs: machine.vfs.name)
         _ = try connection.text("PRAGMA journal_mode = WAL")
         try connection.execute("PRAGMA synchronous = NORMAL; PRAGMA journal_size_limit = 65536; CREATE TABLE rows (bytes BLOB)")
         try connection.execute("INSERT INTO rows VALUES (zeroblob(3000000))")

@@ -61,6 +61,19 @@ private struct SharingShard {
         #expect(try shard.read("GET b") == one)
     }
 
+    /// Its node sends the whole entry again, so none of its writes may have happened.
+    @Test func anEntryThatCannotWaitChangesNothing() throws {
+        var shard = try SharingShard()
+        try shard.lock("SET k 10")
+        let long = Mutation.write(SetString(key: Array("k".utf8), value: Bytes(repeating: 0, count: 16 << 20)))
+        for _ in 0..<16 { try shard.apply(long) }
+        let sequence = shard.slot + 1
+        #expect(try shard.apply(.shared(["INCR a", "DEL k"])) == .failed(.outOfOrder))
+        #expect(try shard.read("GET a") == .value(nil))
+        #expect(try shard.apply(.shared(["INCR b", "INCR b"])) == .transaction([.integer(1), .integer(2)]))
+        #expect(try shard.apply(.shared(["INCR a", "DEL k"]), sequence: sequence) == .failed(.outOfOrder))
+    }
+
     @Test func aLockedKeyHoldsUpOnlyItsOwnWrites() throws {
         var shard = try SharingShard()
         try shard.lock("SET k 10")

@@ -16,8 +16,19 @@ package final class FileLayer {
         let layer: FileLayer
     }
 
-    private static let pieceBytes: Int = 256 << 10
-    private static let truncatedBytesMax: Int64 = 1 << 20
+    /// The pieces of a paced file. A simulation has small files, and no real time to rest in.
+    package struct Pacing: Sendable {
+        fileprivate let syncedBytes: Int
+        fileprivate let truncatedBytes: Int64
+        fileprivate let rests: Bool
+
+        package init(syncedBytes: Int = 256 << 10, truncatedBytes: Int64 = 1 << 20, rests: Bool = true) {
+            self.syncedBytes = syncedBytes
+            self.truncatedBytes = truncatedBytes
+            self.rests = rests
+        }
+    }
+
     /// A file that loses more than this many pieces gets longer ones, so that the writer's next batch is not late.
     private static let truncationsMax: Int64 = 64
     private static let logHeaderBytes = 32
@@ -35,24 +46,26 @@ package final class FileLayer {
     /// A database shares it with its log.
     private var checker: PageChecker?
     private let isWritable: Bool
+    private let pacing: Pacing?
     private var pace: WritePace?
     private var unsyncedBytes: Int = 0
     /// SQLite ignores the errors of a truncation to `journal_size_limit`. A sync that succeeds after a failed one would prove nothing.
     private var truncationFailure: Int32?
 
-    private init(_ file: File, _ base: UnsafePointer<sqlite3_io_methods>, isLog: Bool, isWritable: Bool, isPaced: Bool) {
+    private init(_ file: File, _ base: UnsafePointer<sqlite3_io_methods>, isLog: Bool, isWritable: Bool, pacing: Pacing?) {
         self.isWritable = isWritable
         self.file = file
         self.base = base
         frames = isLog ? FrameBuffer() : nil
-        pace = isPaced ? WritePace(at: .now) : nil
+        self.pacing = pacing
+        pace = pacing?.rests == true ? WritePace(at: .now) : nil
     }
 
     /// A VFS calls this for each file that it has opened, with the arguments that SQLite has given it.
-    package static func add(to file: UnsafeMutablePointer<sqlite3_file>, path: UnsafePointer<CChar>?, flags: Int32, isPaced: Bool) {
+    package static func add(to file: UnsafeMutablePointer<sqlite3_file>, path: UnsafePointer<CChar>?, flags: Int32, pacing: Pacing?) {
         guard flags & (SQLITE_OPEN_MAIN_DB | SQLITE_OPEN_WAL) != 0, let base = file.pointee.pMethods else { return }
         let isLog: Bool = flags & SQLITE_OPEN_WAL != 0
-        let layer = FileLayer(file, base, isLog: isLog, isWritable: flags & SQLITE_OPEN_READWRITE != 0, isPaced: isPaced)
+        let layer = FileLayer(file, base, isLog: isLog, isWritable: flags & SQLITE_OPEN_READWRITE != 0, pacing: pacing)
         if isLog {
             let database = of(sqlite3_database_file_object(path))
             database.log = layer
@@ -124,21 +137,21 @@ package final class FileLayer {
     }
 
     private func truncate(to size: Int64) -> Int32 {
-        var code = pace == nil ? SQLITE_OK : truncatePieces(above: size)
+        var code = pacing.map { truncatePieces(of: $0.truncatedBytes, above: size) } ?? SQLITE_OK
         if code == SQLITE_OK { code = base.pointee.xTruncate(file, size) } else { truncationFailure = code }
         if code == SQLITE_OK, !isLog { checker?.recordTruncation(to: Int(size)) }
         return code
     }
 
     /// Leaves at most one piece above `size`.
-    private func truncatePieces(above size: Int64) -> Int32 {
+    private func truncatePieces(of pieceBytes: Int64, above size: Int64) -> Int32 {
         var end: Int64 = 0
         var code = base.pointee.xFileSize(file, &end)
-        guard code == SQLITE_OK, end - size > Self.truncatedBytesMax else { return code }
+        guard code == SQLITE_OK, end - size > pieceBytes else { return code }
         if isLog, size == 0 { code = invalidateLog() }
         // A copy-on-write file system may have no room for the header. One truncation needs none.
         if code == SQLITE_FULL { return SQLITE_OK }
-        let step = max(Self.truncatedBytesMax, (end - size) / Self.truncationsMax)
+        let step = max(pieceBytes, (end - size) / Self.truncationsMax)
         while code == SQLITE_OK, end - size > step {
             let began = ContinuousClock.now
             end -= step
@@ -185,7 +198,7 @@ package final class FileLayer {
     private func writeThrough(_ bytes: UnsafeRawBufferPointer, at offset: Int64) -> Int32 {
         let code: Int32 = base.pointee.xWrite(file, bytes.baseAddress, Int32(bytes.count), offset)
         unsyncedBytes += bytes.count
-        guard code == SQLITE_OK, pace != nil, unsyncedBytes >= Self.pieceBytes else { return code }
+        guard code == SQLITE_OK, let pacing, unsyncedBytes >= pacing.syncedBytes else { return code }
         return syncAndRest(since: .now)
     }
 

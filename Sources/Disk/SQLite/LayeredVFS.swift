@@ -3,8 +3,8 @@ import Glibc
 
 /// SQLite's own VFS with a `FileLayer` over its files. Connections open them by these names, which are nil if this SQLite lacks that VFS.
 package enum LayeredVFS {
-    package static let plain: String? = register("decree") { LayeredVFS.open($1, $2, $3, $4, isPaced: false) }
-    package static let paced: String? = register("decree-paced") { LayeredVFS.open($1, $2, $3, $4, isPaced: true) }
+    package static let plain: String? = register("decree") { LayeredVFS.open($1, $2, $3, $4, pacing: nil) }
+    package static let paced: String? = register("decree-paced") { LayeredVFS.open($1, $2, $3, $4, pacing: FileLayer.Pacing()) }
 
     private typealias Open =
         @convention(c) (
@@ -27,11 +27,11 @@ package enum LayeredVFS {
 
     private static func open(
         _ path: UnsafePointer<CChar>?, _ file: UnsafeMutablePointer<sqlite3_file>?, _ flags: Int32,
-        _ outFlags: UnsafeMutablePointer<Int32>?, isPaced: Bool
+        _ outFlags: UnsafeMutablePointer<Int32>?, pacing: FileLayer.Pacing?
     ) -> Int32 {
         guard let base, let file else { return SQLITE_CANTOPEN }
         let code: Int32 = base.pointee.xOpen(base, path, file, flags, outFlags)
-        if code == SQLITE_OK { FileLayer.add(to: file, path: path, flags: flags, isPaced: isPaced) }
+        if code == SQLITE_OK { FileLayer.add(to: file, path: path, flags: flags, pacing: pacing) }
         return code
     }
 }

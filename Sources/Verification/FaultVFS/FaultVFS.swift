@@ -30,8 +30,8 @@ package final class FaultVFS {
     package var hasQuota = false
     /// Files have the `FileLayer` of a node's own VFS. Without it the disk sees each call of SQLite.
     let isLayered: Bool
-    /// Files that are opened from now on are synced and truncated in pieces, as those of a table's writer are. Its rests take real time.
-    package var isPaced = false
+    /// Tables that are opened from now on are synced and truncated in such pieces.
+    package var pacing: FileLayer.Pacing?
     /// Decides whether a read at this offset is refused, if it may not wait.
     package var refusal: (Int64) -> NonblockingReads.Refusal? = { _ in nil }
     private let clock: VirtualClock

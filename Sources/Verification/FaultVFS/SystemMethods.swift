@@ -51,7 +51,7 @@ extension sqlite3_vfs {
             }
             // A table can't be opened without its sums.
             let isTable = name.map { strstr($0, "/table-") != nil || strstr($0, "/snapshots/") != nil } ?? false
-            if vfs.isLayered || isTable { FileLayer.add(to: file, path: name, flags: flags, isPaced: vfs.isPaced) }
+            if vfs.isLayered || isTable { FileLayer.add(to: file, path: name, flags: flags, pacing: isTable ? vfs.pacing : nil) }
             flagsResult?.pointee = flags
             return SQLITE_OK
         }

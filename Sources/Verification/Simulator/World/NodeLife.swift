@@ -44,6 +44,7 @@ final class NodeLife {
         vfs = FaultVFS(
             name: "\(simulation.name)-\(node.id)", disk: node.disk, seed: node.random.next(),
             clock: VirtualClock(now: { [unowned simulation] in epoch + simulation.now.nanoseconds / 1_000_000 }, sleep: { _ in }))
+        vfs.pacing = simulation.limits.pacing
         var pageCache = SeededRandom(seed: simulation.options.seed &+ number << 48, .limits)
         vfs.refusal = { pageCache.pick([nil, nil, nil, nil, nil, .pending(offset: $0), .pending(offset: $0), .needsWait]) }
         do throws(StorageError) {

@@ -1,6 +1,7 @@
 import DecreeGateway
 import DecreePaxos
 import DecreeReplica
+import DecreeSQLite
 import DecreeStorage
 import DecreeVirtualWorld
 
@@ -14,6 +15,8 @@ struct SimulationLimits {
     var runsInlineWork = false
     /// What the caches of a node's tables share. With the largest value all tables are small, and soon give their shares up.
     var cacheBytes: Int?
+    /// Without it, a table's files are synced and truncated at once.
+    var pacing: FileLayer.Pacing?
 
     var checkpointFrames: Int {
         get { storage.ledgerCheckpointFrames }
@@ -49,6 +52,9 @@ struct SimulationLimits {
         shard.sessionTimeToLive = random.pick([600, 600, 20, isWide ? 20 : 6].map { TimeSpan.milliseconds($0 * 1000) })
         drawLog(&random)
         if seed >= 10_000, !seed.isMultiple(of: 2) { cacheBytes = random.pick([4 << 30, 40_000]) }
+        if seed >= 10_000, seed.isMultiple(of: 3) {
+            pacing = FileLayer.Pacing(syncedBytes: 64 << 10, truncatedBytes: 40 << 10, rests: false)
+        }
         // With few steps, the longer scripts or all of them run on their own thread.
         shard.procedureStepsMax = random.pick([1_000_000, 1_000_000, 1_000_000, 1_500, 1_500, 1])
         shard.tripsBeforeView = [1, 2, 3, 5, 24][Int(seed % 5)]
