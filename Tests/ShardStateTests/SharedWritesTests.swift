@@ -61,6 +61,23 @@ private struct SharingShard {
         #expect(try shard.read("GET b") == one)
     }
 
+    @Test(arguments: ["EXPIRE", "PERSIST"]) func newTTLsOfLongStringsTakeSteps(name: String) throws {
+        var shard = try SharingShard()
+        let keys = ["a", "b", "c"]
+        for key in keys { try shard.apply(.request("SET \(key) \(String(repeating: "x", count: 200_000)) EX 5")) }
+        try shard.apply(.request("HSET h f v"))
+        shard.workMax = 20
+        let changes = keys.map { "\(name) \($0)" + (name == "EXPIRE" ? " 9" : "") }
+        #expect(try shard.apply(.shared(changes + ["DEL c", "INCR n", "EXPIRE n 9", "EXPIRE h 9"])) == .failed(.deferred))
+        #expect(
+            try ["a", "b", "n", "h"].map { try shard.read("EXISTS \($0)") } == [.integer(1), .failed(.locked), .integer(1), .integer(1)])
+        try shard.apply(.step(workMax: 20, unlocksFlushes: true))
+        #expect(try shard.read("EXISTS b") == .integer(1))
+        #expect(try shard.read("EXISTS c") == .failed(.locked))
+        try shard.apply(.step(workMax: 20, unlocksFlushes: true))
+        #expect(shard.late == [.transaction(Array(repeating: .integer(1), count: 7))])
+    }
+
     /// Its node sends the whole entry again, so none of its writes may have happened.
     @Test func anEntryThatCannotWaitChangesNothing() throws {
         var shard = try SharingShard()

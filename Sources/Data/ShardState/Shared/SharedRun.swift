@@ -14,7 +14,7 @@ struct SharedRun {
     private(set) var progress: CommandProgress
     private(set) var room: Int
 
-    /// `slot` is the entry's own. `room` limits only the removal of expired fields.
+    /// `slot` is the entry's own. `room` limits only the removal of expired fields, and new TTLs of long strings.
     init(_ shared: SharedWrites, of command: SessionCommand, slot: UInt64, _ progress: consuming CommandProgress, room: Int) {
         if progress.outcomes.isEmpty { progress.outcomes = Array(repeating: .failed(.deferred), count: shared.writes.count) }
         self.shared = shared
@@ -41,6 +41,7 @@ struct SharedRun {
             let key = write.firstKey
             if !servesAll, !interpreter.transfers.serves(key) { obstacles[key] = .keysElsewhere }
             if obstacles[key] == nil, try !leaveFewDueFields(for: write, in: &rows, report: report) { obstacles[key] = .deferred }
+            if obstacles[key] == nil, write.hasTTL, try !chargeRewrite(by: write, in: rows) { obstacles[key] = .deferred }
             if let obstacle = obstacles[key] {
                 progress.outcomes[index] = .failed(obstacle)
                 continue
@@ -52,6 +53,16 @@ struct SharedRun {
             try report(.wrote(.write(write), slot: slot, isLast: true), &rows)
         }
         return !obstacles.values.contains(.deferred)
+    }
+
+    /// A new TTL brings the key's whole string into the table's batch, and a batch ends only between entries. Returns false if the write has to
+    /// wait for another turn.
+    private mutating func chargeRewrite(by write: AnyWrite, in rows: some ReadableRows) throws -> Bool {
+        guard write.operation is Expire, try rows.state(of: write.firstKey)?.kind == nil else { return true }
+        let work = Work.ofBytes(try rows.length(of: write.firstKey) ?? 0)
+        guard work == 0 || room > 0 else { return false }
+        room -= work
+        return true
     }
 
     /// Returns false if the write has to wait for another turn, which removes more of them.
