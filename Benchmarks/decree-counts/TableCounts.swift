@@ -1,3 +1,4 @@
+import DecreeCommands
 import DecreeReplica
 import DecreeShardState
 import DecreeStorage
@@ -29,6 +30,18 @@ func measureTable(_ results: inout Results) throws {
             return countReads(ofBatch: batch, replica)
         }
     }
+    try results.measure("table-replay-long-string", [.allocations]) { try countReplayOfReads() }
+}
+
+/// A start applies entries that only look at a long string. It has to keep that string, and not read it for each.
+private func countReplayOfReads() throws -> (counts: Counts, commands: Int) {
+    let replica = try MeasuredReplica()
+    let key = Array("long".utf8)
+    replica.fill { $0 == 2 ? .write(SetString(key: key, value: [UInt8](repeating: 0, count: 2 << 20))) : nil }
+    let commands = StorageLimits().replayEntriesMax + 1024
+    replica.ledger.commit(replica.write(of: replica.entries(commands) { _ in .write(SetString(key: key, condition: .ifEqual([1]))) }))
+    replica.ledger.commit(replica.write(of: replica.entries(1)))
+    return (try Counts.of { try replica.reopen() }, commands)
 }
 
 /// Each key once, as a client of many would ask for it.

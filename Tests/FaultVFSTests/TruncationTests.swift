@@ -12,8 +12,7 @@ import Testing
 /// Three batches overwrite the same rows. The checkpoint after them leaves a write-ahead log of 3 MB to be truncated.
 @Suite struct TruncationTests {
     private static let keys = (0..<10).map { "key\($0)" }
-    /// The first two batches are too small for checkpoints of their own.
-    private static let rounds = [("a", 20_000), ("b", 20_000), ("c", 230_000)].map { String(repeating: $0, count: $1) }
+    private static let rounds = ["a", "b", "c"].map { String(repeating: $0, count: 90_000) }
 
     private func open(_ machine: Machine, _ reports: Recorder) throws -> OpenReplica {
         var limits = StorageLimits()

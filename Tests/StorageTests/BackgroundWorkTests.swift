@@ -117,15 +117,16 @@ import Testing
         replica.close()
     }
 
-    @Test(arguments: [(3000, [Slot(50)]), (1, [])]) func aFullBatchOfManyPagesGetsItsOwnCheckpoint(valueBytes: Int, durable: [Slot]) throws
-    {
+    @Test(arguments: [(4 << 20, 3000, 100), (4 << 20, 1, 50), (1 << 20, 3000, 50)])
+    func aFullBatchOfALargeTableGetsItsOwnCheckpoint(tableBytes: Int, valueBytes: Int, durable: UInt64) throws {
         var replicas = Replicas()
         replicas.limits.unwrittenEntriesMax = 50
         replicas.limits.tableCheckpointFrames = 160
         let recorder = Recorder()
         let replica = try replicas.open(recorder)
-        replica.table.apply([opening] + (2...50).map { set($0, "key\($0)", String(repeating: "x", count: valueBytes)) })
-        #expect(recorder.seen.durableUpTo == durable)
+        replica.table.apply(log(through: 49) + [set(50, "long", String(repeating: "x", count: tableBytes))])
+        replica.table.apply((51...100).map { set($0, "key\($0)", String(repeating: "x", count: valueBytes)) })
+        #expect(recorder.seen.durableUpTo.last == Slot(durable))
         replica.close()
     }
 

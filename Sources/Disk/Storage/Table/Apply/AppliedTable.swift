@@ -63,8 +63,6 @@ struct AppliedTable: ~Copyable {
     var isPaused = false
 
     static let recentHashesMax = 64
-    /// The rows that are fetched ahead fit into a sixteenth of this, where a full cache keeps what it does not admit.
-    private static let replayedRowBytesMax = 4 << 20
 
     /// `state` is that of the file at `path`, which is open and stays so. With `isRollingForward`, a start has the table to itself and replays the log.
     init(
@@ -108,12 +106,6 @@ struct AppliedTable: ~Copyable {
         // The last batch stays in memory until the next one is taken, though the file has it.
         if isIdle, !isDirty, !isBatchInFlight, !isPaused { _ = rows.takeBatch() }
         if isIdle { memory.rowsHashes.trim(isIdle: true) }
-    }
-
-    /// A replay finds the rows that it has written among its changes. So their cache leaves its memory to the file's pages.
-    mutating func fitCachesToReplay(byteCount: Int) throws(StorageError) {
-        rows.cache.fit(bytesMax: min(byteCount, Self.replayedRowBytesMax))
-        try rows.stored.fitCache(byteCount: max(byteCount, Self.replayedRowBytesMax))
     }
 
     /// `written` is the state of the file, unless a snapshot has replaced the table since.

@@ -11,10 +11,8 @@ struct OpenTable: ~Copyable {
         var file = try TableFile(path: path, sums: sums, medium: medium, expected: expected)
         // A start writes batches before the table has its share of the caches.
         try file.fitCache(byteCount: medium.batchPageBytes)
-        var applied = AppliedTable(
+        applied = AppliedTable(
             path: path, sums: sums, file.state, try file.machine(), isRollingForward: true, medium: medium, hashEvery: hashEvery)
-        try applied.fitCachesToReplay(byteCount: medium.limits.cachedBytesMax)
-        self.applied = applied
         self.file = file
     }
 

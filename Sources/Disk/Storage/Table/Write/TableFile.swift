@@ -182,8 +182,10 @@ struct TableFile: ~Copyable {
     mutating func checkpoint(isWanted: Bool = false) throws(StorageError) -> Slot? {
         let checkpoint: Checkpoint?
         lacksRoom = false
-        // Memory has room for only one further batch, so writes would stop during a checkpoint of several.
-        let isEarly = exchange(&wasLastBatchFull, with: false) && connection.framesInLog >= framesKept / 4
+        // Memory has room for only one further batch, so writes would stop during a checkpoint of several. That pays only in a small
+        // table, whose batches write the same pages.
+        let frames = connection.framesInLog
+        let isEarly = exchange(&wasLastBatchFull, with: false) && frames >= framesKept / 4 && sums.pageCount >= 8 * frames
         do throws(StorageError) {
             checkpoint = try isWanted || isEarly ? checkpoints.runNow(connection) : checkpoints.run(connection)
         } catch {
