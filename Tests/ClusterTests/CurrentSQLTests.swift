@@ -31,7 +31,7 @@ extension Cluster {
         defer { withExtendedLifetime(client) {} }
         _ = try client.ask(["SET", "k", "chosen"])
         for node in nodes where node.name != leader.name { pause(node) }
-        try client.send([["SET", "k", value]])
+        try client.send(Array(repeating: ["SET", "k", "early"], count: 19) + [["SET", "k", value]])
         let search = ["sqlite3", "-readonly", data(of: leader) + "/a/ledger.sqlite", "SELECT value FROM log_entries"]
         return Deadline(10).wait { (try? Program.run(search))?.output.contains(value) == true } ? leader : nil
     }
@@ -96,6 +96,8 @@ extension ClusterTests {
             cluster.kill(cluster.nodes)
             let found = try cluster.succeed("sql", cluster.data(of: leader), "SELECT value FROM strings")
             cluster.expect(found.contains("accepted\n") && found.contains("may not have chosen"), found)
+            let count = found.firstMatch(of: /shows (\d+) writes/).flatMap { Int($0.1) } ?? 0
+            cluster.expect(count >= 20, "each write of the pipeline counts: \(found)")
         }
     }
 

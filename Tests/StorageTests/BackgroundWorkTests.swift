@@ -130,6 +130,16 @@ import Testing
         replica.close()
     }
 
+    @Test func aWaitingSharedEntryShowsWhichWritesHaveFailed() throws {
+        let table = try DrivenTable()
+        table.write("SET owner first")
+        table.workMax = 50
+        table.write("HSET h \(pairs(100, "f"))")
+        #expect(table.apply(.shared(["INCR n", "SET owner second NX", "HSET h g v", "INCR owner"])) == .failed(.deferred))
+        try table.restart()
+        #expect(try StoredTable(path: table.replicas.tablePath()).refusals()[Slot(table.slot)] == .commands([1, 3]))
+    }
+
     @Test func aBatchCountsEachSharedCommand() throws {
         var replicas = Replicas()
         replicas.limits.unwrittenEntriesMax = 50

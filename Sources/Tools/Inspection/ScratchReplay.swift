@@ -29,11 +29,14 @@ final class ScratchReplay {
         try table.rollForward(log, through: end, observer)
     }
 
-    func refusals(in log: BackupLog, through end: Slot, of shard: String) throws -> RefusalTable {
+    /// The entries of `settling` cancel the writes that still wait at `end`.
+    func refusals(in log: BackupLog, through end: Slot, settling: [SlottedEntry], of shard: String) throws -> RefusalTable {
         var refusals = RefusalTable()
         var observer = BackupTable.Observer()
         observer.onRefusal = { refusals.add($1, at: $0) }
         try run(log, through: end, of: shard, observer)
+        try table.repeatSettling(settling, observer)
+        try StoredTable(path: table.path).addUnreportedRefusals(to: &refusals)
         return refusals
     }
 }

@@ -8,7 +8,7 @@ import DecreeStorage
 /// The entries behind a table's file that may change what a query shows. A replica applies only what its log has, so these include all
 /// such writes that it has applied.
 struct UnwrittenLog {
-    /// Ascending.
+    /// Ascending. A shared entry has an item for each of its writes.
     private(set) var writes: [(slot: Slot, stamp: Stamp)] = []
     /// The last slot of the log or of the table.
     private(set) var end: Slot
@@ -22,15 +22,22 @@ struct UnwrittenLog {
                 end = max(end, row.slot)
                 // An earlier write may have set a TTL.
                 let mayExpire: Bool = tableMayExpire || !writes.isEmpty
-                guard case .command(let bytes) = row.entry.content, Self.mayChange(key, bytes, mayExpire: mayExpire) else { continue }
-                writes.append((row.slot, row.entry.stamp))
+                guard case .command(let bytes) = row.entry.content else { continue }
+                let count = Self.writeCount(of: key, in: bytes, mayExpire: mayExpire)
+                writes += repeatElement((slot: row.slot, stamp: row.entry.stamp), count: count)
             }
         }
     }
 
-    private static func mayChange(_ key: Key?, _ bytes: Bytes, mayExpire: Bool) -> Bool {
-        guard !SessionCommand.isTransfer(bytes), let command = try? SessionCommand(bytes: bytes) else { return true }
-        switch command.mutation {
+    private static func writeCount(of key: Key?, in bytes: Bytes, mayExpire: Bool) -> Int {
+        guard !SessionCommand.isTransfer(bytes), let command = try? SessionCommand(bytes: bytes) else { return 1 }
+        guard mayChange(key, command.mutation, mayExpire: mayExpire) else { return 0 }
+        guard case .shared(let shared) = command.mutation else { return 1 }
+        return shared.writes.count { $0.operation.mayChange(key) }
+    }
+
+    private static func mayChange(_ key: Key?, _ mutation: Mutation, mayExpire: Bool) -> Bool {
+        switch mutation {
         case .write(let write): return write.operation.mayChange(key)
         case .shared(let shared): return shared.writes.contains { $0.operation.mayChange(key) }
         case .transaction(let transaction): return transaction.writes.contains { $0.mayChange(key) }

@@ -65,7 +65,8 @@ final class WritesView {
             for (index, (stretch, names)) in own.enumerated() {
                 let end = min(stretch.log.last, Slot(index < firstToCut ? .max : rewind.cut[shard] ?? .max))
                 try stretch.copySnapshot(replay.table)
-                writes.refusals = try replay.refusals(in: stretch.log, through: end, of: shard)
+                let settling = index < firstToCut ? [] : rewind.added[shard] ?? []
+                writes.refusals = try replay.refusals(in: stretch.log, through: end, settling: settling, of: shard)
                 try stretch.log.forEachPage(after: stretch.repeatedUpTo ?? .none, through: end) { (entries) throws(StorageError) in
                     try add(entries.flatMap { writes.writes(of: $0) }, of: shard, names)
                 }

@@ -42,6 +42,13 @@ package struct DeferredCommands: Sendable {
     package var firstSlot: UInt64? { (running + waiting.prefix(1)).map(\.slot).min() }
     var isFull: Bool { running.count + waiting.count >= Self.countMax || byteCount >= Self.bytesMax }
 
+    /// The writes that have failed in shared entries which still wait. An entry reports its refusals only when it ends.
+    package var unreportedRefusals: [(slot: UInt64, refusal: RefusedCommands)] {
+        waiting.compactMap { next in
+            RefusedCommands(of: next.command.mutation, next.outcome(endingWith: .failed(.deferred))).map { (next.slot, $0) }
+        }
+    }
+
     /// Collections that are being built, and have no key yet.
     package var drafts: [Collection] { running.compactMap(\.progress.write.draft) }
 

@@ -79,6 +79,12 @@ package struct BackupTable: Sendable {
         }
     }
 
+    /// Applies what `settle` has returned for another copy of the table, if that stood at the same slot.
+    package func repeatSettling(_ entries: [SlottedEntry], _ observer: Observer) throws(StorageError) {
+        guard try entries.first?.slot == position().slot.next else { return }
+        try change(observer) { (table, _) throws(StorageError) in try table.replay(entries) }
+    }
+
     /// Finishes the long commands, cancels the writes that wait for locks, commits the parts that `commits` names, and drops all other parts.
     /// That takes entries which no log of the cluster has. Returns them.
     package func settle(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) -> [SlottedEntry] {

@@ -62,7 +62,13 @@ package struct StoredTable: Sendable {
 
     /// Requires `hasCurrentSchema`.
     package func refusals() throws(StorageError) -> RefusalTable {
-        try read { (connection) throws(StorageError) in try RefusalTable(connection) }
+        var refusals = try read { (connection) throws(StorageError) in try RefusalTable(connection) }
+        addUnreportedRefusals(to: &refusals)
+        return refusals
+    }
+
+    package func addUnreportedRefusals(to refusals: inout RefusalTable) {
+        for (slot, refusal) in deferred.unreportedRefusals { refusals.add(refusal, at: Slot(slot)) }
     }
 
     /// Throws if any page or row is damaged.
