@@ -1,3 +1,4 @@
+import DecreeCommandFixtures
 import DecreeCommands
 import DecreeMigrations
 import DecreePaxos
@@ -55,6 +56,19 @@ import Testing
         #expect(count(replica, recorder) == .integer(Int64(last) - 1))
         #expect(try shell(replicas.tablePath(), "SELECT applied_up_to FROM state") == "\(rolled)")
         replica.close()
+    }
+
+    @Test func whatAStartLeavesToTheReplicaCountsSharedCommands() throws {
+        let first = try replicas.open()
+        let entries = [opening] + (2...20).map { entry($0, .shared(Array(repeating: "INCR a", count: 10))) }
+        first.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(20)))
+        first.close()
+        var replicas = replicas
+        replicas.limits.replayEntriesMax = 30
+        let replica = try replicas.open()
+        #expect(replica.rolledUpTo == Slot(17))
+        replica.close()
+        #expect(try shell(replicas.tablePath(), "SELECT value FROM strings") == "190")
     }
 
     /// With a mapped file, a disk error would be a signal instead of an error code.

@@ -52,14 +52,18 @@ struct TableRecovery: Sendable {
         let chosenUpTo = ledger.acceptor.chosenUpTo
         while table.applied.appliedUpTo < chosenUpTo {
             let applied = table.applied.appliedUpTo
-            let entries = try nextEntries(after: applied, in: ledger, isMemoryFull: table.applied.isFull)
+            var entries = try nextEntries(after: applied, in: ledger, isMemoryFull: table.applied.isFull)
             guard let last = entries.last else {
                 leastSlot = try slotOfNeededSnapshot(ledger, above: applied)
                 break
             }
             if last.slot == chosenUpTo {
-                rest = entries
-                break
+                let lateCount = lateCount(of: entries, isMemoryFull: table.applied.isFull)
+                guard lateCount < entries.count else {
+                    rest = entries
+                    break
+                }
+                entries.removeLast(lateCount)
             }
             do throws(StorageError) {
                 if table.applied.isFull {
@@ -91,6 +95,17 @@ struct TableRecovery: Sendable {
             from: applied.next, through: early > 0 ? applied.advanced(by: early) : chosenUpTo, byteLimit: limits.replayBytesMax,
             countLimit: limits.replayEntriesMax
         ).entries
+    }
+
+    /// How many of the log's last entries may be left to the running replica. The limits count each command of a shared entry.
+    private func lateCount(of entries: [SlottedEntry], isMemoryFull: Bool) -> Int {
+        var room = max(isMemoryFull ? medium.limits.unwrittenEntriesMax : 0, medium.limits.replayEntriesMax)
+        var count = 0
+        for slotted in entries.reversed() where room > 0 {
+            room -= slotted.entry.commandCount
+            count += 1
+        }
+        return count
     }
 
     /// Call it if the row above `slot` is missing or damaged. Returns the lowest slot at which a snapshot can replace what could not be applied.
