@@ -57,6 +57,7 @@ struct AppliedTable: ~Copyable {
     private var nextHashes: [UInt32] = []
     var waitingReads = WaitingReads()
     private let readWorkMax: Int
+    private let fileSystem: any StorageFileSystem
     private(set) var recorder: ApplyRecorder
     private var reportedWantsStep: Bool = false
     /// A snapshot is about to replace this table.
@@ -87,6 +88,7 @@ struct AppliedTable: ~Copyable {
         self.path = path
         self.hashEvery = hashEvery
         readWorkMax = medium.limits.readWorkMax
+        fileSystem = medium.fileSystem
         memory = replayed.memory
         let stored = FileReader(path: path, vfs: medium.vfs, sums: sums)
         rows = OverlaidRows(replayed.rows, over: stored, cachedBytesMax: medium.limits.cachedBytesMax)
@@ -95,6 +97,7 @@ struct AppliedTable: ~Copyable {
         recorder.refusals = replayed.refusals
         recorder.owesAllParts = !replayed.memory.machine.deferred.parts.all.isEmpty
         memory.schedule.start(isReplaying: isReplaying)
+        fitBatchToDisk()
         guard let last = rest.last else { return }
         backlog.append(.replay(rest))
         backlog.append(.rolledForward(to: last.slot))
@@ -127,7 +130,8 @@ struct AppliedTable: ~Copyable {
     /// Whether memory is full until the next batch is taken.
     var isFull: Bool {
         memory.schedule.isFull(
-            keyCount: rows.count, valueBytes: rows.memory.changes.valueBytes, pagedBytes: rows.memory.changes.pagedBytes)
+            keyCount: rows.count, changedCount: rows.memory.changes.keyCount, valueBytes: rows.memory.changes.valueBytes,
+            pagedBytes: rows.memory.changes.pagedBytes)
     }
 
     /// Whether entries and queries have to wait in the backlog.
@@ -588,6 +592,7 @@ struct AppliedTable: ~Copyable {
         memory.state.rowsHash = rows.memory.hash
         isBatchInFlight = true
         memory.schedule.batchTaken()
+        fitBatchToDisk()
         let (changes, obsolete): (RowChanges, ObsoleteChanges) = rows.takeBatch()
         return TableBatch(
             rows: changes, obsolete: obsolete, machine: memory.written.takeChanges(of: &memory.machine),
@@ -601,7 +606,12 @@ struct AppliedTable: ~Copyable {
 
     mutating func lookForPause() { memory.schedule.lookForPause() }
 
-    mutating func intervalsHavePassed(_ count: Int) { memory.schedule.intervalsHavePassed(count) }
+    mutating func intervalsHavePassed(_ count: Int) {
+        memory.schedule.intervalsHavePassed(count)
+        fitBatchToDisk()
+    }
+
+    private mutating func fitBatchToDisk() { memory.schedule.fit(freeBytes: fileSystem.freeBytes(in: FileSystem.parent(of: path))) }
 
     /// Takes over the pending work of the table that this one replaces. This table has no unwritten changes.
     mutating func take(over other: inout AppliedTable) {
@@ -615,7 +625,10 @@ struct AppliedTable: ~Copyable {
         memory.schedule.takesOver(from: other.memory.schedule)
     }
 
-    mutating func flush(then: @escaping @Sendable () -> Void) { flushes.append((memory.state.appliedUpTo, then)) }
+    mutating func flush(then: @escaping @Sendable () -> Void) {
+        flushes.append((memory.state.appliedUpTo, then))
+        fitBatchToDisk()
+    }
 
     /// Removes and returns the flushes that are complete.
     mutating func takeFlushes() -> [@Sendable () -> Void] {

@@ -29,6 +29,8 @@ struct BatchSchedule {
     private let budget: WriteBudget
     /// The budget's share as of the last entry. Another thread must not change whether memory is full.
     private var budgetBytes: Int
+    /// For how many commands, or changed keys, the disk has room.
+    private var diskRoom = Int.max
 
     static let intervalsMax = 50
     private static let startIntervalsMax = 20
@@ -43,6 +45,9 @@ struct BatchSchedule {
     private static let fillingKeysMax: UInt64 = 32_768
     /// A table counts as large if its keys exceed this number of full batches.
     private static let largeTableBatches = 6
+    /// A scattered delete writes a page of the rows, and one of the index.
+    private static let diskBytesOfChange = UInt64(2 * DatabaseKind.pageBytes)
+    private static let diskRoomMin = 64
     /// A smaller batch rewrites about as many pages as a full one. So only a load that has lasted for so many batches gets one.
     private static let batchesBeforeStagger = 4
 
@@ -69,8 +74,15 @@ struct BatchSchedule {
         budgetBytes = budget.share
     }
 
+    /// A batch is one transaction, so one that outgrows the disk can never be written. On a full disk it has to fit into the reserve.
+    mutating func fit(freeBytes: UInt64?) {
+        let usable = max((freeBytes ?? .max) / 2, limits.reserveBytes / 4)
+        diskRoom = max(Int(usable / Self.diskBytesOfChange), Self.diskRoomMin)
+    }
+
     /// Whether memory is full until the next batch is taken.
-    func isFull(keyCount: UInt64, valueBytes: Int, pagedBytes: Int) -> Bool {
+    func isFull(keyCount: UInt64, changedCount: Int, valueBytes: Int, pagedBytes: Int) -> Bool {
+        if max(commandCount, changedCount) >= diskRoom { return true }
         // Paged strings may exceed the budget, or each small change of one would fill a batch.
         if max(byteCount, valueBytes - pagedBytes) >= budgetBytes { return true }
         if commandCount >= staggered(entriesMax(keyCount: keyCount)) { return true }

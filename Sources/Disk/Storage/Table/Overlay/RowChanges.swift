@@ -47,6 +47,8 @@ struct RowChanges: Sendable {
         self.clearsAllRows = clearsAllRows
     }
 
+    var keyCount: Int { byKey.keys.count }
+
     subscript(_ key: HashedKey) -> RowChange? { byKey[key] }
 
     func prefetch(_ hashes: [UInt32]) { byKey.prefetch(hashes) { $0.prefetchValue() } }
