@@ -94,7 +94,8 @@ final class NodeLife {
         let map: ClusterDescription = simulation.map(at: node.id)
         guard let group = simulation.group(ordinal, in: map) else { return false }
         let files: [String] = node.disk.names(in: simulation.directory(ofShard: ordinal))
-        return ShardHost.opensAtStart(group, of: map, at: node.id, isOnDisk: !files.isEmpty)
+        // A real node does not take sums alone for a replica either. Here a removed table closes with its last reference, and writes them.
+        return ShardHost.opensAtStart(group, of: map, at: node.id, isOnDisk: files.contains { !$0.hasSuffix("-sums") })
     }
 
     var groupSettings: DecreePaxos.Settings {
