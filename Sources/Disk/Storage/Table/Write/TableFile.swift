@@ -182,7 +182,7 @@ struct TableFile: ~Copyable {
     mutating func checkpoint(isWanted: Bool = false) throws(StorageError) -> Slot? {
         let checkpoint: Checkpoint?
         lacksRoom = false
-        // Memory has room for only one further batch, so writes would stop during a checkpoint of several. That pays only in a small
+        // Memory has room for only one further batch, so writes would stop during a checkpoint of several. Sharing one pays only in a small
         // table, whose batches write the same pages.
         let frames = connection.framesInLog
         let isEarly = exchange(&wasLastBatchFull, with: false) && frames >= framesKept / 4 && sums.pageCount >= 8 * frames
