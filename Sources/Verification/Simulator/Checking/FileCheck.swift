@@ -29,6 +29,12 @@ final class FileCheck {
             rows += 1
             if count >= Self.largeRowBytesMin { largeRows += 1 }
         }
+
+        mutating func raise(to other: Content) {
+            bytes = max(bytes, other.bytes)
+            rows = max(rows, other.rows)
+            largeRows = max(largeRows, other.largeRows)
+        }
     }
 
     init(_ disk: SimulatedDisk, path: String, checkpointFrames: Int) {
@@ -54,11 +60,7 @@ final class FileCheck {
         return size > most ? "bounds: \(path)-wal has \(size) bytes, and \(most) is the most" : nil
     }
 
-    func hasHeld(_ content: Content) {
-        most.bytes = max(most.bytes, content.bytes)
-        most.rows = max(most.rows, content.rows)
-        most.largeRows = max(most.largeRows, content.largeRows)
-    }
+    func hasHeld(_ content: Content) { most.raise(to: content) }
 
     /// Checks the database's size. SQLite reuses free pages, pages are at least half full, and a large row wastes less than two pages.
     func problem(_ content: Content) -> String? {

@@ -69,8 +69,10 @@ extension Simulation {
         guard let reference = try hasSkipped ? ReferenceTable() : chosen[shard.ordinal].reference(through: table.appliedUpTo) else {
             return ["tables: it stands at slot \(table.appliedUpTo), and not all up to there was applied"]
         }
+        let content = table.content
+        tablePeaks[shard.ordinal, default: content].raise(to: content)
         let sizes = [
-            node.fileCheck(path).problem(table.content), node.fileCheck(shard.ledgerPath).problem(node.acceptors[shard.ordinal].content),
+            node.fileCheck(path).problem(content), node.fileCheck(shard.ledgerPath).problem(node.acceptors[shard.ordinal].content),
         ]
         return problems(of: table, shard.isWitness ? ReferenceTable() : reference, shard) + sizes.compactMap { $0 }
     }

@@ -78,6 +78,7 @@ struct ClusterRestore {
         // The table is a copy of the backup, whose sessions the restore has deleted.
         let table: String = simulation.tablePath(ofShard: simulation.ordinal(of: shard.id), generation: 1)
         node.fileCheck(table).hasHeld(try TableContents(path: path, vfs: vfs.name).content)
+        if let peak = simulation.tablePeaks[simulation.ordinal(of: shard.id)] { node.fileCheck(table).hasHeld(peak) }
         try files.delete(path)
         return origin.slot
     }

@@ -207,6 +207,7 @@ final class ShardLife {
         tableGeneration = ledgerPoints.tableGeneration
         writerThread?.file = node.fileCheck(tablePath)
         writerThread?.file?.processStarted()
+        if !isWitness, let peak = simulation.tablePeaks[ordinal] { writerThread?.file?.hasHeld(peak) }
         simulation.whole?.record(.snapshot, ordinal: ordinal)
         simulation.count(isWitness ? "witness skips slots" : "snapshot installed")
     }

@@ -62,6 +62,8 @@ package final class Simulation {
     /// Set if every node starts with the former release of this feature level, and is upgraded at one of its restarts.
     let formerLevel: FeatureLevel?
     var votes: [Votes] = []
+    /// The most that any table of a shard has held, by the shard's ordinal. A copy of a table keeps its free pages.
+    var tablePeaks: [Int: FileCheck.Content] = [:]
     /// For each write's name, how many times it was acknowledged.
     var acknowledged: [String: Int] = [:]
     /// For each write's tag, how many times clients have sent it. Each attempt may use another session.
