@@ -7,6 +7,7 @@ import DecreeSQLite
 import DecreeShardState
 import DecreeStorage
 import DecreeStorageFixtures
+import Foundation
 import Synchronization
 import Testing
 
@@ -97,6 +98,30 @@ import Testing
         machine.vfs.refusal = { _ in nil }
         thread.runDelayed()
         #expect(recorder.seen.answers.dropFirst() == [.value(bytes("value900")), .value(bytes("new"))])
+    }
+
+    @Test func inAFloodOfColdReadsTheLoopAnswersOnlyFromMemory() {
+        machine.vfs.refusal = { .pending(offset: $0) }
+        table.read([.request("GET key900")])
+        var isFlooded = false
+        // The table's thread holds its lock while it asks for a page, so these reads use up the retries.
+        machine.vfs.refusal = { [table] offset in
+            if exchange(&isFlooded, with: true) { return .pending(offset: offset) }
+            let done = DispatchSemaphore(value: 0)
+            Thread.detachNewThread {
+                for _ in 0..<70 { _ = table.answerInline(.request("GET key500"), at: ReadPoint()) }
+                done.signal()
+            }
+            done.wait()
+            return .pending(offset: offset)
+        }
+        thread.runDelayed()
+        #expect(isFlooded)
+        machine.vfs.refusal = { _ in nil }
+        #expect(inline("GET key2") == .value(bytes("value2")))
+        #expect(inline("GET key500") == nil)
+        thread.runDelayed()
+        #expect(inline("GET key500") == .value(bytes("value500")))
     }
 
     @Test(arguments: [true, false]) func theThreadWaitsForAPageThatDoesNotComeByItself(isPending: Bool) {

@@ -140,6 +140,23 @@ import Testing
         #expect(try StoredTable(path: table.replicas.tablePath()).refusals()[Slot(table.slot)] == .commands([1, 3]))
     }
 
+    @Test func aRepeatedSettlingReportsTheWritesThatItCancels() throws {
+        let table = try DrivenTable()
+        let part = Transaction(conditions: [], commands: [.mutation(.request("SET locked 1"))])
+        let id = TransactionID(number: 1, coordinator: 7)
+        table.apply(.twoPhase(.prepare(PrepareRequest(id: id, participants: ["a", "b"], mayWait: false, transaction: part))))
+        #expect(table.apply(.shared(["INCR n", "SET n 5 NX", "INCR locked"])) == .failed(.deferred))
+        let scratch = TemporaryDirectory()
+        defer { withExtendedLifetime(scratch) {} }
+        let copies = ["/first", "/second"].map { BackupTable(path: scratch.path + $0, medium: .operatingSystem()) }
+        try table.restart { path in for copy in copies { try copy.copy(from: path) } }
+        var refusals = RefusalTable()
+        var observer = BackupTable.Observer()
+        observer.onRefusal = { refusals.add($1, at: $0) }
+        try copies[1].repeatSettling(copies[0].settle(committing: [:]), observer)
+        #expect(refusals[Slot(table.slot)] == .commands([1, 2]))
+    }
+
     @Test func aBatchCountsEachSharedCommand() throws {
         var replicas = Replicas()
         replicas.limits.unwrittenEntriesMax = 50
