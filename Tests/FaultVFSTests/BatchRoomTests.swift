@@ -10,34 +10,66 @@ import DecreeStorageFixtures
 import Testing
 
 @Suite struct BatchRoomTests {
-    /// Each delete changes another page. One batch of them all would take 2.4 MB.
-    @Test(arguments: [1, 20]) func scatteredDeletesFitIntoTheReserve(keysOfCommand: Int) throws {
-        let machine = try Machine(seed: 0)
+    private let machine: Machine
+    private let executor = InlineExecutor()
+    private let reports = Recorder()
+
+    init() throws { machine = try Machine(seed: 0) }
+
+    private func open() throws -> OpenReplica {
         var limits = StorageLimits()
         limits.keepFree(2 << 20)
-        let executor = InlineExecutor()
-        let reports = Recorder()
-        func open() throws -> OpenReplica {
-            try ReplicaDirectory(nodeDirectory: "/node", owner: Replicas.owner()).open(
-                ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
-                handlers: reports.handlers,
-                medium: StorageMedium(vfs: machine.vfs.name, fileSystem: machine.medium.fileSystem, limits: limits), random: { 0xABC })
-        }
-        let fill = [opening] + (2...1801).map { set($0, "key\($0 - 2)", String(repeating: "x", count: 1200)) }
+        return try ReplicaDirectory(nodeDirectory: "/node", owner: Replicas.owner()).open(
+            ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
+            handlers: reports.handlers,
+            medium: StorageMedium(vfs: machine.vfs.name, fileSystem: machine.medium.fileSystem, limits: limits), random: { 0xABC })
+    }
+
+    /// Applies `deletes` when only the reserve of 2 MiB is free. One transaction of them all would take more.
+    private func run(fill: [String], deletes: [String], stepCount: Int = 0) throws {
+        let entries = [opening] + zip(UInt64(2)..., fill + deletes).map { entry($0, .request($1), answeredBelow: $0) }
+        let filling = Array(entries.dropLast(deletes.count))
         let first = try open()
-        first.ledger.commit(LedgerWrite(number: 1, entries: fill, chosenUpTo: Slot(1801)))
-        first.table.apply(fill)
+        first.ledger.commit(LedgerWrite(number: 1, entries: filling, chosenUpTo: Slot(UInt64(filling.count))))
+        first.table.apply(filling)
         first.close()
 
         machine.disk.setCapacity(bytes: machine.disk.usedBytes + 2 << 20)
         let replica = try open()
-        let commandCount = 600 / keysOfCommand
-        for number in 0..<commandCount {
-            let keys = (0..<keysOfCommand).map { "key\(3 * (number * keysOfCommand + $0))" }
-            replica.table.apply([entry(1802 + UInt64(number), .request("DEL " + keys.joined(separator: " ")))])
-        }
+        for entry in entries.suffix(deletes.count) { replica.table.apply([entry]) }
+        for _ in 0..<stepCount { executor.runDelayed() }
         replica.close()
+    }
+
+    private func rowCount(of name: String) throws -> Int64? {
         let table = try Connection(path: "/node/shard1/table-000001.sqlite", access: .readOnly, busyTimeout: 0, vfs: machine.vfs.name)
-        #expect(try table.integer("SELECT count(*) FROM key_values") == 1200)
+        return try table.integer("SELECT count(*) FROM \(name)")
+    }
+
+    /// Divides `count` names, which are `distance` apart, among commands.
+    private func commands(_ start: String, count: Int = 600, namesOfEach: Int, distance: Int) -> [String] {
+        stride(from: 0, to: count, by: namesOfEach).map { first in
+            start + (first..<first + namesOfEach).map { " \(10_000 + distance * $0)" }.joined()
+        }
+    }
+
+    @Test(arguments: [1, 20]) func scatteredDeletesFitIntoTheReserve(keysOfCommand: Int) throws {
+        let fill = (10_000..<11_800).map { "SET \($0) " + String(repeating: "x", count: 1200) }
+        try run(fill: fill, deletes: commands("DEL", namesOfEach: keysOfCommand, distance: 3))
+        #expect(try rowCount(of: "key_values") == 1200)
+    }
+
+    @Test func scatteredElementsFitIntoTheReserve() throws {
+        let fill = (10_000..<19_000).map { "HSET hash \($0) " + String(repeating: "x", count: 700) }
+        try run(fill: fill, deletes: commands("HDEL hash", count: 1500, namesOfEach: 20, distance: 6))
+        #expect(try rowCount(of: "element_rows") == 7500)
+    }
+
+    @Test func deletedCollectionsFitIntoTheReserve() throws {
+        let fields = (0..<6).map { " \($0) " + String(repeating: "x", count: 700) }.joined()
+        let fill = (10_000...10_600).map { "HSET \($0)" + fields }
+        try run(fill: fill, deletes: commands("DEL", namesOfEach: 600, distance: 1), stepCount: 100)
+        #expect(try rowCount(of: "key_values") == 1)
+        #expect(try rowCount(of: "element_rows") == 6)
     }
 }

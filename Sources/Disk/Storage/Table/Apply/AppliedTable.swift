@@ -15,6 +15,8 @@ struct TableBatch: Sendable {
     let state: TableState
     /// The batch has filled its memory, so the next one will probably follow soon.
     let isFull: Bool
+    /// For how many elements of deleted collections the write-ahead log has room. The others are deleted in later steps.
+    let removedElementsMax: UInt64
 }
 
 /// A replica's table as of everything applied: the state machine, over rows of which the newest are in memory only (ADR 11). The ledger can rebuild
@@ -130,7 +132,7 @@ struct AppliedTable: ~Copyable {
     /// Whether memory is full until the next batch is taken.
     var isFull: Bool {
         memory.schedule.isFull(
-            keyCount: rows.count, changedCount: rows.memory.changes.keyCount, valueBytes: rows.memory.changes.valueBytes,
+            keyCount: rows.count, changedCount: rows.memory.changes.placeCount, valueBytes: rows.memory.changes.valueBytes,
             pagedBytes: rows.memory.changes.pagedBytes)
     }
 
@@ -596,7 +598,8 @@ struct AppliedTable: ~Copyable {
         let (changes, obsolete): (RowChanges, ObsoleteChanges) = rows.takeBatch()
         return TableBatch(
             rows: changes, obsolete: obsolete, machine: memory.written.takeChanges(of: &memory.machine),
-            refusals: exchange(&recorder.refusals, with: []), state: memory.state, isFull: wasFull)
+            refusals: exchange(&recorder.refusals, with: []), state: memory.state, isFull: wasFull,
+            removedElementsMax: memory.schedule.removedElementsMax)
     }
 
     mutating func batchIsWritten() { isBatchInFlight = false }

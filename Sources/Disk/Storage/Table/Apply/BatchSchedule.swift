@@ -29,7 +29,7 @@ struct BatchSchedule {
     private let budget: WriteBudget
     /// The budget's share as of the last entry. Another thread must not change whether memory is full.
     private var budgetBytes: Int
-    /// For how many commands, or changed keys, the disk has room.
+    /// For how many commands, or changed keys and elements, the disk has room.
     private var diskRoom = Int.max
 
     static let intervalsMax = 50
@@ -79,6 +79,9 @@ struct BatchSchedule {
         let usable = max((freeBytes ?? .max) / 2, limits.reserveBytes / 4)
         diskRoom = max(Int(usable / Self.diskBytesOfChange), Self.diskRoomMin)
     }
+
+    /// The elements of a deleted collection are neighbours, and a page has at least two of them.
+    var removedElementsMax: UInt64 { 2 * UInt64(diskRoom) }
 
     /// Whether memory is full until the next batch is taken.
     func isFull(keyCount: UInt64, changedCount: Int, valueBytes: Int, pagedBytes: Int) -> Bool {

@@ -25,6 +25,8 @@ struct RowChanges: Sendable {
     /// The part of `valueBytes` that is in paged strings.
     private(set) var pagedBytes: Int = 0
     private var elementBytes = 0
+    /// The changed elements of collections that the file has. A new collection's elements are neighbours.
+    private var storedElementCount = 0
     /// By collection.
     private(set) var elements: [UInt64: SortedMap] = [:]
     /// Collections from before these changes that are gone.
@@ -47,7 +49,8 @@ struct RowChanges: Sendable {
         self.clearsAllRows = clearsAllRows
     }
 
-    var keyCount: Int { byKey.keys.count }
+    /// How many keys and elements may each be on another page of the file.
+    var placeCount: Int { byKey.keys.count + storedElementCount }
 
     subscript(_ key: HashedKey) -> RowChange? { byKey[key] }
 
@@ -71,12 +74,14 @@ struct RowChanges: Sendable {
     mutating func put(_ value: [UInt8]?, at place: [UInt8], of collection: UInt64) {
         let earlier = elements[collection, default: SortedMap()].update(value, for: place)
         elementBytes += (value?.count ?? 0) - ((earlier ?? nil)?.count ?? 0) + (earlier == nil ? place.count + Self.entryBytes : 0)
+        if earlier == nil, collection <= largestIDBefore { storedElementCount += 1 }
     }
 
     mutating func removeElements(of collection: Collection) {
         if let changes: SortedMap = elements.removeValue(forKey: collection.id) {
             let byteCount: Int = changes.byteCount + changes.count * Self.entryBytes
             elementBytes -= byteCount
+            if collection.id <= largestIDBefore { storedElementCount -= changes.count }
             if changes.count > Self.manyElements {
                 dropped.append(changes)
                 rowBytes += byteCount

@@ -14,6 +14,7 @@ struct ElementWriter: ~Copyable {
     /// The elements of a larger collection are deleted in steps.
     private static let deletedAtOnceMax: UInt64 = 1000
     private static let elementsPerStep: Int = 2000
+    private static let collectionsPerStep = 64
     private static let bytesPerStep: Int64 = 16 << 20
     private static let rowOverheadBytes: Int = 24
 
@@ -35,11 +36,12 @@ struct ElementWriter: ~Copyable {
         self.findLong = findLong
     }
 
-    borrowing func write(_ changes: RowChanges, _ connection: borrowing Connection) throws(StorageError) {
+    /// Deletes up to `limit` elements of the removed collections, and leaves the others to `removeStep`.
+    borrowing func write(_ changes: RowChanges, removingAtMost limit: UInt64, _ connection: borrowing Connection) throws(StorageError) {
         guard !changes.elements.isEmpty || !changes.removedCollections.isEmpty else { return }
         let hasLongValues = try findLong.step() && findLong.integer(0) == 1
         findLong.reset()
-        try remove(changes.removedCollections, hasLongValues: hasLongValues, connection)
+        try remove(changes.removedCollections, limit: limit, hasLongValues: hasLongValues, connection)
         try makeRoom(for: changes, connection)
         for (collection, elements) in changes.elements.sorted(by: { $0.key < $1.key }) {
             let mayReplaceLong = hasLongValues && collection <= changes.largestIDBefore
@@ -74,17 +76,20 @@ struct ElementWriter: ~Copyable {
         }
     }
 
-    private borrowing func remove(_ collections: [Collection], hasLongValues: Bool, _ connection: borrowing Connection) throws(StorageError)
+    private borrowing func remove(_ collections: [Collection], limit: UInt64, hasLongValues: Bool, _ connection: borrowing Connection)
+        throws(StorageError)
     {
         guard !collections.isEmpty else { return }
         let long = try connection.prepare("DELETE FROM long_values WHERE id IN (SELECT long_value FROM element_rows WHERE collection = ?1)")
         let rows = try connection.prepare("DELETE FROM element_rows WHERE collection = ?1")
         let later = try connection.prepare("INSERT OR IGNORE INTO removed_collections (collection) VALUES (?1)")
+        var room = limit
         for collection in collections {
-            guard collection.count <= Self.deletedAtOnceMax else {
+            guard collection.count <= min(room, Self.deletedAtOnceMax) else {
                 try later.run(with: collection.id)
                 continue
             }
+            room -= collection.count
             if hasLongValues { try long.run(with: collection.id) }
             try rows.run(with: collection.id)
         }
@@ -96,13 +101,22 @@ struct ElementWriter: ~Copyable {
         while owed > 0, let collection = try nextRemoved(connection) { owed -= try removeSome(of: collection, connection) }
     }
 
+    /// Deletes a part of a large removed collection, or several small ones.
+    borrowing func removeStep(_ connection: borrowing Connection) throws(StorageError) {
+        var byteCount = 0
+        for _ in 0..<Self.collectionsPerStep where byteCount < Self.elementsPerStep * Self.rowOverheadBytes {
+            guard let collection = try nextRemoved(connection) else { return }
+            byteCount += try removeSome(of: collection, connection)
+        }
+    }
+
     /// A collection whose elements wait to be deleted.
     borrowing func nextRemoved(_ connection: borrowing Connection) throws(StorageError) -> UInt64? {
         try connection.integer("SELECT collection FROM removed_collections LIMIT 1").map { UInt64(bitPattern: $0) }
     }
 
     /// Deletes the first elements of a collection that `removed_collections` names, and that name with the last one. Returns their size in bytes.
-    @discardableResult borrowing func removeSome(of collection: UInt64, _ connection: borrowing Connection) throws(StorageError) -> Int {
+    private borrowing func removeSome(of collection: UInt64, _ connection: borrowing Connection) throws(StorageError) -> Int {
         let first = try connection.rows(
             """
             SELECT place, (SELECT length(value) FROM long_values WHERE id = long_value), length(value) FROM element_rows

@@ -30,7 +30,7 @@ struct RowWriter: ~Copyable {
     }
 
     /// Throws `corrupt` if a row is missing that the changes depend on.
-    borrowing func write(_ changes: RowChanges, _ connection: borrowing Connection) throws(StorageError) {
+    borrowing func write(_ changes: RowChanges, removingAtMost limit: UInt64, _ connection: borrowing Connection) throws(StorageError) {
         // SQLite then frees the pages without reading the rows.
         if changes.clearsAllRows {
             try connection.execute(
@@ -54,7 +54,7 @@ struct RowWriter: ~Copyable {
                 try Self.run(update, row)
             }
         }
-        try elements.write(changes, connection)
+        try elements.write(changes, removingAtMost: limit, connection)
     }
 
     private static func run(_ statement: borrowing Statement, _ row: ResidentRow) throws(StorageError) {

@@ -33,16 +33,16 @@ extension TableFile {
         }
     }
 
-    /// Removes elements of a deleted collection. False if there are none.
+    /// Removes elements of deleted collections. False if there are none.
     private mutating func removeSomeElements() throws(StorageError) -> Bool {
         guard hasRemovedCollections else { return false }
-        guard let collection = try rows.elements.nextRemoved(connection) else {
+        guard try rows.elements.nextRemoved(connection) != nil else {
             hasRemovedCollections = false
             return false
         }
         guard backup == nil, try gate.isOpen(connection) else { return true }
         let transaction = try connection.begin()
-        try rows.elements.removeSome(of: collection, connection)
+        try rows.elements.removeStep(connection)
         try transaction.commit()
         return true
     }

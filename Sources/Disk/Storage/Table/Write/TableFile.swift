@@ -161,7 +161,7 @@ struct TableFile: ~Copyable {
         do throws(StorageError) {
             guard try gate.isOpen(connection) else { return .reader([]) }
             let transaction = try connection.begin()
-            try rows.write(batch.rows, connection)
+            try rows.write(batch.rows, removingAtMost: batch.removedElementsMax, connection)
             try sessions.write(batch.machine.sessions)
             try batch.machine.write(connection)
             try RefusalTable.write(batch.refusals, at: batch.state.appliedUpTo, connection)
