@@ -16,13 +16,14 @@ import Testing
 
     init() throws { machine = try Machine(seed: 0) }
 
-    private func open() throws -> OpenReplica {
+    private func open(reserve: UInt64 = 2 << 20, replicaCount: Int = 1) throws -> OpenReplica {
         var limits = StorageLimits()
-        limits.keepFree(2 << 20)
+        limits.keepFree(reserve)
+        let medium = StorageMedium(vfs: machine.vfs.name, fileSystem: machine.medium.fileSystem, limits: limits)
+        medium.writeBudget.divide(among: replicaCount)
         return try ReplicaDirectory(nodeDirectory: "/node", owner: Replicas.owner()).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
-            handlers: reports.handlers,
-            medium: StorageMedium(vfs: machine.vfs.name, fileSystem: machine.medium.fileSystem, limits: limits), random: { 0xABC })
+            handlers: reports.handlers, medium: medium, random: { 0xABC })
     }
 
     /// Applies `deletes` when only the reserve of 2 MiB is free. One transaction of them all would take more.
@@ -71,5 +72,35 @@ import Testing
         try run(fill: fill, deletes: commands("DEL", namesOfEach: 600, distance: 1), stepCount: 100)
         #expect(try rowCount(of: "key_values") == 1)
         #expect(try rowCount(of: "element_rows") == 6)
+    }
+
+    @Test func emptiedCollectionsFitIntoTheReserve() throws {
+        let fields = (0..<30).map { " \($0) " + String(repeating: "x", count: 700) }.joined()
+        let allButOne = (1..<30).map { " \($0)" }.joined()
+        let fill = (0...120).map { "HSET \($0)" + fields }
+        try run(fill: fill, deletes: (1...120).flatMap { ["HDEL \($0)" + allButOne, "HDEL \($0) 0"] }, stepCount: 100)
+        #expect(try rowCount(of: "key_values") == 1)
+        #expect(try rowCount(of: "element_rows") == 30)
+    }
+
+    @Test func rowsWithPagesOfTheirOwnFitIntoTheReserve() throws {
+        let fill = (10_000..<11_800).map { "SET \($0) " + String(repeating: "x", count: 3000) }
+        try run(fill: fill, deletes: commands("DEL", namesOfEach: 1, distance: 3))
+        #expect(try rowCount(of: "key_values") == 1200)
+    }
+
+    @Test func longValuesFitIntoTheReserve() throws {
+        let fill = (0..<900).map { "HSET hash \($0) " + String(repeating: "x", count: 3000) }
+        try run(fill: fill, deletes: ["DEL hash"], stepCount: 100)
+        #expect(try rowCount(of: "long_values") == 0)
+    }
+
+    /// A quarter of the reserve is enough for 1,638 changes, and an eighth of that for 204.
+    @Test func aReplicaKeepsToItsShareOfTheReserve() throws {
+        machine.disk.setCapacity(bytes: 8 << 20)
+        let replica = try open(reserve: 128 << 20, replicaCount: 8)
+        defer { replica.close() }
+        for entry in [opening] + (2...300).map({ set($0, "key\($0)", "x") }) { replica.table.apply([entry]) }
+        #expect(try rowCount(of: "key_values") == 203)
     }
 }

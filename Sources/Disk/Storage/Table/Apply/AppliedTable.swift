@@ -15,8 +15,8 @@ struct TableBatch: Sendable {
     let state: TableState
     /// The batch has filled its memory, so the next one will probably follow soon.
     let isFull: Bool
-    /// For how many elements of deleted collections the write-ahead log has room. The others are deleted in later steps.
-    let removedElementsMax: UInt64
+    /// How many pages the elements of deleted collections may take in the write-ahead log. The other elements are deleted in later steps.
+    let removalPagesMax: Int
 }
 
 /// A replica's table as of everything applied: the state machine, over rows of which the newest are in memory only (ADR 11). The ledger can rebuild
@@ -599,7 +599,7 @@ struct AppliedTable: ~Copyable {
         return TableBatch(
             rows: changes, obsolete: obsolete, machine: memory.written.takeChanges(of: &memory.machine),
             refusals: exchange(&recorder.refusals, with: []), state: memory.state, isFull: wasFull,
-            removedElementsMax: memory.schedule.removedElementsMax)
+            removalPagesMax: memory.schedule.removalPagesMax)
     }
 
     mutating func batchIsWritten() { isBatchInFlight = false }

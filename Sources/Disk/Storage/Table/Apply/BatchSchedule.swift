@@ -30,7 +30,7 @@ struct BatchSchedule {
     /// The budget's share as of the last entry. Another thread must not change whether memory is full.
     private var budgetBytes: Int
     /// For how many commands, or changed keys and elements, the disk has room.
-    private var diskRoom = Int.max
+    private var diskRoom = Self.diskRoomMin
 
     static let intervalsMax = 50
     private static let startIntervalsMax = 20
@@ -45,9 +45,9 @@ struct BatchSchedule {
     private static let fillingKeysMax: UInt64 = 32_768
     /// A table counts as large if its keys exceed this number of full batches.
     private static let largeTableBatches = 6
-    /// A scattered delete writes a page of the rows, and one of the index.
-    private static let diskBytesOfChange = UInt64(2 * DatabaseKind.pageBytes)
-    private static let diskRoomMin = 64
+    /// For a scattered delete SQLite may balance three pages of rows. It also changes a page in the indexes of keys and of TTLs.
+    private static let diskBytesOfChange = UInt64(5 * DatabaseKind.pageBytes)
+    private static let diskRoomMin = 32
     /// A smaller batch rewrites about as many pages as a full one. So only a load that has lasted for so many batches gets one.
     private static let batchesBeforeStagger = 4
 
@@ -75,13 +75,14 @@ struct BatchSchedule {
     }
 
     /// A batch is one transaction, so one that outgrows the disk can never be written. On a full disk it has to fit into the reserve.
+    /// All replicas of the node may write at once, and a write-ahead log keeps the space of a failed transaction.
     mutating func fit(freeBytes: UInt64?) {
-        let usable = max((freeBytes ?? .max) / 2, limits.reserveBytes / 4)
+        let usable = max((freeBytes ?? .max) / 2, limits.reserveBytes / 4) / UInt64(budget.replicaCount)
         diskRoom = max(Int(usable / Self.diskBytesOfChange), Self.diskRoomMin)
     }
 
-    /// The elements of a deleted collection are neighbours, and a page has at least two of them.
-    var removedElementsMax: UInt64 { 2 * UInt64(diskRoom) }
+    /// Deleting the elements of removed collections may change so many pages, beside those of the batch's own changes.
+    var removalPagesMax: Int { 2 * diskRoom }
 
     /// Whether memory is full until the next batch is taken.
     func isFull(keyCount: UInt64, changedCount: Int, valueBytes: Int, pagedBytes: Int) -> Bool {

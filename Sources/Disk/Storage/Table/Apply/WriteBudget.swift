@@ -10,16 +10,18 @@ package final class WriteBudget: Sendable {
     private static let expectedReplicasMin = 8
 
     private let byteCount: Int
-    private let replicaCount = Atomic(1)
+    private let replicas = Atomic(1)
 
     /// Without a limit, a share exceeds all other bounds.
     package init(memoryLimit: Int?) { byteCount = (memoryLimit ?? .max) / Self.sharesOfLimit }
 
+    var replicaCount: Int { replicas.load(ordering: .relaxed) }
+
     /// The bytes of one batch. A split makes it smaller for the open replicas too.
-    package var share: Int { max(byteCount / replicaCount.load(ordering: .relaxed), Self.shareMin) }
+    package var share: Int { max(byteCount / replicaCount, Self.shareMin) }
 
     /// The share for a bound that is set only once. It leaves memory for the replicas that splits will add.
     package var fixedShare: Int { min(share, max(byteCount / Self.expectedReplicasMin, Self.shareMin)) }
 
-    package func divide(among count: Int) { replicaCount.store(max(count, 1), ordering: .relaxed) }
+    package func divide(among count: Int) { replicas.store(max(count, 1), ordering: .relaxed) }
 }

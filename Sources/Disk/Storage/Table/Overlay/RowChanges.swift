@@ -30,7 +30,7 @@ struct RowChanges: Sendable {
     /// By collection.
     private(set) var elements: [UInt64: SortedMap] = [:]
     /// Collections from before these changes that are gone.
-    private(set) var removedCollections: [Collection] = []
+    private(set) var removedCollections: [UInt64] = []
     /// The changes of large collections that are gone. They are freed with the batch (`ObsoleteChanges`).
     private var dropped: [SortedMap] = []
     /// Freeing or going through more elements than this holds up the table's thread.
@@ -87,7 +87,7 @@ struct RowChanges: Sendable {
                 rowBytes += byteCount
             }
         }
-        if collection.id <= largestIDBefore { removedCollections.append(collection) }
+        if collection.id <= largestIDBefore { removedCollections.append(collection.id) }
     }
 
     /// The result serves only look-ups.

@@ -8,7 +8,7 @@ struct RowWriter: ~Copyable {
     /// For a row that never expires, before and after. It leaves the index of those that expire alone.
     private let updatePersistent: Statement
     private let delete: Statement
-    let elements: ElementWriter
+    private let elements: ElementWriter
 
     init(_ connection: borrowing Connection) throws(StorageError) {
         let insert = try connection.prepare(
@@ -30,7 +30,7 @@ struct RowWriter: ~Copyable {
     }
 
     /// Throws `corrupt` if a row is missing that the changes depend on.
-    borrowing func write(_ changes: RowChanges, removingAtMost limit: UInt64, _ connection: borrowing Connection) throws(StorageError) {
+    borrowing func write(_ changes: RowChanges, removalPagesMax: Int, _ connection: borrowing Connection) throws(StorageError) {
         // SQLite then frees the pages without reading the rows.
         if changes.clearsAllRows {
             try connection.execute(
@@ -54,7 +54,9 @@ struct RowWriter: ~Copyable {
                 try Self.run(update, row)
             }
         }
-        try elements.write(changes, removingAtMost: limit, connection)
+        var remover = ElementRemover(pagesMax: removalPagesMax)
+        try remover.remove(before: changes, connection)
+        try elements.write(changes)
     }
 
     private static func run(_ statement: borrowing Statement, _ row: ResidentRow) throws(StorageError) {

@@ -36,13 +36,14 @@ extension TableFile {
     /// Removes elements of deleted collections. False if there are none.
     private mutating func removeSomeElements() throws(StorageError) -> Bool {
         guard hasRemovedCollections else { return false }
-        guard try rows.elements.nextRemoved(connection) != nil else {
+        guard try ElementRemover.next(connection) != nil else {
             hasRemovedCollections = false
             return false
         }
         guard backup == nil, try gate.isOpen(connection) else { return true }
         let transaction = try connection.begin()
-        try rows.elements.removeStep(connection)
+        var remover = ElementRemover(pagesMax: framesKept)
+        try remover.removeStep(connection)
         try transaction.commit()
         return true
     }

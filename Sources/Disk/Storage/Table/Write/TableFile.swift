@@ -11,7 +11,7 @@ struct TableFile: ~Copyable {
     let sums: PageSums
     /// The table's state, as of the last commit.
     private(set) var state: TableState
-    let rows: RowWriter
+    private let rows: RowWriter
     private let sessions: SessionTable
     private let updateState: Statement
     /// A checkpoint has made the file durable up to this slot.
@@ -19,8 +19,8 @@ struct TableFile: ~Copyable {
     /// The last checkpoint could not copy everything, because the disk is full.
     private(set) var lacksRoom = false
     private var checkpoints: CheckpointSchedule
-    /// A write-ahead log with fewer frames is not worth truncating.
-    private let framesKept: Int
+    /// A write-ahead log with fewer frames is not worth truncating. The reserve holds so many.
+    let framesKept: Int
     /// The file does not shrink while it has no more free pages than this.
     let freePagesKept: Int
     /// The snapshot that is being made.
@@ -161,7 +161,7 @@ struct TableFile: ~Copyable {
         do throws(StorageError) {
             guard try gate.isOpen(connection) else { return .reader([]) }
             let transaction = try connection.begin()
-            try rows.write(batch.rows, removingAtMost: batch.removedElementsMax, connection)
+            try rows.write(batch.rows, removalPagesMax: batch.removalPagesMax, connection)
             try sessions.write(batch.machine.sessions)
             try batch.machine.write(connection)
             try RefusalTable.write(batch.refusals, at: batch.state.appliedUpTo, connection)

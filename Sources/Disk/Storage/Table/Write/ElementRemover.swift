@@ -1,0 +1,98 @@
+import DecreeRows
+import DecreeSQLite
+
+/// Deletes the elements of removed collections, inside one transaction of the caller. It stops at a number of changed pages, since the
+/// transaction has to fit on a full disk. `removed_collections` names the collections whose elements are left for later transactions.
+struct ElementRemover {
+    private var freeHalfPages: Int64
+
+    /// The elements of a larger collection are deleted in steps.
+    private static let deletedAtOnceMax: Int64 = 1000
+    private static let elementsPerStep = 2000
+    private static let collectionsPerStep = 64
+    private static let bytesPerStep: Int64 = 16 << 20
+    private static let rowOverheadBytes = 24
+
+    init(pagesMax: Int) { freeHalfPages = 2 * Int64(pagesMax) }
+
+    /// A collection's elements are neighbours, and a page has at least two of them. A long value may be anywhere, and SQLite balances three
+    /// pages for it.
+    private static func halfPages(elements: Int64, longValues: Int64) -> Int64 { elements + 6 * longValues }
+
+    /// Deletes a batch's small collections, and twice as much of others as the batch adds. The steps between batches alone would fall behind
+    /// a lasting load.
+    mutating func remove(before changes: RowChanges, _ connection: borrowing Connection) throws(StorageError) {
+        try removeSmall(changes.removedCollections, connection)
+        var owed = 2 * changes.elements.values.reduce(0) { $0 + $1.byteCount + $1.count * Self.rowOverheadBytes }
+        while owed > 0, freeHalfPages > 0, let collection = try Self.next(connection) { owed -= try removeSome(of: collection, connection) }
+    }
+
+    /// Deletes a part of a large collection, or several small ones.
+    mutating func removeStep(_ connection: borrowing Connection) throws(StorageError) {
+        var byteCount = 0
+        for _ in 0..<Self.collectionsPerStep where freeHalfPages > 0 && byteCount < Self.elementsPerStep * Self.rowOverheadBytes {
+            guard let collection = try Self.next(connection) else { return }
+            byteCount += try removeSome(of: collection, connection)
+        }
+    }
+
+    /// Returns a collection whose elements wait to be deleted.
+    static func next(_ connection: borrowing Connection) throws(StorageError) -> UInt64? {
+        try connection.integer("SELECT collection FROM removed_collections LIMIT 1").map { UInt64(bitPattern: $0) }
+    }
+
+    /// Counts the rows in the file. A collection's own count lacks a stream's pending entries, and what the same batch has removed before.
+    private mutating func removeSmall(_ collections: [UInt64], _ connection: borrowing Connection) throws(StorageError) {
+        guard !collections.isEmpty else { return }
+        let count = try connection.prepare(
+            """
+            SELECT count(*), count(long_value)
+            FROM (SELECT long_value FROM element_rows WHERE collection = ?1 LIMIT \(Self.deletedAtOnceMax + 1))
+            """)
+        let long = try connection.prepare("DELETE FROM long_values WHERE id IN (SELECT long_value FROM element_rows WHERE collection = ?1)")
+        let rows = try connection.prepare("DELETE FROM element_rows WHERE collection = ?1")
+        let later = try connection.prepare("INSERT OR IGNORE INTO removed_collections (collection) VALUES (?1)")
+        for collection in collections {
+            try count.bind(collection, at: 1)
+            _ = try count.step()
+            let (elements, longValues) = (count.integer(0), count.integer(1))
+            count.reset()
+            let cost = Self.halfPages(elements: elements, longValues: longValues)
+            guard elements <= Self.deletedAtOnceMax, cost <= freeHalfPages else {
+                try later.run(with: collection)
+                continue
+            }
+            freeHalfPages -= cost
+            if longValues > 0 { try long.run(with: collection) }
+            try rows.run(with: collection)
+        }
+    }
+
+    /// Deletes the first elements of a collection that `removed_collections` names, and that name with the last one. Returns their size in bytes.
+    private mutating func removeSome(of collection: UInt64, _ connection: borrowing Connection) throws(StorageError) -> Int {
+        let first = try connection.rows(
+            """
+            SELECT place, (SELECT length(value) FROM long_values WHERE id = long_value), length(value) FROM element_rows
+            WHERE collection = \(collection) ORDER BY place LIMIT \(Self.elementsPerStep)
+            """
+        ) { (place: $0.bytes(0), longBytes: $0.integer(1), inlineBytes: $0.integer(2)) }
+        var count = 0
+        var byteCount = Int64(0)
+        for (place, longBytes, inlineBytes) in first where freeHalfPages > 0 && byteCount < Self.bytesPerStep {
+            count += 1
+            byteCount += longBytes + inlineBytes + Int64(place.count + Self.rowOverheadBytes)
+            freeHalfPages -= Self.halfPages(elements: 1, longValues: longBytes > 0 ? 1 : 0)
+        }
+        if count > 0 { try Self.delete(through: first[count - 1].place, of: collection, connection) }
+        if count == first.count, count < Self.elementsPerStep {
+            try connection.execute("DELETE FROM removed_collections WHERE collection = \(collection)")
+        }
+        return Int(byteCount)
+    }
+
+    private static func delete(through place: [UInt8], of collection: UInt64, _ connection: borrowing Connection) throws(StorageError) {
+        let elements = "element_rows WHERE collection = ?1 AND place <= ?2"
+        try connection.prepare("DELETE FROM long_values WHERE id IN (SELECT long_value FROM \(elements))").run(with: collection, place)
+        try connection.prepare("DELETE FROM \(elements)").run(with: collection, place)
+    }
+}
