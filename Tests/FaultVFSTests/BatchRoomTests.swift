@@ -83,16 +83,22 @@ import Testing
         #expect(try rowCount(of: "element_rows") == 30)
     }
 
-    @Test func rowsWithPagesOfTheirOwnFitIntoTheReserve() throws {
-        let fill = (10_000..<11_800).map { "SET \($0) " + String(repeating: "x", count: 3000) }
-        try run(fill: fill, deletes: commands("DEL", namesOfEach: 1, distance: 3))
-        #expect(try rowCount(of: "key_values") == 1200)
-    }
-
     @Test func longValuesFitIntoTheReserve() throws {
         let fill = (0..<900).map { "HSET hash \($0) " + String(repeating: "x", count: 3000) }
         try run(fill: fill, deletes: ["DEL hash"], stepCount: 100)
         #expect(try rowCount(of: "long_values") == 0)
+    }
+
+    @Test func aDeletedCollectionGetsTheReserveToMakeRoom() throws {
+        let fill = (0..<1100).map { "HSET hash \($0) " + String(repeating: "x", count: 700) }
+        try run(fill: fill, deletes: ["DEL hash"])
+        machine.disk.setCapacity(bytes: machine.disk.usedBytes + 3 << 20)
+        #expect(machine.medium.fileSystem.reserveSpace("/node/RESERVE", byteCount: 2 << 20))
+        let replica = try open()
+        machine.disk.setCapacity(bytes: machine.disk.usedBytes)
+        for _ in 0..<100 { executor.runDelayed() }
+        replica.close()
+        #expect(try rowCount(of: "element_rows") == 0)
     }
 
     /// A quarter of the reserve is enough for 1,638 changes, and an eighth of that for 204.

@@ -15,22 +15,16 @@ extension TableFile {
     /// `isLowOnSpace` means that the disk is full, so that every page counts. Otherwise some free pages are kept for new rows.
     mutating func shrink(isLowOnSpace: Bool) throws(StorageError) -> ShrinkingStep {
         guard waiting.isEmpty else { return .notNeeded }
-        do throws(StorageError) {
-            if try removeSomeElements() { return .hasMore }
-            // A process may have ended in the middle of `returnAllFreePages`.
-            if try connection.integer("PRAGMA auto_vacuum") == Self.fullMode { try connection.execute(Self.usualMode) }
-            guard try hasManyFreePages(isLowOnSpace: isLowOnSpace) else { return .notNeeded }
-            // A copy that is under way would have to follow each page that moves.
-            if backup != nil { return .hasMore }
-            guard try gate.isOpen(connection) else { return .notNeeded }
-            try isNearlyEmpty() && !isLowOnSpace
-                ? returnAllFreePages() : connection.execute("PRAGMA incremental_vacuum(\(Self.pagesPerStep))")
-            return try hasManyFreePages(isLowOnSpace: isLowOnSpace) ? .hasMore : .last
-        } catch {
-            // The next batch deals with the obstacle.
-            guard StorageObstacle(error) != nil else { throw error }
-            return .notNeeded
-        }
+        if try removeSomeElements() { return .hasMore }
+        // A process may have ended in the middle of `returnAllFreePages`.
+        if try connection.integer("PRAGMA auto_vacuum") == Self.fullMode { try connection.execute(Self.usualMode) }
+        guard try hasManyFreePages(isLowOnSpace: isLowOnSpace) else { return .notNeeded }
+        // A copy that is under way would have to follow each page that moves.
+        if backup != nil { return .hasMore }
+        guard try gate.isOpen(connection) else { return .notNeeded }
+        try isNearlyEmpty() && !isLowOnSpace
+            ? returnAllFreePages() : connection.execute("PRAGMA incremental_vacuum(\(Self.pagesPerStep))")
+        return try hasManyFreePages(isLowOnSpace: isLowOnSpace) ? .hasMore : .last
     }
 
     /// Removes elements of deleted collections. False if there are none.
@@ -57,7 +51,6 @@ extension TableFile {
     /// An incremental step searches the list of free pages for each page that it returns, which takes quadratic time in all. A commit
     /// under `FULL` drops the list as a whole.
     private borrowing func returnAllFreePages() throws(StorageError) {
-
         do throws(StorageError) {
             try connection.execute("PRAGMA auto_vacuum = FULL")
         } catch {

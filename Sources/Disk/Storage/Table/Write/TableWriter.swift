@@ -185,8 +185,10 @@ final class TableWriter: Sendable {
         executor.enqueue(after: Self.shrinkInterval) { [weak self] in
             guard let self, !file.isClosing else { return }
             isShrinkingPlanned.store(false, ordering: .relaxed)
-            let step = file.perform { (file) throws(StorageError) in try file.shrink(isLowOnSpace: isLowOnSpace) }
-            guard let step, step != .notNeeded else { return }
+            let result = file.attempt { (file) throws(StorageError) in try file.shrink(isLowOnSpace: isLowOnSpace) }
+            // A step makes room, but needs some first. The next batch or `checkpointWithoutRoom` tries it again.
+            if case .failure(let error)? = result, error.kind == .full { giveReserveUp() }
+            guard case .success(let step)? = result, step != .notNeeded else { return }
             // A file shrinks only at a checkpoint that copies everything.
             checkpoint(isWanted: step == .last || isLowOnSpace)
             if step == .hasMore { planShrinking(isLowOnSpace: isLowOnSpace) } else { FreeMemory.giveBackSoon() }
