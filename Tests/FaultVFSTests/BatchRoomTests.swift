@@ -37,6 +37,7 @@ import Testing
 
         machine.disk.setCapacity(bytes: machine.disk.usedBytes + 2 << 20)
         let replica = try open()
+        replica.ledger.commit(LedgerWrite(number: 1, entries: entries.suffix(deletes.count), chosenUpTo: Slot(UInt64(entries.count))))
         for entry in entries.suffix(deletes.count) { replica.table.apply([entry]) }
         for _ in 0..<stepCount { executor.runDelayed() }
         replica.close()
@@ -74,19 +75,20 @@ import Testing
         #expect(try rowCount(of: "element_rows") == 6)
     }
 
-    @Test func emptiedCollectionsFitIntoTheReserve() throws {
-        let fields = (0..<30).map { " \($0) " + String(repeating: "x", count: 700) }.joined()
-        let allButOne = (1..<30).map { " \($0)" }.joined()
-        let fill = (0...120).map { "HSET \($0)" + fields }
-        try run(fill: fill, deletes: (1...120).flatMap { ["HDEL \($0)" + allButOne, "HDEL \($0) 0"] }, stepCount: 100)
-        #expect(try rowCount(of: "key_values") == 1)
-        #expect(try rowCount(of: "element_rows") == 30)
+    /// The stream's own count is 1.
+    @Test func pendingEntriesFitIntoTheReserve() throws {
+        let consumer = String(repeating: "x", count: 700)
+        let reads = Array(repeating: "XREADGROUP GROUP group \(consumer) COUNT 100 STREAMS stream >", count: 30)
+        let fill = ["XGROUP CREATE stream group 0 MKSTREAM"] + (1...3000).map { "XADD stream \($0) field value" } + reads
+        try run(fill: fill + (1..<3000).map { "XDEL stream \($0)" }, deletes: ["DEL stream"], stepCount: 100)
+        #expect(try rowCount(of: "element_rows") == 0)
     }
 
-    @Test func longValuesFitIntoTheReserve() throws {
+    /// Counted like neighbours, 512 of them would go in one step.
+    @Test func longValuesAreDeletedInSmallerSteps() throws {
         let fill = (0..<900).map { "HSET hash \($0) " + String(repeating: "x", count: 3000) }
-        try run(fill: fill, deletes: ["DEL hash"], stepCount: 100)
-        #expect(try rowCount(of: "long_values") == 0)
+        try run(fill: fill, deletes: ["DEL hash"], stepCount: 4)
+        #expect((600..<900).contains(try rowCount(of: "long_values") ?? 0))
     }
 
     @Test func aDeletedCollectionGetsTheReserveToMakeRoom() throws {
