@@ -248,7 +248,7 @@ extension ClusterTests {
             let shard = "  low: { keys: \"*\", leader: dc2 }"
             try await withCluster(try Cluster(shards: shard, settings: "request-timeout: 2s")) { cluster in
                 try cluster.startAll()
-                for part in 0..<40 { cluster.insist("EVAL", "for i = \(part), 20000, 40 do redis.call('SET', i, 'old') end", "0") }
+                for part in 0..<40 { cluster.insist(["MSET"] + stride(from: part, through: 20000, by: 40).flatMap { ["\($0)", "old"] }) }
                 let restore = try cluster.beginRestore()
                 defer { restore.killAndWait() }
                 cluster.pause(cluster.nodes[0])
