@@ -105,6 +105,7 @@ import Testing
         arguments: [
             ("UPDATE key_values SET value = 'x' WHERE id = 3", "id 3"), ("UPDATE state SET key_count = 7", "the state row"),
             ("UPDATE sessions SET last_stamp = 1", "session"), ("DELETE FROM key_values WHERE id = 3", "has 18 keys"),
+            ("PRAGMA ignore_check_constraints = ON; UPDATE state SET id = 5", "the state row"),
         ])
     func eachDamageOfATableIsSaid(damage: String, line: String) throws {
         _ = try backup()

@@ -1,4 +1,5 @@
 import DecreePaxos
+import DecreeSQLite
 import DecreeStorage
 import DecreeStorageFixtures
 import Testing
@@ -32,5 +33,14 @@ import Testing
             try #require(entries.count == 6)
             #expect([entries[2], entries[3], entries[5]] == [third, fourth, sixth] && entries[4].entry.content == .noOperation)
         }
+    }
+
+    /// A salvage takes over only if the damage shows before the copy begins.
+    @Test func anOpenRowInThePlaceOfAChosenOneIsRefusedAtOnce() throws {
+        let replicas = try stopped([opening, set(2, "k", "chosen"), set(3, "k", "chosen"), set(4, "k", "open")], chosenUpTo: 3)
+        _ = try shell(replicas.ledgerPath, "UPDATE OR REPLACE log_rows SET place = place - 2 WHERE slot = 4")
+        let replica = try StoredReplica(directory: replicas.path)
+        let error = #expect(throws: StorageError.self) { try ReplicaCopy(of: replica) }
+        #expect(error?.kind == .damaged)
     }
 }

@@ -14,6 +14,8 @@ package struct ReplicaCopy {
     package init(of replica: StoredReplica) throws(StorageError) {
         // The table's own damage counts only if the table is needed.
         let damage = try replica.log.scan(appliedUpTo: (try? replica.table())?.appliedUpTo ?? .none)
+        // An open row may have gone to the place of a chosen one, where only a scan of the whole log finds it.
+        if let slot = damage.open.first?.lowerBound { throw .damaged(replica.ledgerPath, "it has no sound row at slot \(slot)") }
         self.replica = replica
         start = damage.chosen.last?.upperBound ?? replica.compactedUpTo
         base = start == .none ? nil : try Self.base(of: replica, from: start)

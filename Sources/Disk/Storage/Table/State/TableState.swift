@@ -32,7 +32,10 @@ struct TableState: Hashable {
     /// Nil if the file has no such row yet, because nothing was ever applied to it.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> TableState? {
         guard let found = try unchecked(connection) else { return nil }
-        guard found.isSound else { throw .damaged(connection.path, "the state row is not what this program wrote") }
+        // No checksum covers the id, but with another one SQLite would refuse the next update.
+        guard found.isSound, try connection.integer("SELECT id FROM state") == 1 else {
+            throw .damaged(connection.path, "the state row is not what this program wrote")
+        }
         return found.state
     }
 
