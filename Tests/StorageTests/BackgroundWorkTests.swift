@@ -37,6 +37,28 @@ import Testing
         #expect(table.recorder.seen.expiries.last?.expired?.count == ExpiryWork.keysOfEntry)
     }
 
+    /// Each mention becomes an entry, and all of them enter the log ahead of the clients' writes.
+    @Test func aKeyThatWasSkippedOftenIsRememberedOnce() throws {
+        let table = try DrivenTable()
+        table.replica.table.findExpired(at: table.time, fromStart: true)
+        table.write("HSET h \(pairs(100, "f"))")
+        table.workMax = 200
+        table.write("HPEXPIRE h 1 FIELDS 100 \((0..<100).map { "f\($0)" }.joined(separator: " "))")
+        let slot = table.slot
+        table.time += 10
+        var skipCount = 0
+        for _ in 0..<100 where table.outcome(of: slot) == .failed(.deferred) {
+            table.replica.table.findExpired(at: table.time, fromStart: false)
+            let expired = table.recorder.seen.expiries.last?.expired ?? []
+            table.apply(.removeExpired(keys: expired, skipsUsed: true), session: .none)
+            skipCount += expired.count
+            table.step()
+        }
+        try #require(skipCount > 10)
+        table.replica.table.findExpired(at: table.time, fromStart: false)
+        #expect(table.recorder.seen.expiries.last?.expired == [bytes("h"), bytes("h")], "due after its last step, and freed")
+    }
+
     /// Each restart writes a batch, and no timer runs in between.
     @Test func batchesDeleteTheElementsOfDeletedCollections() throws {
         let table = try DrivenTable()

@@ -41,7 +41,11 @@ struct ExpiryReports {
     mutating func noteSkipped(among keys: [Key], _ rows: OverlaidRows, _ machine: StateMachine) {
         // Only a table that has searched needs to know. A new leader searches all rows.
         guard rows.memory.expiring != nil, !machine.deferred.isIdle, skipped.count <= Self.skippedMax else { return }
-        skipped += keys.filter(machine.deferred.use)
+        let used = keys.filter(machine.deferred.use)
+        guard !used.isEmpty else { return }
+        // Each step of a long command makes its key due again. Each mention would become an entry once the key is free.
+        let known = KeySet(skipped)
+        skipped += used.filter { !known.contains($0) }
     }
 
     private mutating func takeFreed(_ machine: StateMachine) -> [Key] {
