@@ -13,15 +13,18 @@ import Testing
     private let machine: Machine
     private let executor = InlineExecutor()
     private let reports = Recorder()
+    private let budget = WriteBudget(memoryLimit: nil)
+    private let tablePath = "/node/shard1/table-000001.sqlite"
 
     init() throws { machine = try Machine(seed: 0) }
 
-    private func open(reserve: UInt64 = 2 << 20, replicaCount: Int = 1) throws -> OpenReplica {
+    private func open(reserve: UInt64 = 2 << 20, replicaCount: Int = 1, shard: String = "shard1") throws -> OpenReplica {
         var limits = StorageLimits()
         limits.keepFree(reserve)
-        let medium = StorageMedium(vfs: machine.vfs.name, fileSystem: machine.medium.fileSystem, limits: limits)
-        medium.writeBudget.divide(among: replicaCount)
-        return try ReplicaDirectory(nodeDirectory: "/node", owner: Replicas.owner()).open(
+        var medium = StorageMedium(vfs: machine.vfs.name, fileSystem: machine.medium.fileSystem, limits: limits)
+        medium.writeBudget = budget
+        budget.divide(among: replicaCount)
+        return try ReplicaDirectory(nodeDirectory: "/node", owner: Replicas.owner(shard: shard)).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
             handlers: reports.handlers, medium: medium, random: { 0xABC })
     }
@@ -44,7 +47,7 @@ import Testing
     }
 
     private func rowCount(of name: String) throws -> Int64? {
-        let table = try Connection(path: "/node/shard1/table-000001.sqlite", access: .readOnly, busyTimeout: 0, vfs: machine.vfs.name)
+        let table = try Connection(path: tablePath, access: .readOnly, busyTimeout: 0, vfs: machine.vfs.name)
         return try table.integer("SELECT count(*) FROM \(name)")
     }
 
@@ -101,6 +104,47 @@ import Testing
         for _ in 0..<100 { executor.runDelayed() }
         replica.close()
         #expect(try rowCount(of: "element_rows") == 0)
+    }
+
+    /// While a reader stays, steps only lengthen the write-ahead log. They would take the room that other shards need for their deletes.
+    @Test(arguments: [true, false]) func besideAReaderShrinkingLeavesTheReserveAlone(isOfElements: Bool) throws {
+        let value = " " + String(repeating: "x", count: 3000)
+        let gone = (0..<2000).map { (isOfElements ? "HSET hash \($0)" : "SET \($0)") + value }
+        let fill = gone + (0..<1800).map { "SET stays\($0)" + value }
+        let delete = isOfElements ? "DEL hash" : "DEL" + (0..<2000).map { " \($0)" }.joined()
+        let entries = [opening] + zip(UInt64(2)..., fill + [delete]).map { entry($0, .request($1), answeredBelow: $0) }
+        for part in [Array(entries.dropLast()), entries.suffix(1)] {
+            let replica = try open()
+            replica.ledger.commit(LedgerWrite(number: 1, entries: part, chosenUpTo: part[part.count - 1].slot))
+            replica.table.apply(part)
+            replica.close()
+        }
+        #expect(machine.medium.fileSystem.reserveSpace("/node/RESERVE", byteCount: 2 << 20))
+        let replica = try open()
+        defer { replica.close() }
+        let reader = try Connection(path: tablePath, access: .readOnly, busyTimeout: 0, vfs: machine.vfs.name)
+        try reader.execute("BEGIN; SELECT count(*) FROM key_values")
+        machine.disk.setCapacity(bytes: machine.disk.usedBytes + 3 << 20)
+        for _ in 0..<100 { executor.runDelayed() }
+        #expect(machine.medium.fileSystem.fileNumber(of: "/node/RESERVE") != nil)
+        #expect(machine.medium.fileSystem.freeBytes(in: "/node") ?? 0 > 1 << 20)
+        try reader.execute("COMMIT")
+        for _ in 0..<100 { executor.runDelayed() }
+        #expect(try rowCount(of: "element_rows") == 0)
+    }
+
+    /// Half of the 16 MiB above twice the reserve is enough for about 400 changes, and half of that for about 200.
+    @Test(arguments: [(false, 1...1), (true, 151...205)]) func onlyBusyReplicasShareTheFreeSpace(
+        isOtherBusy: Bool, writtenCounts: ClosedRange<Int64>
+    ) throws {
+        let (replica, other) = (try open(replicaCount: 64), try open(replicaCount: 64, shard: "other"))
+        defer { for each in [replica, other] { each.close() } }
+        machine.disk.setCapacity(bytes: machine.disk.usedBytes + 20 << 20)
+        for each in [replica, other] { each.table.apply([opening, set(2, "key2", "x")]) }
+        for _ in 0..<4 { executor.runDelayed() }
+        if isOtherBusy { other.table.apply([set(3, "key3", "x")]) }
+        for number in UInt64(3)...300 { replica.table.apply([set(number, "key\(number)", "x")]) }
+        #expect(writtenCounts.contains(try rowCount(of: "key_values") ?? 0))
     }
 
     /// A quarter of the reserve is enough for 1,638 changes, and an eighth of that for 204.

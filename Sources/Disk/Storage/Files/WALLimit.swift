@@ -15,9 +15,19 @@ struct WALLimit {
 
     /// Whether a transaction may begin. Before it says no, it waits for the reader for the connection's busy timeout.
     func isOpen(_ connection: borrowing Connection) throws(StorageError) -> Bool {
-        guard connection.framesInLog >= framesMax else { return true }
-        if fileSystem.freeBytes(in: FileSystem.parent(of: connection.path)) ?? 0 >= freeBytesMin { return true }
+        guard connection.framesInLog >= framesMax, isSpaceShort(connection) else { return true }
         // Truncates the log, so that the next writer restarts it.
         return try connection.checkpoint(.truncate).isComplete
+    }
+
+    func isSpaceShort(_ connection: borrowing Connection) -> Bool { freeBytes(connection) ?? 0 < freeBytesMin }
+
+    /// Whether the log may grow by so many frames, and leave as much free.
+    func hasRoom(forFrames count: Int64, _ connection: borrowing Connection) -> Bool {
+        freeBytes(connection) ?? .max >= 2 * UInt64(count) * UInt64(DatabaseKind.pageBytes)
+    }
+
+    private func freeBytes(_ connection: borrowing Connection) -> UInt64? {
+        fileSystem.freeBytes(in: FileSystem.parent(of: connection.path))
     }
 }

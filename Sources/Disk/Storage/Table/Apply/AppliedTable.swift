@@ -602,7 +602,10 @@ struct AppliedTable: ~Copyable {
             removalPagesMax: memory.schedule.removalPagesMax)
     }
 
-    mutating func batchIsWritten() { isBatchInFlight = false }
+    mutating func batchIsWritten() {
+        isBatchInFlight = false
+        memory.schedule.batchIsWritten()
+    }
 
     /// Returns true if the caller has to start the interval's timer.
     mutating func beginsInterval() -> Bool { memory.schedule.beginsInterval() }

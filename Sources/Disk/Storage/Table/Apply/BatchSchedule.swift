@@ -29,8 +29,13 @@ struct BatchSchedule {
     private let budget: WriteBudget
     /// The budget's share as of the last entry. Another thread must not change whether memory is full.
     private var budgetBytes: Int
-    /// For how many commands, or changed keys and elements, the disk has room.
-    private var diskRoom = Self.diskRoomMin
+    private var busyMark: WriteBudget.BusyMark?
+    /// The budget's count as of the last entry, for the same reason.
+    private var busyCount = 1
+    /// For how many commands, or changed keys and elements, the disk has room if all replicas write at once.
+    private var ownRoom = Self.diskRoomMin
+    /// The same for the space that is far from the reserve. The busy replicas share it.
+    private var spareRoom = 0
 
     static let intervalsMax = 50
     private static let startIntervalsMax = 20
@@ -72,14 +77,22 @@ struct BatchSchedule {
         pauses.recordWrite()
         self.byteCount += byteCount
         budgetBytes = budget.share
+        if hasCommands, busyMark == nil { busyMark = WriteBudget.BusyMark(budget) }
+        busyCount = budget.busyCount
     }
+
+    mutating func batchIsWritten() { if !hasCommands { busyMark = nil } }
 
     /// A batch is one transaction, so one that outgrows the disk can never be written. On a full disk it has to fit into the reserve.
     /// All replicas of the node may write at once, and a write-ahead log keeps the space of a failed transaction.
     mutating func fit(freeBytes: UInt64?) {
-        let usable = max((freeBytes ?? .max) / 2, limits.reserveBytes / 4) / UInt64(budget.replicaCount)
-        diskRoom = max(Int(usable / Self.diskBytesOfChange), Self.diskRoomMin)
+        let free = freeBytes ?? .max
+        let usable = max(free / 2, limits.reserveBytes / 4) / UInt64(budget.replicaCount)
+        ownRoom = max(Int(usable / Self.diskBytesOfChange), Self.diskRoomMin)
+        spareRoom = Int((free - min(free, 2 * limits.reserveBytes)) / 2 / Self.diskBytesOfChange)
     }
+
+    private var diskRoom: Int { max(ownRoom, spareRoom / busyCount) }
 
     /// Deleting the elements of removed collections may change so many pages, beside those of the batch's own changes.
     var removalPagesMax: Int { 2 * diskRoom }

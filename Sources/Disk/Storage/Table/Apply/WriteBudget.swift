@@ -11,11 +11,27 @@ package final class WriteBudget: Sendable {
 
     private let byteCount: Int
     private let replicas = Atomic(1)
+    private let busyReplicas = Atomic(0)
+
+    /// A replica counts as busy while it keeps one of these.
+    final class BusyMark: Sendable {
+        private let budget: WriteBudget
+
+        init(_ budget: WriteBudget) {
+            self.budget = budget
+            budget.busyReplicas.add(1, ordering: .relaxed)
+        }
+
+        deinit { budget.busyReplicas.subtract(1, ordering: .relaxed) }
+    }
 
     /// Without a limit, a share exceeds all other bounds.
     package init(memoryLimit: Int?) { byteCount = (memoryLimit ?? .max) / Self.sharesOfLimit }
 
     var replicaCount: Int { replicas.load(ordering: .relaxed) }
+
+    /// How many replicas have commands that their tables' files lack. It is at least one.
+    var busyCount: Int { max(busyReplicas.load(ordering: .relaxed), 1) }
 
     /// The bytes of one batch. A split makes it smaller for the open replicas too.
     package var share: Int { max(byteCount / replicaCount, Self.shareMin) }

@@ -10,42 +10,48 @@ extension TableFile {
     private static let fullMode: Int64 = 1
     private static let usualMode: String = "PRAGMA auto_vacuum = INCREMENTAL"
 
-    enum ShrinkingStep { case notNeeded, hasMore, last }
+    enum ShrinkingStep { case notNeeded, hasMore, last, waitsForReader }
 
     /// `isLowOnSpace` means that the disk is full, so that every page counts. Otherwise some free pages are kept for new rows.
     mutating func shrink(isLowOnSpace: Bool) throws(StorageError) -> ShrinkingStep {
         guard waiting.isEmpty else { return .notNeeded }
-        if try removeSomeElements() { return .hasMore }
+        if try hasElementsToRemove() {
+            if let step = obstacleToSteps { return step }
+            return try removeSomeElements()
+        }
         // A process may have ended in the middle of `returnAllFreePages`.
         if try connection.integer("PRAGMA auto_vacuum") == Self.fullMode { try connection.execute(Self.usualMode) }
         guard try hasManyFreePages(isLowOnSpace: isLowOnSpace) else { return .notNeeded }
-        // A copy that is under way would have to follow each page that moves.
-        if backup != nil { return .hasMore }
-        guard try gate.isOpen(connection) else { return .notNeeded }
-        try isNearlyEmpty() && !isLowOnSpace
+        if let step = obstacleToSteps { return step }
+        try canMoveAllAtOnce() && !isLowOnSpace
             ? returnAllFreePages() : connection.execute("PRAGMA incremental_vacuum(\(Self.pagesPerStep))")
         return try hasManyFreePages(isLowOnSpace: isLowOnSpace) ? .hasMore : .last
     }
 
-    /// Removes elements of deleted collections. False if there are none.
-    private mutating func removeSomeElements() throws(StorageError) -> Bool {
-        guard hasRemovedCollections else { return false }
-        guard try ElementRemover.next(connection) != nil else {
-            hasRemovedCollections = false
-            return false
-        }
-        guard backup == nil, try gate.isOpen(connection) else { return true }
+    private var obstacleToSteps: ShrinkingStep? {
+        // A copy that is under way would have to follow each page that moves.
+        if backup != nil { return .hasMore }
+        // Beside a reader a step frees nothing. It lengthens the write-ahead log, and takes the room that all shards need for their deletes.
+        return isLogPinned && gate.isSpaceShort(connection) ? .waitsForReader : nil
+    }
+
+    private mutating func hasElementsToRemove() throws(StorageError) -> Bool {
+        if hasRemovedCollections { hasRemovedCollections = try ElementRemover.next(connection) != nil }
+        return hasRemovedCollections
+    }
+
+    private borrowing func removeSomeElements() throws(StorageError) -> ShrinkingStep {
         let transaction = try connection.begin()
         var remover = ElementRemover(pagesMax: framesKept)
         try remover.removeStep(connection)
         try transaction.commit()
-        return true
+        return .hasMore
     }
 
-    private borrowing func isNearlyEmpty() throws(StorageError) -> Bool {
+    private borrowing func canMoveAllAtOnce() throws(StorageError) -> Bool {
         let free = try connection.integer("PRAGMA freelist_count") ?? 0
         let used = try (connection.integer("PRAGMA page_count") ?? 0) - free
-        return used <= min(Self.movedAtOnceMax, free)
+        return used <= min(Self.movedAtOnceMax, free) && gate.hasRoom(forFrames: used, connection)
     }
 
     /// An incremental step searches the list of free pages for each page that it returns, which takes quadratic time in all. A commit

@@ -18,6 +18,8 @@ struct TableFile: ~Copyable {
     private(set) var durableUpTo = Slot.none
     /// The last checkpoint could not copy everything, because the disk is full.
     private(set) var lacksRoom = false
+    /// The last checkpoint could not copy everything, because a reader needs the former pages.
+    private(set) var isLogPinned = false
     private var checkpoints: CheckpointSchedule
     /// A write-ahead log with fewer frames is not worth truncating. The reserve holds so many.
     let framesKept: Int
@@ -194,7 +196,9 @@ struct TableFile: ~Copyable {
             if lacksRoom { return nil }
             throw error
         }
-        guard let checkpoint, checkpoint.isComplete else { return nil }
+        guard let checkpoint else { return nil }
+        isLogPinned = !checkpoint.isComplete
+        if isLogPinned { return nil }
         // Another program may have copied the frames.
         try sums.settle()
         // The next open reads the whole log, so empty it. If a reader prevents that, a later checkpoint does it.

@@ -189,9 +189,9 @@ final class TableWriter: Sendable {
             // A step makes room, but needs some first. The next batch or `checkpointWithoutRoom` tries it again.
             if case .failure(let error)? = result, error.kind == .full { giveReserveUp() }
             guard case .success(let step)? = result, step != .notNeeded else { return }
-            // A file shrinks only at a checkpoint that copies everything.
-            checkpoint(isWanted: step == .last || isLowOnSpace)
-            if step == .hasMore { planShrinking(isLowOnSpace: isLowOnSpace) } else { FreeMemory.giveBackSoon() }
+            // A file shrinks only at a checkpoint that copies everything. Such a checkpoint also shows that a reader has left.
+            checkpoint(isWanted: step != .hasMore || isLowOnSpace)
+            if step == .last { FreeMemory.giveBackSoon() } else { planShrinking(isLowOnSpace: isLowOnSpace) }
         }
     }
 
