@@ -106,8 +106,8 @@ import Testing
         #expect(try rowCount(of: "element_rows") == 0)
     }
 
-    /// While a reader stays, steps only lengthen the write-ahead log. They would take the room that other shards need for their deletes.
-    @Test(arguments: [true, false]) func besideAReaderShrinkingLeavesTheReserveAlone(isOfElements: Bool) throws {
+    /// Opens a replica that has 8 MB to return, and as much to keep.
+    private func openBeforeShrinking(isOfElements: Bool) throws -> OpenReplica {
         let value = " " + String(repeating: "x", count: 3000)
         let gone = (0..<2000).map { (isOfElements ? "HSET hash \($0)" : "SET \($0)") + value }
         let fill = gone + (0..<1800).map { "SET stays\($0)" + value }
@@ -119,8 +119,13 @@ import Testing
             replica.table.apply(part)
             replica.close()
         }
+        return try open()
+    }
+
+    /// While a reader stays, steps only lengthen the write-ahead log. They would take the room that other shards need for their deletes.
+    @Test(arguments: [true, false]) func besideAReaderShrinkingLeavesTheReserveAlone(isOfElements: Bool) throws {
         #expect(machine.medium.fileSystem.reserveSpace("/node/RESERVE", byteCount: 2 << 20))
-        let replica = try open()
+        let replica = try openBeforeShrinking(isOfElements: isOfElements)
         defer { replica.close() }
         let reader = try Connection(path: tablePath, access: .readOnly, busyTimeout: 0, vfs: machine.vfs.name)
         try reader.execute("BEGIN; SELECT count(*) FROM key_values")
@@ -131,6 +136,19 @@ import Testing
         try reader.execute("COMMIT")
         for _ in 0..<100 { executor.runDelayed() }
         #expect(try rowCount(of: "element_rows") == 0)
+    }
+
+    /// The steps have no slot, so the table is durable all the while.
+    @Test func afterAReaderTheSpaceOfStepsComesBackWithoutAWrite() throws {
+        let replica = try openBeforeShrinking(isOfElements: false)
+        defer { replica.close() }
+        let reader = try Connection(path: tablePath, access: .readOnly, busyTimeout: 0, vfs: machine.vfs.name)
+        try reader.execute("BEGIN; SELECT count(*) FROM key_values")
+        for _ in 0..<100 { executor.runDelayed() }
+        try #require(machine.medium.fileSystem.byteCount(of: tablePath + "-wal") ?? 0 > 4 << 20)
+        try reader.execute("COMMIT")
+        for _ in 0..<2 { executor.runDelayed() }
+        #expect(try machine.medium.fileSystem.byteCount(of: tablePath + "-wal") == 0)
     }
 
     /// Half of the 16 MiB above twice the reserve is enough for about 400 changes, and half of that for about 200.

@@ -200,7 +200,8 @@ final class TableWriter: Sendable {
         let after: (durable: Slot?, isBehind: Bool)? = file.perform { (file) throws(StorageError) in
             if isWanted { try file.checkNames() }
             usedBytes.store(try file.usedBytes(), ordering: .relaxed)
-            return (try file.checkpoint(isWanted: isWanted), file.durableUpTo < file.committedUpTo)
+            // Steps of shrinking have no slot, but their frames have to leave the log too.
+            return (try file.checkpoint(isWanted: isWanted), file.durableUpTo < file.committedUpTo || file.isLogPinned)
         }
         guard let after else { return }
         if let durable = after.durable { handlers.completed(.tableDurable(upTo: durable)) }
