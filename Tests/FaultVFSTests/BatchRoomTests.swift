@@ -165,6 +165,17 @@ import Testing
         #expect(writtenCounts.contains(try rowCount(of: "key_values") ?? 0))
     }
 
+    /// On its usual schedule each table's log would take a quarter of the reserve. A batch here has about 1 MB.
+    @Test func onAFullDiskTheWriteAheadLogHoldsOneBatch() throws {
+        machine.disk.setCapacity(bytes: 32 << 20)
+        let replica = try open(reserve: 128 << 20, replicaCount: 8)
+        defer { replica.close() }
+        let value = String(repeating: "x", count: 3000)
+        for entry in [opening] + (2...1100).map({ set($0, "key\($0)", value) }) { replica.table.apply([entry]) }
+        try #require(rowCount(of: "key_values") ?? 0 > 1000)
+        #expect(try machine.medium.fileSystem.byteCount(of: tablePath + "-wal") ?? 0 < 2 << 20)
+    }
+
     /// A quarter of the reserve is enough for 1,638 changes, and an eighth of that for 204.
     @Test func aReplicaKeepsToItsShareOfTheReserve() throws {
         machine.disk.setCapacity(bytes: 8 << 20)

@@ -44,6 +44,18 @@ struct StorageLifeTests {
         #expect(shard.server.report.compactedUpTo == chosen.advanced(by: -3), "who takes a snapshot will want what is behind it")
     }
 
+    /// An idle table reports nothing more.
+    @Test func aFullDiskEndsTheTailOfAnIdleLog() throws {
+        let shard = try LoneShard()
+        shard.run()
+        for number in 0..<10 { _ = shard.ask(set("\(number)")) }
+        let durable = shard.server.report.chosenUpTo.advanced(by: -2)
+        shard.tell(.tableDurable(upTo: durable))
+        #expect(shard.server.report.compactedUpTo == .none)
+        shard.tell(.roomChanged(hasRoom: false))
+        #expect(shard.compactions.last?.upTo == durable)
+    }
+
     /// The peer finds a snapshot at a node of its own release, or after it has been upgraded.
     @Test func aPeerWhoseProgramIsOlderGetsNoSnapshot() throws {
         let shard = try LoneShard(nodes: 3)

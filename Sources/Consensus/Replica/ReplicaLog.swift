@@ -17,7 +17,8 @@ final class ReplicaLog {
     private var reads: [UInt64: LogRequest] = [:]
     private var localReads: [UInt64: ([SlottedEntry]) -> Void] = [:]
     private var lastToken: UInt64 = 0
-    private var durableUpTo = Slot.none
+    /// What the table has reported last.
+    private(set) var durableUpTo = Slot.none
     /// The ledger has deleted its rows up to here, or soon will.
     private(set) var compactedUpTo: Slot
     /// The chosen index that a restart would find in the ledger.

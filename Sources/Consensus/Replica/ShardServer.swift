@@ -224,16 +224,21 @@ package final class ShardServer: CommandExecutor {
         case .applied(let slot, _): changes.recordApplied(upTo: slot)
         case .hashed(let hash): hashes.hashed(hash)
         case .rowsHashed(let hash): hashes.rowsHashed(hash)
-        case .tableDurable(let slot):
-            replica.log.compact(
-                durable: slot, tableBytes: replica.table.byteCount, neededSlots: snapshots.neededSlots + backups.neededSlots,
-                of: replica.group, at: timing.now)
+        case .tableDurable(let slot): compactLog(durable: slot)
+        // An idle table reports no further slot, and its log would keep a tail that a full disk has no room for.
+        case .roomChanged(let hasRoom): if !hasRoom { compactLog(durable: replica.log.durableUpTo) }
         case .ledgerCommitted, .ledgerEntries, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
-            .expiry, .roomChanged, .snapshotInstalled, .viewOpened:
+            .expiry, .snapshotInstalled, .viewOpened:
             break
         }
         deliverLocal()
         timing.requestIteration()
+    }
+
+    private func compactLog(durable slot: Slot) {
+        replica.log.compact(
+            durable: slot, tableBytes: replica.table.byteCount, neededSlots: snapshots.neededSlots + backups.neededSlots,
+            of: replica.group, at: timing.now)
     }
 
     package func woke() {

@@ -197,6 +197,8 @@ final class TableWriter: Sendable {
 
     /// Call it on the executor.
     func checkpoint(isWanted: Bool = false) {
+        // On a full disk the logs of all tables have to fit into one reserve. So each starts over after every transaction.
+        let isWanted = isWanted || DiskSpace(directory: nodeDirectory, medium).isShort
         let after: (durable: Slot?, isBehind: Bool)? = file.perform { (file) throws(StorageError) in
             if isWanted { try file.checkNames() }
             usedBytes.store(try file.usedBytes(), ordering: .relaxed)
