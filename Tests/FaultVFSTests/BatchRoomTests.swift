@@ -176,6 +176,18 @@ import Testing
         #expect(try machine.medium.fileSystem.byteCount(of: tablePath + "-wal") ?? 0 < 2 << 20)
     }
 
+    /// On its usual schedule it would reach 4 MB.
+    @Test func onAFullDiskTheWriteAheadLogOfTheLedgerStaysShort() throws {
+        machine.disk.setCapacity(bytes: 32 << 20)
+        let replica = try open(reserve: 128 << 20)
+        defer { replica.close() }
+        executor.runDelayed()
+        try #require(reports.seen.room == [false])
+        for number in UInt64(1)...500 { replica.ledger.commit(LedgerWrite(number: number, entries: [set(number, "key", "x")])) }
+        try #require(reports.seen.receipts.last == 500)
+        #expect(try machine.medium.fileSystem.byteCount(of: "/node/shard1/ledger.sqlite-wal") ?? 0 < 1 << 20)
+    }
+
     /// A quarter of the reserve is enough for 1,638 changes, and an eighth of that for 204.
     @Test func aReplicaKeepsToItsShareOfTheReserve() throws {
         machine.disk.setCapacity(bytes: 8 << 20)

@@ -198,10 +198,14 @@ struct LedgerFile: ~Copyable {
     /// Whether a reader has kept the write-ahead log from starting over.
     var hasLongWAL: Bool { connection.framesInLog > 2 * DatabaseKind.ledger.checkpointFrames }
 
-    /// On a full disk the checkpoint comes later, and nothing is lost by that.
+    /// The write-ahead logs of all ledgers have to fit into one reserve.
+    private static let framesMaxWithoutRoom = 128
+
+    /// A checkpoint that finds no room comes later, and nothing is lost by that.
     mutating func checkpointIfDue(isWanted: Bool = false) throws(StorageError) {
+        let isCrowded = !compaction.hasRoom && connection.framesInLog >= Self.framesMaxWithoutRoom
         do throws(StorageError) {
-            let done = try isWanted ? checkpoints.runNow(connection) : checkpoints.run(connection)
+            let done = try isWanted || isCrowded ? checkpoints.runNow(connection) : checkpoints.run(connection)
             guard done != nil else { return }
             try compaction.measure(connection)
             compaction.hasReleasedPages = false
