@@ -184,8 +184,9 @@ import Testing
     /// After a checkpoint has failed for lack of space, only that lack triggers another one.
     @Test func withoutRoomTheTableIsMadeDurableAsSoonAsThatIsPossible() throws {
         let replica = try open()
-        setFree(205_000)
         apply(through: 5, bytes: 10_000, replica)
+        // Too little for a reserve, whose space would serve the checkpoint.
+        setFree(205_000)
         executor.runDelayed()
         setFree(0)
         for _ in 1...20 { executor.runDelayed() }
