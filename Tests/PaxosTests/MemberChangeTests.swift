@@ -150,6 +150,29 @@ import Testing
         #expect(fixture[leader].configuration?.members.map(\.isVoter) == [true, true, true, true])
     }
 
+    /// Now and then the leader applies more than α entries while the learner's report is on its way. That is too rare to slow the writes.
+    @Test func aDistantLearnerGetsItsVoteBetweenBursts() throws {
+        var fixture = try makeFixture()
+        let leader = try #require(fixture.leaderOfAll())
+        for round in 0..<400 {
+            fixture.step(leader, .membersWanted(nodes(1, 2, 3, 4)))
+            var late: [Envelope] = []
+            try fixture.live(1) { envelope in
+                guard envelope.from.node == Self.all[3], case .heartbeatReply = envelope.message else { return false }
+                late.append(envelope)
+                return true
+            }
+            for _ in 0..<(round % 5 == 2 ? 24 : 1) where fixture[leader].proposalRoom > 0 {
+                fixture.propose(["a"], at: leader)
+                try fixture.settle()
+            }
+            fixture.mail += late
+            try fixture.settle()
+            installSnapshots(&fixture)
+        }
+        #expect(fixture[leader].configuration?.members.map(\.isVoter) == [true, true, true, true])
+    }
+
     /// Nobody waits for a learner's vote, so it has no reason to ask for votes.
     @Test func aLearnerThatWasAwayHearsThatItHasLostItsPlace() throws {
         var fixture = try makeFixtureWithoutLearner()

@@ -131,6 +131,6 @@ extension Group {
             return own + leadership.followers.count { $0.hasRoom && open.configuration.isVoter($0.life) } >= open.configuration.quorum
         }
         guard hasQuorum, !hasRoom else { return !hasQuorum }
-        return leadership.handover == nil && !leadership.followers.contains { canLead($0) && $0.hasRoom && $0.currentSince != nil }
+        return leadership.handover == nil && !leadership.followers.contains { canLead($0) && $0.hasRoom && $0.isCurrent }
     }
 }

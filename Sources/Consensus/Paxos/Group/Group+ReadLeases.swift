@@ -17,7 +17,7 @@ extension Group {
 
     mutating func renewReadLease(at index: Int, answering reply: HeartbeatReply, _ now: Instant, _ output: inout Output) {
         guard settings.reads == .everywhere, let follower = leadership?.followers[index], let last = leadership?.last,
-            shouldHoldLease(follower), follower.currentSince != nil, mayDelegate
+            shouldHoldLease(follower), follower.isCurrent, mayDelegate
         else { return }
         switch leadership?.followers[index].holder.review(
             acknowledged: follower.acknowledged, last: last, sentAt: reply.sentAt, settings, at: now)

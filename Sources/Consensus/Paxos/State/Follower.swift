@@ -26,8 +26,10 @@ struct Follower: Hashable, Sendable {
     private(set) var reach = 0
     /// Since when the follower has reached more voters than the leader.
     private(set) var reachesMoreSince: Instant?
-    /// Since when the follower has kept up.
+    /// Since when the follower's table has followed the leader's in time.
     private(set) var currentSince: Instant?
+    /// Whether the last reply lacked more than α of the slots that the leader had applied.
+    private var isFarBehind = false
     /// Since when the follower has applied more than the leader.
     private var aheadSince: Instant?
     /// What the leader had applied at `markedAt`.
@@ -62,9 +64,11 @@ struct Follower: Hashable, Sendable {
         repliedAt != nil && !hasReplied(within: settings.peerTimeout, at: now)
     }
 
+    var isCurrent: Bool { currentSince != nil && !isFarBehind }
+
     /// Whether the follower is fit to lead or to vote: it has kept up for a while, and has replied just now.
     func keepsUp(at now: Instant, _ settings: Settings) -> Bool {
-        guard let currentSince else { return false }
+        guard let currentSince, isCurrent else { return false }
         return now - currentSince >= settings.handoverSteadiness
             && hasReplied(within: settings.heartbeatInterval * 4 * settings.backoff, at: now)
     }
@@ -101,12 +105,13 @@ struct Follower: Hashable, Sendable {
 
     /// A follower keeps up if it has applied what the leader had applied half a `handoverSteadiness` earlier. One whose ledger or table
     /// stalls does not, however few entries it lacks. Otherwise leadership could move to a replica that can't answer.
+    ///
+    /// A lag of more than α slots counts only while it lasts. A distant follower has one after each burst of writes.
     mutating func compare(leaderApplied: Slot, leaderReach: Int, _ settings: Settings, at now: Instant) {
         reachesMoreSince = reach > leaderReach ? reachesMoreSince ?? now : nil
         aheadSince = appliedUpTo > leaderApplied ? aheadSince ?? now : nil
-        if appliedUpTo.distance(to: leaderApplied) > settings.alpha {
-            currentSince = nil
-        } else if now - markedAt >= settings.handoverSteadiness / 2 {
+        isFarBehind = appliedUpTo.distance(to: leaderApplied) > settings.alpha
+        if now - markedAt >= settings.handoverSteadiness / 2 {
             currentSince = appliedUpTo >= mark ? currentSince ?? now : nil
             mark = leaderApplied
             markedAt = now
