@@ -22,6 +22,8 @@ struct TableContents {
     private let libraries: [FunctionLibrary]
     /// By collection and subkey.
     private let elements: [[UInt8]: [UInt8]]
+    /// The sizes of the rows that hold long commands and their outcomes.
+    private let deferredSizes: [Int]
     private let keyCount: UInt64
     private let largestID: UInt64
 
@@ -35,6 +37,7 @@ struct TableContents {
         sessions = try Self.sessions(table)
         libraries = try Self.libraries(table)
         elements = try Self.elements(table)
+        deferredSizes = try table.rows("SELECT length(bytes) FROM deferred") { Int($0.integer(0)) }
     }
 
     /// Corrupts one row, chosen by `number`, and sets all checksums to match the corrupted row. Returns false if the table has no rows.
@@ -94,6 +97,7 @@ struct TableContents {
         var content = FileCheck.Content()
         for row in rows { content.add(bytes: row.key.count * 2 + row.value.count) }
         for (key, value) in elements { content.add(bytes: key.count + value.count) }
+        for size in deferredSizes { content.add(bytes: size) }
         for _ in 0..<sessions.count { content.add(bytes: FileCheck.Content.largeRowBytesMin) }
         return content
     }
