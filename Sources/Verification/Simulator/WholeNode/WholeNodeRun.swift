@@ -169,15 +169,21 @@ final class WholeNodeRun {
         faultsEndedAt < .distantFuture && simulation.now > max(start, faultsEndedAt) + Self.recoveryTime + more
     }
 
-    /// Whether every group has reached the newest feature level. A group that begins later goes there at once.
+    /// Whether every group has reached the newest feature level, and its running members know that: a node judges by its own replica.
+    /// A group that begins later goes there at once.
     func hasNewestLevel() -> Bool {
         if simulation.formerLevel == nil || isLevelRaised { return true }
         isLevelRaised =
             simulation.cluster.shards.indices.allSatisfy { ordinal in
                 simulation.votes[ordinal].configurations.isEmpty || simulation.isRemoved(ordinal)
                     || simulation.leader(ofShard: ordinal)?.life?.shards[ordinal].server.report.level == .newest
-            } && simulation.nodes.allSatisfy(\.isUpgraded)
+            } && simulation.nodes.allSatisfy(knowsNewestLevel)
         return isLevelRaised
+    }
+
+    private func knowsNewestLevel(_ node: SimulatedNode) -> Bool {
+        let members: [ShardLife] = (node.life?.replicas ?? []).filter { simulation.isMember(node, shard: $0.ordinal) }
+        return node.isUpgraded && members.allSatisfy { $0.server.report.level == .newest }
     }
 
     /// A word that no other call returns.
