@@ -173,6 +173,30 @@ import Testing
         #expect(fixture[leader].configuration?.members.map(\.isVoter) == [true, true, true, true])
     }
 
+    /// The learner's table needs 2 s for each burst, and the next one comes 0.85 s later.
+    @Test(arguments: [0, 6, 10, 14]) func aSlowLearnerGetsItsVoteOnceItIsNear(firstBurst: Int) throws {
+        var fixture = try makeFixture()
+        let (leader, learner) = (try #require(fixture.leaderOfAll()), Self.all[3])
+        for _ in 0..<100 where fixture[learner].appliedUpTo < fixture[leader].appliedUpTo {
+            fixture.step(leader, .membersWanted(nodes(1, 2, 3, 4)))
+            try fixture.live(1)
+            installSnapshots(&fixture)
+        }
+        fixture.stuck = [learner]
+        var lag = 0
+        for round in 0..<200 where fixture[leader].configuration?.members.last?.isVoter == false {
+            for _ in 0..<(round % 57 == firstBurst ? 160 : 0) where fixture[leader].proposalRoom > 0 {
+                fixture.propose(["a"], at: leader)
+                try fixture.settle()
+            }
+            fixture.step(learner, .applied(upTo: min(fixture[learner].appliedUpTo.advanced(by: 4), fixture[learner].chosenUpTo)))
+            lag = fixture[learner].appliedUpTo.distance(to: fixture[leader].appliedUpTo)
+            try fixture.live(1)
+        }
+        #expect(fixture[leader].configuration?.members.map(\.isVoter) == [true, true, true, true])
+        #expect(lag <= fixture.settings.alpha)
+    }
+
     /// Nobody waits for a learner's vote, so it has no reason to ask for votes.
     @Test func aLearnerThatWasAwayHearsThatItHasLostItsPlace() throws {
         var fixture = try makeFixtureWithoutLearner()

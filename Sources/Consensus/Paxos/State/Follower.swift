@@ -111,7 +111,10 @@ struct Follower: Hashable, Sendable {
         reachesMoreSince = reach > leaderReach ? reachesMoreSince ?? now : nil
         aheadSince = appliedUpTo > leaderApplied ? aheadSince ?? now : nil
         isFarBehind = appliedUpTo.distance(to: leaderApplied) > settings.alpha
-        if now - markedAt >= settings.handoverSteadiness / 2 {
+        // A follower that is still catching up gets no newer mark, so its trial begins as soon as it is near.
+        if isFarBehind, currentSince == nil {
+            mark = .none
+        } else if now - markedAt >= settings.handoverSteadiness / 2 {
             currentSince = appliedUpTo >= mark ? currentSince ?? now : nil
             mark = leaderApplied
             markedAt = now
