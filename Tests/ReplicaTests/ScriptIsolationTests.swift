@@ -220,6 +220,20 @@ private final class Leader: ProcedurePort {
         #expect(leader.current?.rows.tripsBeforeView == .max)
     }
 
+    @Test func aViewThatMayStopTheTableIsGivenUp() throws {
+        let leader = try Leader()
+        leader.sendScript("script", key: "k")
+        leader.shard.server.completed(.tableWaitsForReader)
+        let view = try leader.openView()
+        #expect(try view.row(of: bytes("k")) == nil, "a run without a view goes on")
+        leader.shard.server.completed(.tableWaitsForReader)
+        #expect(throws: (any Error).self) { try view.row(of: bytes("k")) }
+        leader.giveUp()
+        #expect(leader.current?.rows.tripsBeforeView == .max)
+        leader.finish()
+        #expect(leader.answered == ["script"])
+    }
+
     /// The last script has a session of its own, in which nothing is answered meanwhile.
     @Test(arguments: [nil, UInt64(1)]) func aBacklogOfScriptsFailsNone(connection: UInt64?) throws {
         let leader = try Leader()

@@ -17,6 +17,8 @@ import Testing
         var limits = StorageLimits()
         limits.ledgerCheckpointFrames = 4
         limits.ledgerFramesMax = 40
+        limits.tableCheckpointFrames = 4
+        limits.tableFramesMax = 40
         roomy = Replicas(limits: limits)
         limits.readerFreeBytesMin = .max
         replicas = Replicas(limits: limits)
@@ -84,6 +86,19 @@ import Testing
         #expect(recorder.seen.entries.count == 1)
         #expect(fillTheLog(replica, from: 1000) == 201)
         #expect(recorder.seen.failures.isEmpty)
+    }
+
+    @Test func aTableTellsItsReplicaThatItWaitsForAReader() throws {
+        let replica = try replicas.open(recorder)
+        let reader = try Connection(path: replicas.tablePath(), access: .readOnly, busyTimeout: 0)
+        try reader.execute("BEGIN; SELECT count(*) FROM key_values")
+        #expect(!recorder.seen.hasWaitedForReader)
+        for entry in log(through: 40) where !recorder.seen.hasWaitedForReader {
+            replica.table.apply([entry])
+            for _ in 0..<4 { replicas.executor.runDelayed() }
+        }
+        #expect(recorder.seen.hasWaitedForReader)
+        try reader.execute("COMMIT")
     }
 
     @Test func itsProcessIsNamed() throws {

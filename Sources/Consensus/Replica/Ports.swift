@@ -309,6 +309,8 @@ package enum StorageEvent: Sendable {
     case jobDone
     /// The view is nil if the file can't be opened once more.
     indirect case viewOpened((any RowsView)?, StateMachine)
+    /// The table writes no batch until a reader of its file has left. It comes again while that lasts.
+    case tableWaitsForReader
     /// The table answers nothing more, for this reason. The replica has to be closed and opened again, which checks or rebuilds the table.
     case tableDamaged(String)
     /// A checkpoint has made the table durable up to here. Its rows do not need the log any more.

@@ -499,7 +499,7 @@ final class Replica {
         case .parts: retryLocked()
         case .viewOpened(let view, let machine): viewCompletions.removeFirst()(view, machine)
         case .hashed, .rowsHashed, .tableDurable, .snapshotSealed, .snapshotLacksRoom, .snapshotOffered, .snapshotRead, .snapshotStored,
-            .snapshotRefused, .jobDone, .tableDamaged:
+            .snapshotRefused, .jobDone, .tableWaitsForReader, .tableDamaged:
             break
         }
     }

@@ -220,6 +220,7 @@ package final class ShardServer: CommandExecutor {
             transactions.changed(changes)
             queries.partsChanged()
             proposals.procedures?.keysWereFreed()
+        case .tableWaitsForReader: proposals.procedures?.giveViewUp()
         case .tableDamaged(let reason): onTableDamaged(reason)
         case .applied(let slot, _): changes.recordApplied(upTo: slot)
         case .hashed(let hash): hashes.hashed(hash)

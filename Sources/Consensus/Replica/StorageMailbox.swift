@@ -107,7 +107,7 @@ package struct AwaitedCompletions: Hashable, Sendable {
         case .ledgerCommitted: commits
         case .applied: applied
         case .ledgerEntries, .hashed, .rowsHashed, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep, .parts,
-            .expiry, .tableDurable, .roomChanged,
+            .expiry, .tableDurable, .tableWaitsForReader, .roomChanged,
             .snapshotSealed, .snapshotLacksRoom, .snapshotOffered,
             .snapshotRead, .snapshotStored, .snapshotInstalled, .snapshotRefused, .jobDone, .viewOpened, .tableDamaged:
             true

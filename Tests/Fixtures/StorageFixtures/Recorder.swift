@@ -35,6 +35,7 @@ package final class Recorder: Sendable {
         package var refusals: [String] = []
         package var rowsHashes: [TableHash?] = []
         package var droppedReadCount = 0
+        package var hasWaitedForReader = false
         package var expiries: [TableExpiry] = []
     }
 
@@ -64,6 +65,7 @@ package final class Recorder: Sendable {
                     case .rowsHashed(let hash): seen.rowsHashes.append(hash)
                     case .answers(let answers): seen.answers += answers
                     case .readsDropped(let count): seen.droppedReadCount += count
+                    case .tableWaitsForReader: seen.hasWaitedForReader = true
                     case .expiry(let expiry): seen.expiries.append(expiry)
                     case .tableDurable(let upTo): seen.durableUpTo.append(upTo)
                     case .snapshotSealed(let slot): seen.sealed.append(slot)

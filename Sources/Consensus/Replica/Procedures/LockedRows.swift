@@ -70,6 +70,8 @@ final class LockedRows: ProcedureRows {
 
     // MARK: The view
 
+    var hasView: Bool { view != nil }
+
     private var waiter: WaitQueue.Waiter? { replica?.proposals.waiting.running }
 
     /// Below feature level 3, no exclusive attempt would follow a conflict.

@@ -63,6 +63,8 @@ final class Procedures {
 
     func keysWereFreed() { mayRetry = true }
 
+    func giveViewUp() { slow.giveViewUp() }
+
     func applied(_ command: AppliedCommand) {
         guard command.kind == .entry else { return keysWereFreed() }
         guard replica.status.leads != nil, followLeader() else { return }

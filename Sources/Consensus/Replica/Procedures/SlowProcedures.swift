@@ -49,6 +49,9 @@ final class SlowProcedures {
         if waiting.running === run.waiter { run.rows.tableHasAdvanced() } else { run.rows.fail(.unavailable) }
     }
 
+    /// A script's view may be the reader that stops the table, while the script waits for that table. So it runs again without one.
+    func giveViewUp() { if let rows = run?.rows, rows.hasView { rows.fail(.unreadableView) } }
+
     func endOverdueWaits() {
         let now: Instant = replica.timing.now
         if let run, waiting.running === run.waiter { checkTime(of: run, at: now) }

@@ -151,6 +151,7 @@ final class TableWriter: Sendable {
 
     private func reportStall(_ obstacle: StorageObstacle) {
         if obstacle == .noRoom { giveReserveUp() }
+        if case .reader = obstacle { handlers.completed(.tableWaitsForReader) }
         guard let milliseconds = reports.withLock({ $0.waited() }),
             let path = file.perform({ (file) throws(StorageError) in file.path })
         else { return }
