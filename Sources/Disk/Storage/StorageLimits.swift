@@ -9,6 +9,8 @@ package struct StorageLimits: Hashable, Sendable {
     package var tableFramesMax = 65_536
     /// Nil stands for twice the reserve, so that the other shards can go on.
     package var readerFreeBytesMin: UInt64?
+    /// The time between two attempts at a batch that a reader prevents. Each attempt also waits for the reader, and goes on once it has left.
+    package var readerRetryMilliseconds = Int64(Database.busySliceMilliseconds)
     /// A table applies entries in memory first, and then writes them into its file in one batch. A batch is due at this many entries, or at this many
     /// bytes of entries or of the values that they have changed. As much again may gather while the batch is being written.
     package var unwrittenEntriesMax = 65_536

@@ -111,6 +111,8 @@ struct SimulationLimits {
         storage.ledgerFramesMax = random.pick([16_384, checkpointFrames * 2])
         // These limits hold however much space is free, so that readers often stop writes.
         storage.readerFreeBytesMin = .max
+        // No reader can end during a simulated attempt, since all run on one thread. So the attempts come as often as SQLite looks in a real one.
+        storage.readerRetryMilliseconds = 25
         storage.tableFramesMax = random.pick([65_536, checkpointFrames * 2])
         storage.reserveBytes = random.pick([100_000, 30_000, 400_000])
         storage.unwrittenEntriesMax = random.pick([65_536, 1, 8, 100])

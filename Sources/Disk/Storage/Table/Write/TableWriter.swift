@@ -117,7 +117,9 @@ final class TableWriter: Sendable {
             closeAfterBriefUse()
         case .met(let obstacle):
             reportStall(obstacle)
-            executor.enqueue(after: Self.retryInterval) { [weak self] in
+            let delay: TimeSpan =
+                if case .reader = obstacle { .milliseconds(medium.limits.readerRetryMilliseconds) } else { Self.retryInterval }
+            executor.enqueue(after: delay) { [weak self] in
                 guard let self, !file.isClosing else { return }
                 writeFirst(written)
             }
