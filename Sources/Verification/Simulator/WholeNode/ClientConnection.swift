@@ -63,7 +63,7 @@ final class ClientConnection {
         }
         let sentAt = program.now
         let surroundings = requests.map(surroundings)
-        let epoch: Int? = node?.epoch
+        let epoch: Int? = node?.life?.host?.mapDriver.routedEpoch
         let sent = requests.map { $0.sent(hash: program.run.scriptHash ?? "") }
         let written = zip(requests, sent).map { request, commands in commands.flatMap(request.bytes) }
         for bytes in spacing == nil ? [Array(written.joined())] : written {

@@ -16,6 +16,8 @@ final class SimulatedMapDriver {
     private var poller: MapPoller
     /// The node handles one map at a time. The first of these is the one that it is adopting.
     private var queue: [ClusterMap] = []
+    /// The epoch of the map by which commands are routed. It follows that of the node's copy at the end of an adoption.
+    private(set) var routedEpoch: Int
 
     private static let missedPollInterval: TimeSpan = .milliseconds(200)
 
@@ -26,6 +28,7 @@ final class SimulatedMapDriver {
         self.table = table
         simulation = life.simulation
         poller = MapPoller(beginningWith: plan.storedMap(life.node.epoch))
+        routedEpoch = life.node.epoch
     }
 
     private var node: SimulatedNode { life.node }
@@ -89,6 +92,7 @@ final class SimulatedMapDriver {
         case .addReplica(let ordinal): shards.addReplica(ordinal) { _ in next() }
         case .route:
             shards.route()
+            routedEpoch = node.epoch
             next()
         }
     }
