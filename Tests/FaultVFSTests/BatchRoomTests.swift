@@ -176,6 +176,22 @@ import Testing
         #expect(try machine.medium.fileSystem.byteCount(of: tablePath + "-wal") ?? 0 < 2 << 20)
     }
 
+    /// The other shards need the rest for their deletes.
+    @Test func onAFullDiskAReaderCostsAboutHalfOfWhatIsLeft() throws {
+        machine.disk.setCapacity(bytes: 48 << 20)
+        let replica = try open(reserve: 64 << 20, replicaCount: 8)
+        defer { replica.close() }
+        let reader = try Connection(path: tablePath, access: .readOnly, busyTimeout: 0, vfs: machine.vfs.name)
+        try reader.execute("BEGIN; SELECT count(*) FROM key_values")
+        let value = String(repeating: "x", count: 30_000)
+        for entry in [opening] + (2...1800).map({ set($0, "key\($0)", value) }) where reports.seen.stalls.isEmpty {
+            replica.table.apply([entry])
+        }
+        #expect(reports.seen.hasWaitedForReader)
+        #expect(machine.disk.usedBytes < 32 << 20)
+        try reader.execute("COMMIT")
+    }
+
     /// On its usual schedule it would reach 4 MB.
     @Test func onAFullDiskTheWriteAheadLogOfTheLedgerStaysShort() throws {
         machine.disk.setCapacity(bytes: 32 << 20)

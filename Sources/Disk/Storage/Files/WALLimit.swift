@@ -4,18 +4,21 @@ import DecreeSQLite
 /// it, and appends instead. Once the log is long and space is short, nothing more is written until SQLite can restart it.
 struct WALLimit {
     private let framesMax: Int
+    /// A shorter log is never a reason to wait, since any passing reader causes one.
+    private let framesAlwaysAllowed: Int
     private let freeBytesMin: UInt64
     private let fileSystem: any StorageFileSystem
 
     init(framesMax: Int, _ medium: StorageMedium) {
         self.framesMax = framesMax
+        framesAlwaysAllowed = min(framesMax, max(Int(medium.limits.reserveBytes / 8) / DatabaseKind.pageBytes, 256))
         freeBytesMin = medium.limits.readerFreeBytesMin ?? 2 * medium.limits.reserveBytes
         fileSystem = medium.fileSystem
     }
 
     /// Whether a transaction may begin. Before it says no, it waits for the reader for the connection's busy timeout.
     func isOpen(_ connection: borrowing Connection) throws(StorageError) -> Bool {
-        guard connection.framesInLog >= framesMax, isSpaceShort(connection) else { return true }
+        guard isTooLong(connection) else { return true }
         // Truncates the log, so that the next writer restarts it.
         return try connection.checkpoint(.truncate).isComplete
     }
@@ -25,6 +28,14 @@ struct WALLimit {
     /// Whether the log may grow by so many frames, and leave as much free.
     func hasRoom(forFrames count: Int64, _ connection: borrowing Connection) -> Bool {
         freeBytes(connection) ?? .max >= 2 * UInt64(count) * UInt64(DatabaseKind.pageBytes)
+    }
+
+    /// On a full disk a log may take half of what was left, because the other replicas need the rest for their deletes.
+    private func isTooLong(_ connection: borrowing Connection) -> Bool {
+        let frames = connection.framesInLog
+        guard frames >= framesAlwaysAllowed else { return false }
+        let free = freeBytes(connection)
+        return frames >= framesMax && free ?? 0 < freeBytesMin || free ?? .max <= UInt64(frames) * UInt64(DatabaseKind.pageBytes)
     }
 
     private func freeBytes(_ connection: borrowing Connection) -> UInt64? {
