@@ -173,6 +173,28 @@ import Testing
         #expect(fixture[leader].configuration?.members.map(\.isVoter) == [true, true, true, true])
     }
 
+    /// Each of the learner's reports is 700 ms old when it arrives, and entries come all the time.
+    @Test func aLearnerWithALongRoundTripGetsItsVote() throws {
+        var fixture = try makeFixture()
+        let leader = try #require(fixture.leaderOfAll())
+        var late = [[Envelope]](repeating: [], count: 14)
+        for round in 0..<300 {
+            fixture.step(leader, .membersWanted(nodes(1, 2, 3, 4)))
+            var held: [Envelope] = []
+            try fixture.live(1) { envelope in
+                guard envelope.from.node == Self.all[3], case .heartbeatReply = envelope.message else { return false }
+                held.append(envelope)
+                return true
+            }
+            if round % 2 == 0, fixture[leader].proposalRoom > 0 { fixture.propose(["a"], at: leader) }
+            late.append(held)
+            fixture.mail += late.removeFirst()
+            try fixture.settle()
+            installSnapshots(&fixture)
+        }
+        #expect(fixture[leader].configuration?.members.map(\.isVoter) == [true, true, true, true])
+    }
+
     /// The learner's table needs 2 s for each burst, and the next one comes 0.85 s later.
     @Test(arguments: [0, 6, 10, 14]) func aSlowLearnerGetsItsVoteOnceItIsNear(firstBurst: Int) throws {
         var fixture = try makeFixture()

@@ -69,7 +69,7 @@ struct Follower: Hashable, Sendable {
     /// Whether the follower is fit to lead or to vote: it has kept up for a while, and has replied just now.
     func keepsUp(at now: Instant, _ settings: Settings) -> Bool {
         guard let currentSince, isCurrent else { return false }
-        return now - currentSince >= settings.handoverSteadiness
+        return now - currentSince >= allowedLag(settings) * 2
             && hasReplied(within: settings.heartbeatInterval * 4 * settings.backoff, at: now)
     }
 
@@ -103,7 +103,7 @@ struct Follower: Hashable, Sendable {
         }
     }
 
-    /// A follower keeps up if it has applied what the leader had applied half a `handoverSteadiness` earlier. One whose ledger or table
+    /// A follower keeps up if it has applied what the leader had applied `allowedLag` earlier. One whose ledger or table
     /// stalls does not, however few entries it lacks. Otherwise leadership could move to a replica that can't answer.
     ///
     /// A lag of more than α slots counts only while it lasts. A distant follower has one after each burst of writes.
@@ -114,12 +114,15 @@ struct Follower: Hashable, Sendable {
         // A follower that is still catching up gets no newer mark, so its trial begins as soon as it is near.
         if isFarBehind, currentSince == nil {
             mark = .none
-        } else if now - markedAt >= settings.handoverSteadiness / 2 {
+        } else if now - markedAt >= allowedLag(settings) {
             currentSince = appliedUpTo >= mark ? currentSince ?? now : nil
             mark = leaderApplied
             markedAt = now
         }
     }
+
+    /// No reply can report what the leader has applied within the last round trip.
+    private func allowedLag(_ settings: Settings) -> TimeSpan { max(settings.handoverSteadiness / 2, roundTrip * 3 / 2) }
 
     func isAhead(of leaderApplied: Slot, for span: TimeSpan, at now: Instant) -> Bool {
         appliedUpTo > leaderApplied && aheadSince.map { now - $0 >= span } ?? false
