@@ -131,6 +131,28 @@ private final class RemoteNode: NetworkPort, TimingPort {
         #expect(shard.server.load.queries == 1, "the node's client has the read")
     }
 
+    /// The test answers for the table: first as a replica that is behind, then as the leader, and then as that replica again.
+    @Test func aLocalReadWaitsForItsLockIfTheLeaderHasHandedTheKeyOver() throws {
+        let shard = try LoneShard()
+        shard.run()
+        shard.holdsReads = true
+        var replies: [ServiceReply] = []
+        shard.server.execute(.query(.get(key: [1])), isLocal: true) { replies.append($0) }
+        func answer(_ outcome: Outcome) {
+            shard.run(for: .milliseconds(1))
+            shard.server.completed(.answers([outcome]))
+            shard.run(for: .milliseconds(1))
+        }
+        answer(.failed(.locked))
+        answer(.failed(.keysElsewhere))
+        try #require(replies.isEmpty)
+        answer(.failed(.locked))
+        try #require(replies.isEmpty)
+        shard.server.completed(.parts(PartChanges([:])))
+        answer(.value([2]))
+        #expect(replies == [.outcome(.value([2]))])
+    }
+
     @Test func aCommandFindsTheLeader() throws {
         let node = try RemoteNode()
         var replies: [ServiceReply] = []

@@ -277,9 +277,9 @@ final class Replica {
         return readStatus.leaseHolds(at: now) && expiry.clockLead != nil
     }
 
-    /// Reads this replica's table with bounded staleness. A client's read may be answered `locked`.
-    func readLocally(_ query: Query, completion: @escaping (ServiceReply) -> Void) {
-        add(Read(query: query, reader: .local(completion), arrivedAt: timing.now, waitsForLocks: !query.isOfClient), to: nil)
+    /// Reads this replica's table with bounded staleness. A read that does not wait for locks may be answered `locked`.
+    func readLocally(_ query: Query, waitsForLocks: Bool, completion: @escaping (ServiceReply) -> Void) {
+        add(Read(query: query, reader: .local(completion), arrivedAt: timing.now, waitsForLocks: waitsForLocks), to: nil)
     }
 
     /// Reads this replica's table for a script. Keys expire by the log's time.

@@ -344,11 +344,10 @@ package final class ShardServer: CommandExecutor {
         guard !replica.isClosed else { return completion(.failed(.replicaRemoved)) }
         shareLevel()
         if case .query(let query) = command, isLocal, !forwardsLocalReads, replica.status.level >= .v4 || !command.awaitsFourthLevel {
-            replica.readLocally(query) { [weak self] reply in
+            replica.readLocally(query, waitsForLocks: !query.isOfClient) { [weak self] reply in
                 // Its keys may never be free. In the log it has a place among the deferred commands.
                 guard case .outcome(.failed(.locked)) = reply else { return completion(reply) }
-                self?.clients.execute(command, of: connection, completion: completion)
-                self?.timing.requestIteration()
+                self?.passOnLocalRead(query, of: connection, completion: completion)
             }
         } else {
             clients.execute(command, of: connection, completion: completion)
@@ -356,6 +355,18 @@ package final class ShardServer: CommandExecutor {
         // The table reads for some clients while the event loop still takes requests of others.
         if loopback.count >= ReadQueue.batchSize, !isHandlingInput { deliverLocal() }
         // The command has a deadline, even if it could not be sent.
+        timing.requestIteration()
+    }
+
+    /// If the leader has handed the keys over, their lock is gone, and this replica is only behind. The router would be told by it that the keys
+    /// are still here, and give up. So the read waits here for the lock's end.
+    private func passOnLocalRead(_ query: Query, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
+        clients.execute(.query(query), of: connection) { [weak self] reply in
+            guard case .outcome(.failed(.keysElsewhere)) = reply, let self, !replica.isClosed, !forwardsLocalReads else {
+                return completion(reply)
+            }
+            replica.readLocally(query, waitsForLocks: true, completion: completion)
+        }
         timing.requestIteration()
     }
 

@@ -20,7 +20,7 @@ struct Read {
     var leastTime: UInt64 = 0
     /// Nil if the read goes by the time at which the table gets it.
     var time: ReadTime?
-    /// The node's own read waits here for deferred commands. A client's read goes through the log, and a script runs again.
+    /// The node's own read waits here for deferred commands. A client's read first tries the log, and a script runs again.
     var waitsForLocks = false
     var result: Result?
 }
