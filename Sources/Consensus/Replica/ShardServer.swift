@@ -358,8 +358,8 @@ package final class ShardServer: CommandExecutor {
         timing.requestIteration()
     }
 
-    /// If the leader has handed the keys over, their lock is gone, and this replica is only behind. The router would be told by it that the keys
-    /// are still here, and give up. So the read waits here for the lock's end.
+    /// If the leader has handed the keys over, their lock has ended, and this replica is only behind. The router would ask this replica where
+    /// the keys are, learn nothing new, and give up. So the read waits here until the lock ends.
     private func passOnLocalRead(_ query: Query, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         clients.execute(.query(query), of: connection) { [weak self] reply in
             guard case .outcome(.failed(.keysElsewhere)) = reply, let self, !replica.isClosed, !forwardsLocalReads else {

@@ -30,12 +30,13 @@ struct WALLimit {
         freeBytes(connection) ?? .max >= 2 * UInt64(count) * UInt64(DatabaseKind.pageBytes)
     }
 
-    /// On a full disk a log may take half of what was left, because the other replicas need the rest for their deletes.
     private func isTooLong(_ connection: borrowing Connection) -> Bool {
         let frames = connection.framesInLog
         guard frames >= framesAlwaysAllowed else { return false }
         let free = freeBytes(connection)
-        return frames >= framesMax && free ?? 0 < freeBytesMin || free ?? .max <= UInt64(frames) * UInt64(DatabaseKind.pageBytes)
+        if frames >= framesMax, free ?? 0 < freeBytesMin { return true }
+        // On a full disk a log may take half of what was left, because the other replicas need the rest for their deletes.
+        return free ?? .max <= UInt64(frames) * UInt64(DatabaseKind.pageBytes)
     }
 
     private func freeBytes(_ connection: borrowing Connection) -> UInt64? {
