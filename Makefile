@@ -10,7 +10,7 @@ DEMO ?=
 PREFIX ?= /usr/local
 DESTDIR ?=
 # The commit of the last release: docs/internals/versions.md.
-RELEASED ?= 44203d5b
+RELEASED ?= d045a711
 # For `make second-opinion`, `make test-damage`, `make test-past` and `make soak`. It is fresh, unless DECREE_SEED names one.
 SEED := $(or $(DECREE_SEED),$(shell od -An -N4 -tu4 /dev/urandom | tr -d ' '))
 # For `make test-past`.
@@ -102,7 +102,7 @@ explore: dependencies ## try everything that can happen to small groups, in ever
 mutants: dependencies ## plant known bugs in a copy, and see that each is found (options: ONLY=name)
 	scripts/mutants $(ONLY)
 
-verify: dependencies ## check formatting, layers, the tree, the docs' links, Python and the planted bugs; warnings are errors
+verify: dependencies ## check formatting, layers, the tree, the docs' links and known faults, Python and the planted bugs; warnings are errors
 	$(SWIFT) format lint --strict --parallel --recursive $(FORMATTED)
 	scripts/check-tree
 	scripts/check-docs

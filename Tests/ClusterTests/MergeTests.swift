@@ -87,7 +87,7 @@ extension ClusterTests {
             try cluster.startAll()
             let node = cluster.nodes[0]
             cluster.expect(
-                Deadline(60).wait { cluster.status(node)?.shard("low")?.featureLevel == 6 && cluster.status(node)?.map?.epoch == 1 },
+                Deadline(60).wait { cluster.status(node)?.shard("low")?.featureLevel == 7 && cluster.status(node)?.map?.epoch == 1 },
                 "no map")
             cluster.kill([cluster.nodes[2]])
             cluster.expect(Deadline(30).wait { (try? RESPClient.ask(node.client, ["SET", "x", "kept"])) == .ok }, "SET is refused")

@@ -55,7 +55,7 @@ extension ClusterTests {
         try cluster.start(node)
         let ending = cluster.process(node)?.wait(seconds: 30)
         cluster.expect(ending == .exited(74), "the old program ended with \(String(describing: ending))")
-        cluster.expect(cluster.lastLines(node, 1).contains("start decree 0.6.0 or newer on it"), "it says: \(cluster.lastLines(node, 1))")
+        cluster.expect(cluster.lastLines(node, 1).contains("start decree 0.7.0 or newer on it"), "it says: \(cluster.lastLines(node, 1))")
         cluster.use(nil, for: node)
         try cluster.start(node)
         cluster.waitUntilServing(seconds: 60)

@@ -20,7 +20,8 @@ struct ReleasedFiles: Equatable, Sendable, CustomTestStringConvertible {
     static let third = ReleasedFiles(commit: "b5edd57")
     static let fourth = ReleasedFiles(commit: "0684cbd")
     static let fifth = ReleasedFiles(commit: "44203d5b")
-    static let all = [first, second, third, fourth, fifth]
+    static let sixth = ReleasedFiles(commit: "d045a711")
+    static let all = [first, second, third, fourth, fifth, sixth]
 
     var testDescription: String { commit }
 

@@ -17,9 +17,11 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
     package static let v5 = FeatureLevel(rawValue: 5)
     /// What release 0.6.0 adds: snapshots of table version 21.
     package static let v6 = FeatureLevel(rawValue: 6)
+    /// What release 0.7.0 adds.
+    package static let v7 = FeatureLevel(rawValue: 7)
 
     /// The highest level that this program supports.
-    package static let newest: FeatureLevel = v6
+    package static let newest: FeatureLevel = v7
 
     /// The oldest release that supports this level. For a level above `newest`, this program can't know it.
     package var release: String {
@@ -29,7 +31,8 @@ package struct FeatureLevel: RawRepresentable, Hashable, Comparable, Sendable, C
         case .v3: "0.3.0"
         case .v4: "0.4.0"
         case .v5: "0.5.0"
-        default: "0.6.0"
+        case .v6: "0.6.0"
+        default: "0.7.0"
         }
     }
 
