@@ -49,6 +49,23 @@ import Testing
         }
     }
 
+    @Test func aQueryThatIsSentBeforeTheHelloStillNamesItsConnection() async throws {
+        let description = try await loopbackCluster()
+        let group = MultiThreadedEventLoopGroup.singleton
+        let leader = try await RunningNode(description, id(2), on: group.next())
+        let follower = try await RunningNode(description, id(1), on: group.next())
+        try await waitForStream(from: follower, to: id(2))
+        try await eventually("the hello comes") { try await follower.status(of: id(2)).version == WireVersion.newest }
+        let query = ServiceMessage.query(token: 1, .count, connection: 7)
+        try await follower.on { transport in
+            transport.codec.reconnects(to: id(2))
+            transport.send(query, to: id(2), shard: shard)
+        }
+        try await eventually("the query comes") { !leader.inbox.services.isEmpty }
+        #expect(leader.inbox.services == [query])
+        for node in [leader, follower] { try await node.stop() }
+    }
+
     @Test func oneTurnsMessagesShareDatagrams() async throws {
         try await run(try await loopbackCluster()) { nodes in
             try await waitForPath(.udp, from: nodes[0], to: id(2))

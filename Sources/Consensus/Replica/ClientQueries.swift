@@ -56,6 +56,8 @@ final class ClientQueries {
             if case .part(let read) = query, let holder = read.holder { transactions.renew(holder) }
             // A node repeats overdue reads. The first copy's answer serves both.
             guard !replica.reads.contains(id) else { return }
+            // Releases 0.4.0 to 0.6.0 name no connections just after a reconnect, so this read may have to follow one of those.
+            if origin != node, connection != nil, replica.reads.hasUnnamedReads(of: origin) { return refuse(id, .notLeader(nil)) }
             if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.expect(keys, for: id) }
             let pipeline = connection == ConnectionID.node.rawValue ? nil : ReadPipeline.ID(node: origin, connection: connection)
             if Command.query(query).concernsAllKeys {

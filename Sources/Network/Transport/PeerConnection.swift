@@ -126,8 +126,10 @@ final class PeerConnection {
 
     func start() { dial() }
 
-    /// The peer has just dialled this node, so it is up. Messages that wait for it need not wait for the next attempt.
+    /// The peer has just dialled this node, so it is up. Messages that wait for it need not wait for the next attempt. Its own queries wait
+    /// for this node's hello.
     func peerHasDialled() {
+        if isOpen { return probe() }
         guard case .waiting(let timer) = state else { return }
         timer.cancel()
         dial()

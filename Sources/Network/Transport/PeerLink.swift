@@ -9,6 +9,10 @@ import NIOCore
 
 /// Everything between this node and one peer. It decides whether a message goes by datagram or by stream, and gathers what goes each way.
 final class PeerLink {
+    private static let heldQueriesMax = 65_536
+    /// By then a client has sent its query again.
+    private static let holdMax = TimeAmount.seconds(1)
+
     let peer: NodeID
     private let name: String
     private let limits: TransportLimits
@@ -34,6 +38,8 @@ final class PeerLink {
     var onClosed: (NodeID) -> Void = { _ in }
     var onRemoved: (NodeID, UInt64) -> Void = { _, _ in }
     private var isConnectionNew = false
+    /// Queries wait for the peer's hello. Version 3 names no connections, so the peer would keep the reads of all clients in one order.
+    private var heldQueries: [(message: ServiceMessage, shard: ShardID, since: NIODeadline)] = []
 
     private var messagesSentByDatagram: UInt64 = 0
     private var messagesReceivedByDatagram: UInt64 = 0
@@ -97,6 +103,10 @@ final class PeerLink {
     }
 
     func send(_ body: ServiceMessage, shard: ShardID) {
+        if case .query = body, !codec.knowsVersion(of: peer) {
+            guard heldQueries.count < Self.heldQueriesMax else { return counts.value.queueDropped += 1 }
+            return heldQueries.append((body, shard, .now()))
+        }
         let level: FeatureLevel = codec.supportedLevel(of: peer)
         guard level.rawValue >= body.neededLevel, let body = level >= .v3 ? body : body.forEarlierRelease else { return }
         connection?.send(byteCountMax: messageByteCountMax) { $0.writeSection(body, shard: shard, version: $1) }
@@ -148,6 +158,9 @@ final class PeerLink {
         if reachability?.expire(at: now, after: limits.reachableFor) == true {
             counts.log("\(name): datagrams no longer get through; everything goes by TCP")
         }
+        let overdueCount = heldQueries.prefix { $0.since + Self.holdMax < now }.count
+        heldQueries.removeFirst(overdueCount)
+        counts.value.queueDropped += UInt64(overdueCount)
         probe()
         connection?.tick()
     }
@@ -165,6 +178,13 @@ final class PeerLink {
 
     /// Notes that something valid, or a part of it, has arrived by stream or datagram.
     func heard(on way: LinkHealth.Way) { health.sign(on: way, at: .now()) }
+
+    /// Returns whether there were any to send.
+    func sendHeldQueries() -> Bool {
+        let held = exchange(&heldQueries, with: [])
+        for query in held { send(query.message, shard: query.shard) }
+        return !held.isEmpty
+    }
 
     /// The peer has dialled this node.
     func peerHasDialled() { connection?.peerHasDialled() }

@@ -22,7 +22,7 @@ extension PeerTransport: DatagramDelegate {
                     deliver(section, from: link, byDatagram: true)
                     continue
                 }
-                try takeHello(in: message, from: link.peer)
+                try takeHello(in: message, on: link)
                 link.received(message)
                 requestFlush()
             }
@@ -38,8 +38,10 @@ extension PeerTransport: DatagramDelegate {
 
     func datagramSocketClosed() { forgetDatagramSocket() }
 
-    private func takeHello(in message: LinkMessage, from peer: NodeID) throws(WireError) {
-        if case .probe(_, let hello, _) = message { try codec.heard(hello, from: peer) }
+    private func takeHello(in message: LinkMessage, on link: PeerLink) throws(WireError) {
+        guard case .probe(_, let hello, _) = message else { return }
+        try codec.heard(hello, from: link.peer)
+        if link.sendHeldQueries() { requestFlush() }
     }
 
     private func deliver(_ section: Section, from link: PeerLink, byDatagram: Bool) {
@@ -88,7 +90,7 @@ extension PeerTransport: StreamDelegate {
                 if case .datagramKey(let number, let bytes) = message, stream.certifiedNames != nil {
                     link.take(DatagramKey(number: number, bytes: bytes))
                 }
-                try takeHello(in: message, from: link.peer)
+                try takeHello(in: message, on: link)
                 if case .probe(let number, _, _) = message {
                     stream.lastProbe = number
                     echo(on: stream)

@@ -5,7 +5,7 @@ import DecreeReplica
 package import DecreeShardState
 package import DecreeSharding
 package import DecreeSockets
-import DecreeWire
+package import DecreeWire
 package import NIOCore
 import NIOPosix
 
@@ -56,7 +56,7 @@ package struct TransportHandlers {
 package final class PeerTransport: NetworkPort {
     let limits: TransportLimits
     let handlers: TransportHandlers
-    let codec: FrameCodec
+    package let codec: FrameCodec
     let counts: CounterBox
     private var address: Address
     private let lookUp: NameLookup.Function

@@ -37,6 +37,8 @@ struct StreamQueue {
 
     private mutating func place(byteCountMax: Int, _ write: (inout ByteBuffer, UInt8) -> Void) -> Bool {
         if isSent { clear() }
+        // A frame that was begun before the peer's hello would leave the newer fields out.
+        if openFrame?.version != codec.version(for: peer) { close() }
         let frame = openFrame ?? codec.openFrame(to: peer, in: &buffer)
         openFrame = frame
         let start = buffer.writerIndex

@@ -26,6 +26,8 @@ package final class FrameCodec {
     private struct Peer {
         /// The version of the frames that are sent to the peer.
         var version = WireVersion.first
+        /// False until the peer's first probe, and again after each reconnect.
+        var isVersionKnown = false
         var hasSaidHello = false
         /// What the peer's program supported when it last said hello. Its next program may be another.
         var supportedLevel = FeatureLevel.v1
@@ -69,16 +71,22 @@ package final class FrameCodec {
     package func heard(_ hello: Hello?, from peer: NodeID) throws(WireError) {
         let place = Int(peer.rawValue)
         peers[place] = Peer()
-        guard let hello, newestVersion > WireVersion.first else { return }
+        guard let hello, newestVersion > WireVersion.first else { return peers[place].isVersionKnown = true }
         guard hello.shards == shards, isOwn(hello.cluster) else { throw .foreignCluster }
         guard hello.name == names[place] else { throw .misnamedSender(peer) }
         peers[place] = Peer(
-            version: min(newestVersion, max(WireVersion.first, hello.newestVersion)), hasSaidHello: true,
+            version: min(newestVersion, max(WireVersion.first, hello.newestVersion)), isVersionKnown: true, hasSaidHello: true,
             supportedLevel: hello.supportedLevel)
     }
 
     /// Goes back to version 3 until the peer says hello again, since it may run another program by now. What it sends is accepted as before.
-    package func reconnects(to peer: NodeID) { peers[Int(peer.rawValue)].version = WireVersion.first }
+    package func reconnects(to peer: NodeID) {
+        peers[Int(peer.rawValue)].version = WireVersion.first
+        peers[Int(peer.rawValue)].isVersionKnown = false
+    }
+
+    /// Whether `version(for:)` is the newest that both speak, and not only the one that every release speaks.
+    package func knowsVersion(of peer: NodeID) -> Bool { peers[Int(peer.rawValue)].isVersionKnown }
 
     package func version(for peer: NodeID) -> UInt8 { peers[Int(peer.rawValue)].version }
 

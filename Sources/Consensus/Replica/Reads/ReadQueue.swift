@@ -49,9 +49,10 @@ struct ReadQueue {
 
     // MARK: Pipelines
 
+    func hasUnnamedReads(of node: NodeID) -> Bool { pipelines[ReadPipeline.ID(node: node, connection: nil)] != nil }
+
     mutating func add(_ read: Read, to id: ReadPipeline.ID?) -> ReadPipeline {
-        // A node begins to name its connections once its link has the newest version.
-        let open = id.flatMap { pipelines[$0] ?? pipelines[ReadPipeline.ID(node: $0.node, connection: nil)] }
+        let open = id.flatMap { pipelines[$0] }
         let pipeline = open ?? ReadPipeline(id: id)
         if open == nil, let id { pipelines[id] = pipeline }
         if case .client(let query) = read.reader { ids.insert(query) }

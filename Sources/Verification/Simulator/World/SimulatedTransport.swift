@@ -90,6 +90,8 @@ final class SimulatedTransport {
         if case .propose(_, _, _, let command) = message, SessionCommand.takesLocks(command) || SessionCommand.isCommit(command) {
             if network.isCut(Link(from: sender.id, to: to), SessionCommand.isCommit(command) ? .commits : .prepares) { return }
         }
+        // The production transport holds a query until the hello has come.
+        if case .query = message { sayHello(sender, simulation.node(to), perMille: 1000) }
         send(.service(message, shard), from: sender, to: to, byStream: true)
     }
 
