@@ -2,6 +2,7 @@ import DecreeCommands
 import DecreePaxos
 import DecreeReplica
 import DecreeRouting
+import DecreeRows
 import DecreeShardState
 import Testing
 
@@ -34,5 +35,45 @@ import Testing
         #expect(replies == Array(repeating: .outcome(.done), count: 9))
         pass(seconds: 6)
         #expect(replies.count == 10, "a leader that falls silent still fails the rest")
+    }
+
+    @Test func aWriteNamesTheOneBeforeItThatWaitsInTheLog() throws {
+        let (clock, leader, connection) = (try LoneShard(), NodeID(rawValue: 2), ConnectionID(rawValue: 5))
+        var sent: [SessionCommand] = []
+        let clients = ShardClients(clock.server.settings, clock) { message, _ in
+            if case .propose(_, _, _, let bytes) = message, let command = try? SessionCommand(bytes: bytes) { sent.append(command) }
+        }
+        func write(on connection: ConnectionID, answered outcome: Outcome? = nil) throws -> SessionCommand {
+            clients.execute(.mutation(set("k", "1")), of: connection) { _ in }
+            clients.flush()
+            let last = try #require(sent.last)
+            if let outcome { clients.received(.outcome(session: last.session, sequence: last.sequence, outcome), from: leader) }
+            return last
+        }
+        clients.raiseLevel(to: .newest)
+        clients.leaderIs(leader, isNotMember: false)
+        _ = try write(on: .node, answered: .done)
+        let waiting = try write(on: connection, answered: .failed(.deferred))
+        #expect(try write(on: ConnectionID(rawValue: 6)).orderedPredecessor == nil)
+        #expect(try write(on: connection).orderedPredecessor == waiting.id)
+    }
+
+    @Test func anyNumberOfWritesPassesOneThatWaitsAtTheLeader() throws {
+        let (clock, leader) = (try LoneShard(), NodeID(rawValue: 2))
+        var last = CommandID(session: .none, sequence: 0)
+        let clients = ShardClients(clock.server.settings, clock) { message, _ in
+            if case .propose(let session, let sequence, _, _) = message { last = CommandID(session: session, sequence: sequence) }
+        }
+        func answerLast() { clients.received(.outcome(session: last.session, sequence: last.sequence, .done), from: leader) }
+        clients.leaderIs(leader, isNotMember: false)
+        clients.execute(.mutation(set("slow", "1")), of: ConnectionID(rawValue: 5)) { _ in }
+        answerLast()
+        clients.received(.waiting(session: last.session, sequence: last.sequence), from: leader)
+        var answeredCount = 0
+        for _ in 0...Sessions.outcomesMax {
+            clients.execute(.mutation(set("k", "1")), of: ConnectionID(rawValue: 6)) { _ in answeredCount += 1 }
+            answerLast()
+        }
+        withKnownIssue("One waiting write can stop its node's other writers") { #expect(answeredCount > Sessions.outcomesMax) }
     }
 }

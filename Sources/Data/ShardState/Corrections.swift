@@ -27,7 +27,7 @@ package enum Corrections {
         bytes =
             SessionCommand(
                 session: command.session, sequence: command.sequence, answeredBelow: command.answeredBelow, previous: command.previous,
-                mutation: mutation, time: command.time
+                isOrdered: command.isOrdered, mutation: mutation, time: command.time
             ).bytes
     }
 

@@ -12,6 +12,9 @@ package struct SessionCommand: Hashable, Sendable {
     /// same connection, and before that of the whole session. A new leader may find this command in the
     /// log of an earlier leader, without the one before it. Then this command is not applied.
     package let previous: UInt64
+    /// Whether it also waits for as long as `previous` waits for a transaction across shards. From feature level 7 on, a node marks the
+    /// commands of its clients.
+    package let isOrdered: Bool
     package let mutation: Mutation
     /// The group's time, which the leader adds to a command whose effect depends on it. In milliseconds since 1970; 0 for other commands.
     package let time: UInt64
@@ -25,19 +28,23 @@ package struct SessionCommand: Hashable, Sendable {
     package let rules: EntryRules
 
     package init(
-        session: SessionID, sequence: UInt64, answeredBelow: UInt64, previous: UInt64 = 0, mutation: Mutation, time: UInt64 = 0,
-        answerBytesMax: UInt32? = nil, workMax: UInt16? = nil, rules: EntryRules = .third
+        session: SessionID, sequence: UInt64, answeredBelow: UInt64, previous: UInt64 = 0, isOrdered: Bool = false, mutation: Mutation,
+        time: UInt64 = 0, answerBytesMax: UInt32? = nil, workMax: UInt16? = nil, rules: EntryRules = .third
     ) {
         self.session = session
         self.sequence = sequence
         self.answeredBelow = answeredBelow
-        self.previous = previous
+        self.previous = previous & ~Self.orderedBit
+        self.isOrdered = isOrdered
         self.mutation = mutation
         self.time = time
         self.answerBytesMax = answerBytesMax
         self.workMax = workMax
         self.rules = rules
     }
+
+    /// The command that this one has to wait with, if any.
+    package var orderedPredecessor: CommandID? { isOrdered && previous != 0 ? CommandID(session: session, sequence: previous) : nil }
 
     /// Below feature level 3 such a transaction is like any other.
     var isPipelinedRead: Bool {
@@ -59,7 +66,7 @@ package struct SessionCommand: Hashable, Sendable {
 ///     4 + k   8     session
 ///     12 + k  8     sequence
 ///     20 + k  8     answeredBelow
-///     28 + k  8     previous
+///     28 + k  8     previous; its highest bit is `isOrdered`
 ///     36 + k        the rest: the operands without the first key. For a client's write, `OperandCoder` describes them; for the other kinds,
 ///                   `Mutation`. A count is a varint, and a value or a further key is a count of bytes and the bytes.
 ///
@@ -74,6 +81,7 @@ package struct SessionCommand: Hashable, Sendable {
 extension SessionCommand: ByteForm {
     package static let version: UInt8 = 1
     private static let longKeyVersion: UInt8 = 2
+    private static let orderedBit: UInt64 = 1 << 63
     /// The longest first key of version 1. A database's mark can make a stored key longer.
     package static let keyBytesMax = Int(UInt16.max)
 
@@ -93,7 +101,8 @@ extension SessionCommand: ByteForm {
         writer.write(kind)
         writer.writeBigEndian(isKeyLong ? 0 : UInt16(key.count))
         if !isKeyLong { writer.write(raw: key) }
-        let numbers = (session.rawValue.littleEndian, sequence.littleEndian, answeredBelow.littleEndian, previous.littleEndian)
+        let order = isOrdered ? previous | Self.orderedBit : previous
+        let numbers = (session.rawValue.littleEndian, sequence.littleEndian, answeredBelow.littleEndian, order.littleEndian)
         withUnsafeBytes(of: numbers) { writer.write(view: $0) }
         if isKeyLong { writer.write(counted: key) }
         mutation.writeRest(to: &writer)
@@ -129,8 +138,9 @@ extension SessionCommand: ByteForm {
             throw .malformed("the feature level of a command")
         }
         self.init(
-            session: session, sequence: sequence, answeredBelow: answeredBelow, previous: previous, mutation: mutation,
-            time: hasTime ? try reader.read() : 0, answerBytesMax: answerBytesMax, workMax: workMax, rules: rules)
+            session: session, sequence: sequence, answeredBelow: answeredBelow, previous: previous,
+            isOrdered: previous & Self.orderedBit != 0,
+            mutation: mutation, time: hasTime ? try reader.read() : 0, answerBytesMax: answerBytesMax, workMax: workMax, rules: rules)
     }
 
     /// Whether the command has the form of version 2.
@@ -218,7 +228,7 @@ extension SessionCommand: ByteForm {
         guard let command = try? SessionCommand(bytes: bytes) else { return false }
         // The leader adds the limits. Second ones would make the entry unreadable.
         return command.answerBytesMax == nil && command.workMax == nil && command.mutation.neededLevel <= level
-            && (level >= 3 || !hasLongKey(bytes))
+            && (level >= 3 || !hasLongKey(bytes)) && (level >= 7 || !command.isOrdered)
     }
 
     /// False for commands that free room or need none: deletes, and a session's own commands. A leader accepts these while a disk is full.

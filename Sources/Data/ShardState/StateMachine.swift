@@ -58,7 +58,7 @@ package struct StateMachine: Hashable, Sendable {
             try step(workMax: workMax, continuesOne: true, slot: slot, stamp: stamp, on: &rows, report: report)
             return .done
         case .removeExpired(let keys, let skipsUsed): return try removeExpired(keys, skipsUsed: skipsUsed, command, slot: slot, on: &rows)
-        case .transfer(.claim): return try interpreter.perform(command, slot: slot, on: &rows)
+        case .transfer(.claim), .transfer(.establish): return try interpreter.perform(command, slot: slot, on: &rows)
         case .twoPhase(let step):
             return try participate(Participant(step: step, command: command, slot: slot), stamp: stamp, on: &rows, report: report)
         case .cancel(let ids) where command.session == .none:
@@ -94,10 +94,11 @@ package struct StateMachine: Hashable, Sendable {
         if case .resetClock = command.mutation { return deferClockReset(command, slot: slot, at: time) }
         guard !deferred.isIdle else { return nil }
         let footprint = Footprint(.mutation(command.mutation))
-        guard deferred.overlap(footprint), interpreter.serves(command.mutation, rules: command.rules) else { return nil }
+        let followsWaiter = deferred.holdsPredecessor(of: command)
+        guard followsWaiter || deferred.overlap(footprint) && interpreter.serves(command.mutation, rules: command.rules) else { return nil }
         // If a script's conditions fail, the commands behind it have to fail too. That can't be decided later.
         if case .transaction(let transaction) = command.mutation, transaction.preconditions != nil { return .failed(.outOfOrder) }
-        guard !deferred.parts.stall(footprint) else { return .failed(.undecided) }
+        guard followsWaiter || !deferred.parts.stall(footprint) else { return .failed(.undecided) }
         guard !deferred.isFull else { return .failed(.outOfOrder) }
         deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: time), footprint: footprint))
         return .failed(.deferred)
@@ -165,7 +166,13 @@ package struct StateMachine: Hashable, Sendable {
         _ shared: SharedWrites, of command: SessionCommand, slot: UInt64, on rows: inout Base,
         report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
-        let obstacles = deferred.isIdle ? [:] : deferred.obstacles(to: shared.keys)
+        if deferred.holdsPredecessor(of: command) {
+            guard !deferred.isFull else { return .failed(.outOfOrder) }
+            let outcomes = [Outcome](repeating: .failed(.deferred), count: shared.writes.count)
+            deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: rows.time, outcomes: outcomes)))
+            return .failed(.deferred)
+        }
+        let obstacles = deferred.isIdle ? [:] : deferred.obstacles(to: shared.keys, isOrdered: command.isOrdered)
         guard obstacles.isEmpty || !deferred.isFull else { return .failed(.outOfOrder) }
         let room = deferred.isFull ? Int.max : Int(command.workMax ?? .max)
         var run = SharedRun(shared, of: command, slot: slot, CommandProgress(time: rows.time), room: room)
@@ -219,7 +226,7 @@ package struct StateMachine: Hashable, Sendable {
     }
 
     private mutating func reportParts<Base: Rows>(_ rows: inout Base, _ report: (ApplyEvent, inout Base) throws -> Void) throws {
-        for id in deferred.parts.takeTouched() { try report(.part(id, deferred.parts[id]?.open), &rows) }
+        for id in deferred.takeTouchedParts() { try report(.part(id, deferred.parts[id]?.open), &rows) }
     }
 
     private mutating func step<Base: Rows>(

@@ -18,6 +18,7 @@ struct DeferredWrites {
     }
 
     private var writes: [CommandID: Write] = [:]
+    private var lastOfConnection: [ConnectionID: CommandID] = [:]
     private let timeout: TimeSpan
     /// The leader knows nothing of long reads, which a table answers one after the other. So an answer confirms the writes behind it.
     private var lastAnswer: (id: CommandID, at: Instant)?
@@ -28,6 +29,12 @@ struct DeferredWrites {
 
     var count: Int { writes.count }
     subscript(id: CommandID) -> PendingWrite? { writes[id]?.pending }
+
+    /// The sequence of the connection's last write here, or 0. An earlier one that still waits for a transaction would hold that one too.
+    func lastSequence(of connection: ConnectionID, in session: SessionID) -> UInt64 {
+        guard !writes.isEmpty, let last = lastOfConnection[connection], last.session == session else { return 0 }
+        return last.sequence
+    }
 
     private var interval: TimeSpan { min(timeout / 4, .milliseconds(1000)) }
 
@@ -40,7 +47,14 @@ struct DeferredWrites {
 
     mutating func add(_ write: PendingWrite, as id: CommandID, at now: Instant) {
         writes[id] = Write(pending: write, since: now, confirmedUntil: now + timeout, overdueAt: now + timeout)
+        if id.sequence > lastSequence(of: write.connection, in: id.session) { lastOfConnection[write.connection] = id }
         deadline = min(deadline, now + interval)
+    }
+
+    private mutating func remove(_ id: CommandID) -> PendingWrite? {
+        guard let write = writes.removeValue(forKey: id)?.pending else { return nil }
+        if lastOfConnection[write.connection] == id { lastOfConnection[write.connection] = nil }
+        return write
     }
 
     /// Returns the completion that has to get the outcome, if it is the write's final one.
@@ -50,9 +64,9 @@ struct DeferredWrites {
         // These are about a copy of the command.
         case .failed(.noSession), .failed(.alreadyAnswered), .failed(.outOfOrder), .failed(.sessionFull), .failed(.locked): break
         default:
-            guard let write = writes.removeValue(forKey: id) else { break }
+            guard let write = remove(id) else { break }
             lastAnswer = (min(id, lastAnswer?.id ?? id), now)
-            return write.pending.completion
+            return write.completion
         }
         return nil
     }
@@ -65,9 +79,7 @@ struct DeferredWrites {
                 writes[id]?.confirmedUntil = max(write.confirmedUntil, time + timeout)
             }
         }
-        let lost: [Completion] = ids.filter { writes[$0]?.confirmedUntil ?? now <= now }.compactMap {
-            writes.removeValue(forKey: $0)?.pending.completion
-        }
+        let lost: [Completion] = ids.filter { writes[$0]?.confirmedUntil ?? now <= now }.compactMap { remove($0)?.completion }
         let overdue: [CommandID] = ids.filter { writes[$0]?.overdueAt ?? .distantFuture <= now }
         for id in overdue { writes[id]?.overdueAt = now + timeout }
         deadline = writes.isEmpty ? .distantFuture : now + interval

@@ -38,7 +38,9 @@ struct SessionRun {
     ///
     /// From feature level 4 on, every leader lets a command pass those that it does not name. The steps of a transaction across shards name
     /// none at any level: their coordinator awaits each answer.
-    mutating func send(_ write: PendingWrite, in writes: PendingRing<PendingWrite>, at level: FeatureLevel) -> (
+    ///
+    /// `lastDeferred` is the connection's last write that waits in the log, or 0. It has left `writes`, and an ordered command still follows it.
+    mutating func send(_ write: PendingWrite, in writes: PendingRing<PendingWrite>, lastDeferred: UInt64, at level: FeatureLevel) -> (
         message: UInt64, command: UInt64
     ) {
         let number: UInt64 = next
@@ -57,7 +59,7 @@ struct SessionRun {
         let ofSession: UInt64 = exchange(&lastKept, with: number)
         let ofConnection: UInt64 = lastOfConnection.updateValue(number, forKey: write.connection) ?? 0
         guard level >= .v4 else { return (message, ofSession) }
-        write.predecessor = writes[ofConnection] == nil ? 0 : ofConnection
+        write.predecessor = max(writes[ofConnection] == nil ? 0 : ofConnection, lastDeferred < number ? lastDeferred : 0)
         return (message, write.predecessor ?? 0)
     }
 }

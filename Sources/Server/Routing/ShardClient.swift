@@ -169,7 +169,9 @@ final class ShardClient {
                 continue
             }
             guard session.isOpen || write.isOpening else { return }
-            let previous: (message: UInt64, command: UInt64) = run.send(write, in: writes, at: featureLevel)
+            let isOrdered = featureLevel >= .v7 && write.connection.isClient
+            let lastDeferred = isOrdered ? deferred.lastSequence(of: write.connection, in: id) : 0
+            let previous = run.send(write, in: writes, lastDeferred: lastDeferred, at: featureLevel)
             if number < run.takenBelow, write.openAttempts > 0 { continue }
             let mutation = write.nextAttempt(at: featureLevel)
             lastSentAt = now
@@ -177,7 +179,8 @@ final class ShardClient {
             write.sentCount += 1
             write.sentAt = now
             let command = SessionCommand(
-                session: id, sequence: number, answeredBelow: writes.base, previous: previous.command, mutation: mutation)
+                session: id, sequence: number, answeredBelow: writes.base, previous: previous.command, isOrdered: isOrdered,
+                mutation: mutation)
             let bytes = command.bytes
             write.byteCount = bytes.count
             send(.propose(session: id, sequence: number, previous: previous.message, command: bytes), leader)

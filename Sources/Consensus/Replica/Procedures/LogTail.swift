@@ -26,6 +26,8 @@ final class LogTail {
         var lastBarrier = -1
         /// The commands of `entries`.
         var ids: Set<CommandID> = []
+        /// Those of them that will probably wait for a transaction across shards.
+        var lockWaiters: Set<CommandID> = []
         /// For each key, the index of the last lock or prepare that names it.
         var lastLocks: [Key: Int] = [:]
         var lastLockOfAllKeys: Int = -1
@@ -94,6 +96,7 @@ final class LogTail {
         log.time = max(time, command.time)
         guard isCarriedOut else { return }
         if command.session != .none { log.ids.insert(command.id) }
+        if command.isOrdered, !areAllKeysFree || takesLocks, willWaitForLocks(command) { log.lockWaiters.insert(command.id) }
         let index = log.firstIndex + log.entries.count
         if Self.isBarrier(command.mutation) { log.lastBarrier = index }
         var lockedKeys: [Key] = []
@@ -131,6 +134,7 @@ final class LogTail {
         while let entry = log.entries.first, entry.number < number {
             for key in entry.keys { forgetFirstEntry(of: key) }
             log.ids.remove(entry.id)
+            if !log.lockWaiters.isEmpty { log.lockWaiters.remove(entry.id) }
             for key in entry.lockedKeys where log.lastLocks[key] == log.firstIndex { log.lastLocks[key] = nil }
             log.entries.removeFirst()
             log.firstIndex += 1
@@ -162,6 +166,17 @@ final class LogTail {
         guard takesLocks, footprint != Footprint() else { return false }
         return log.lastLockOfAllKeys >= log.firstIndex || footprint.usesWholeDatabase
             || footprint.keys.contains { log.lastLocks[$0] != nil }
+    }
+
+    /// Whether the command waits for a transaction across shards, or probably will once it is applied.
+    func waitsForLocks(_ id: CommandID) -> Bool {
+        !log.lockWaiters.isEmpty && log.lockWaiters.contains(id) || !areAllKeysFree && machine.deferred.waitsForLocks(id)
+    }
+
+    private func willWaitForLocks(_ command: SessionCommand) -> Bool {
+        if let predecessor = command.orderedPredecessor, waitsForLocks(predecessor) { return true }
+        let footprint = Footprint(.mutation(command.mutation))
+        return willLock(footprint) || machine.deferred.meetsLocks(footprint)
     }
 
     /// Whether an unapplied command may change the key.

@@ -10,7 +10,9 @@ final class ProcedureCall: Sendable {
     /// As in `SessionCommand`.
     let answeredBelow: UInt64
     let previous: UInt64
+    let orderedPredecessor: CommandID?
     let procedure: Procedure
+    private let isOrdered: Bool
     private let workMax: UInt16
 
     init(_ procedure: Procedure, of command: SessionCommand, from origin: NodeID, workMax: UInt16) {
@@ -18,6 +20,8 @@ final class ProcedureCall: Sendable {
         id = CommandID(session: command.session, sequence: command.sequence)
         answeredBelow = command.answeredBelow
         previous = command.previous
+        orderedPredecessor = command.orderedPredecessor
+        isOrdered = command.isOrdered
         self.procedure = procedure
         self.origin = origin
     }
@@ -26,7 +30,7 @@ final class ProcedureCall: Sendable {
     /// differently from what the script has seen. `offset` is the one under which the script got its time.
     func entry(_ effects: Transaction, _ preconditions: Preconditions, _ offset: ClockOffset, at level: FeatureLevel) -> SessionCommand {
         SessionCommand(
-            session: id.session, sequence: id.sequence, answeredBelow: answeredBelow, previous: previous,
+            session: id.session, sequence: id.sequence, answeredBelow: answeredBelow, previous: previous, isOrdered: isOrdered,
             mutation: .transaction(level >= .v3 ? effects.with(preconditions: preconditions) : effects),
             time: offset.groupTime(of: preconditions.time),
             answerBytesMax: level >= .v3 ? UInt32(Outcome.bytesMax) : nil, workMax: level >= .v3 ? workMax : nil,

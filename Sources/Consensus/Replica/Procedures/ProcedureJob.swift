@@ -118,6 +118,8 @@ private struct Run {
         guard tail.isNext(call.id, after: call.previous, answeredBelow: call.answeredBelow) else {
             return append(call.entry(call.noEffects(), Preconditions(time: time), offset, at: .v3), number: number, isCarriedOut: false)
         }
+        // A script's effects can't wait in the log, so the script waits here until its predecessor has passed the locks.
+        if let predecessor = call.orderedPredecessor, tail.waitsForLocks(predecessor) { return .locked(Footprint()) }
         // The forecast was wrong for it once, and might be again.
         if !job.moment.conflicts.isEmpty, job.moment.conflicts.contains(call.id),
             !job.moment.conflicts.contains(CommandID(session: call.id.session, sequence: call.previous))

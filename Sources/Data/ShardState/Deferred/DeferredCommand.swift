@@ -66,6 +66,8 @@ struct DeferredCommand: Sendable {
         return true
     }
 
+    var requestsLocks: Bool { if case .twoPhase = command.mutation { true } else { false } }
+
     var isClockReset: Bool { if case .resetClock = command.mutation { true } else { false } }
 
     /// The key of a command that only adds elements.

@@ -4,7 +4,8 @@ package import DecreeRows
 
 /// A shard's long commands, and those that wait for them (docs/internals/long-commands.md). They are replicated state beside its rows.
 ///
-/// The log's order stays the order in which commands take effect: a command begins only once no earlier one overlaps it.
+/// The log's order stays the order in which commands take effect: a command begins only once no earlier one overlaps it. The locks of a
+/// transaction across shards are the exception that `LockWaiters` describes.
 package struct DeferredCommands: Sendable {
     /// A row of the table's `deferred`.
     package struct Record: Sendable {
@@ -26,12 +27,14 @@ package struct DeferredCommands: Sendable {
     /// Ascending by slot.
     private var waiting: [DeferredCommand] = []
     private var waitingFootprint: Footprint = Footprint()
+    /// It follows from `waiting` and the locks, so the table does not store it.
+    private var lockWaiters = LockWaiters()
     private var byteCount: Int = 0
     /// False while it is known that all waiting commands have to go on waiting.
     private var mayRelease: Bool = false
     var outcomes: DeferredOutcomes = DeferredOutcomes()
     /// Commands wait for their locks as they do for running commands.
-    package var parts: TransactionParts = TransactionParts()
+    package internal(set) var parts = TransactionParts()
     /// The sum of all finished clock resets.
     package private(set) var clockOffset: ClockOffset = .zero
 
@@ -91,10 +94,36 @@ package struct DeferredCommands: Sendable {
     package func use(_ key: Key) -> Bool { !isIdle && (contains { $0.uses(key) } || parts.locks.use(key)) }
     package func write(_ key: Key) -> Bool { !isIdle && (contains { $0.writes(key) } || parts.locks.write(key)) }
 
-    /// For each of these keys that is in use, whether a write has to wait or is refused.
-    func obstacles(to keys: some Sequence<Key>) -> [Key: CommandFailure] {
+    /// Whether a command on these keys would wait for a transaction across shards, directly or behind other commands.
+    package func meetsLocks(_ footprint: Footprint) -> Bool { parts.locks.overlap(footprint) || lockWaiters.overlap(footprint) }
+
+    package func waitsForLocks(_ id: CommandID) -> Bool { lockWaiters.contains(id) }
+
+    /// Whether the command has to wait whatever its keys are, since the one before it on its connection waits for a transaction.
+    func holdsPredecessor(of command: SessionCommand) -> Bool { lockWaiters.containsPredecessor(of: command) }
+
+    /// Whether a transaction that has the locks `held` has to wait before it uses the further keys `needed`. It passes the ordered
+    /// commands that wait for it anyway. Otherwise a pipeline behind its lock could keep it from ever getting those keys.
+    func overlap(_ needed: Footprint, holding held: Footprint) -> Bool {
+        if parts.locks.overlap(needed) || running.contains(where: { $0.footprint.overlaps(needed) }) { return true }
+        guard waitingFootprint.overlaps(needed) else { return false }
+        var behindHeld = LockWaiters()
+        for next in waiting {
+            behindHeld.consider(next, meetsLock: held.overlaps(next.footprint))
+            if next.footprint.overlaps(needed), !(next.command.isOrdered && behindHeld.contains(next.command.id)) { return true }
+        }
+        return false
+    }
+
+    /// For the keys of a shared entry whose writes can't happen now, whether they have to wait or are refused. If a write of an ordered
+    /// entry waits for a transaction, all its writes wait.
+    func obstacles(to keys: some Sequence<Key>, isOrdered: Bool) -> [Key: CommandFailure] {
         var obstacles: [Key: CommandFailure] = [:]
         for key in keys where use(key) { obstacles[key] = parts.stall(Footprint([key], isExclusive: true)) ? .undecided : .deferred }
+        guard isOrdered, !obstacles.isEmpty, meetsLocks(Footprint(keys.filter { obstacles[$0] == .deferred }, isExclusive: true)) else {
+            return obstacles
+        }
+        for key in keys where obstacles[key] == nil { obstacles[key] = .deferred }
         return obstacles
     }
 
@@ -140,7 +169,7 @@ package struct DeferredCommands: Sendable {
     func lock(_ read: PartRead) -> Bool {
         guard !isIdle else { return false }
         guard let held = read.holder.flatMap({ parts[$0]?.open }), held.state == .locked else { return overlap(read.footprint) }
-        return overlap(read.footprint.subtracting(held.locks))
+        return overlap(read.footprint.subtracting(held.locks), holding: held.locks)
     }
 
     /// The leader makes such reads wait for the transactions across shards that are prepared when they arrive (`KeyListReads`).
@@ -169,6 +198,31 @@ package struct DeferredCommands: Sendable {
         guard command.progress.lastStep == 0 else { return running.append(command) }
         waiting.append(command)
         waitingFootprint.formUnion(command.footprint)
+        findOutIfItWaitsForLocks(command)
+    }
+
+    /// A waiting request for locks counts too: its transaction will have the keys before the commands behind it.
+    private mutating func findOutIfItWaitsForLocks(_ command: DeferredCommand) {
+        lockWaiters.consider(command, meetsLock: command.requestsLocks || parts.locks.overlap(command.footprint))
+    }
+
+    /// Empties the queue, so that the caller can `keep` the commands that go on waiting.
+    private mutating func takeWaiting() -> [DeferredCommand] {
+        waitingFootprint = Footprint()
+        lockWaiters = LockWaiters()
+        return exchange(&waiting, with: [])
+    }
+
+    /// Returns the transactions whose parts have changed during the present entry, and finds the commands that their locks now hold up.
+    mutating func takeTouchedParts() -> [TransactionID] {
+        let touched = parts.takeTouched()
+        if !touched.isEmpty, !waiting.isEmpty { findLockWaiters() }
+        return touched
+    }
+
+    private mutating func findLockWaiters() {
+        lockWaiters = LockWaiters()
+        for command in waiting { findOutIfItWaitsForLocks(command) }
     }
 
     /// Gives a turn to the running command that has had none for longest. `turn` returns whether that has finished it.
@@ -186,12 +240,12 @@ package struct DeferredCommands: Sendable {
     /// that `TransactionParts.stall`, to refuse them. A shared entry gets a turn, with its `obstacles`, as soon as any of its writes can end.
     mutating func beginWaiting(_ turn: (inout DeferredCommand, inout TransactionParts, [Key: CommandFailure]) throws -> Bool?) rethrows {
         guard exchange(&mayRelease, with: false) else { return }
-        waitingFootprint = Footprint()
         var needsAnotherStep = false
         defer { mayRelease = mayRelease || needsAnotherStep }
-        for var command in exchange(&waiting, with: []) {
-            if !mayRelease, isReady(command) || command.command.session != .none && parts.stall(command.footprint) {
-                let obstacles = command.sharedWrites == nil ? [:] : obstacles(to: command.footprint.writes)
+        for var command in takeWaiting() {
+            if !mayRelease, isReady(command) || isStalled(command) {
+                let isOrdered = command.command.isOrdered
+                let obstacles = command.sharedWrites == nil ? [:] : obstacles(to: command.footprint.writes, isOrdered: isOrdered)
                 let isFinished = try turn(&command, &parts, obstacles)
                 if command.sharedWrites != nil, isReady(command) { needsAnotherStep = true }
                 mayRelease = isFinished == nil
@@ -205,15 +259,21 @@ package struct DeferredCommands: Sendable {
     }
 
     func isReady(_ command: DeferredCommand) -> Bool {
-        command.sharedWrites == nil ? !overlap(command.footprint) : !command.footprint.writes.allSatisfy(use)
+        guard !holdsPredecessor(of: command.command) else { return false }
+        guard command.sharedWrites != nil else { return !overlap(command.footprint) }
+        return !(command.command.isOrdered && meetsLocks(command.footprint)) && !command.footprint.writes.allSatisfy(use)
+    }
+
+    /// A command is not refused before its predecessor has ended. The next command names only this one, and would pass both.
+    private func isStalled(_ command: DeferredCommand) -> Bool {
+        command.command.session != .none && parts.stall(command.footprint) && !holdsPredecessor(of: command.command)
     }
 
     /// Removes the locks and prepares that wait, and that use one of these keys. While a long command runs there, that would free nothing.
     mutating func takeLockRequests(in range: KeyBounds) -> [DeferredCommand] {
         guard !running.contains(where: { $0.footprint.uses(range) }) else { return [] }
         var taken: [DeferredCommand] = []
-        waitingFootprint = Footprint()
-        for command in exchange(&waiting, with: []) {
+        for command in takeWaiting() {
             guard case .twoPhase(let step) = command.command.mutation, step.id != nil, command.footprint.uses(range) else {
                 keep(command)
                 continue
@@ -231,11 +291,18 @@ package struct DeferredCommands: Sendable {
     }
 
     /// Removes those of these commands that wait only for transactions. A long command that runs makes progress, so the wait for it ends.
+    /// So does a shared entry that removes a hash's expired fields turn by turn, which is known only for ordered ones.
     mutating func cancel(_ ids: Set<CommandID>) -> [DeferredCommand] {
         var cancelled: [DeferredCommand] = []
         var behindRunning: Footprint = running.reduce(into: Footprint()) { $0.formUnion($1.footprint) }
-        waitingFootprint = Footprint()
-        for var command in exchange(&waiting, with: []) {
+        let formerLockWaiters = lockWaiters
+        for var command in takeWaiting() {
+            let makesProgress = command.command.isOrdered && !formerLockWaiters.contains(command.command.id)
+            if makesProgress { behindRunning.formUnion(command.footprint) }
+            guard !makesProgress, !holdsPredecessor(of: command.command) else {
+                keep(command)
+                continue
+            }
             var blocked = command.footprint
             if command.sharedWrites != nil {
                 blocked = Footprint(blocked.writes.filter(behindRunning.uses), isExclusive: true)
@@ -317,6 +384,14 @@ package struct DeferredCommands: Sendable {
         }
         outcomes.add(kept)
         mayRelease = true
+    }
+
+    /// A table stores the parts beside the records.
+    package func with(parts: TransactionParts) -> DeferredCommands {
+        var whole = self
+        whole.parts = parts
+        whole.findLockWaiters()
+        return whole
     }
 }
 

@@ -39,7 +39,7 @@ package struct KeyTransfer: Hashable, Sendable {
 
     package let link: Link
     package let keys: KeyBounds
-    /// Each attempt to copy the keys has a number: the slot in which the former shard began it.
+    /// Each attempt to copy the keys has a higher number: the slot in which the former shard began it, unless the last one was higher.
     package internal(set) var attempt: UInt64
     package internal(set) var stage: Stage
     /// Where keys have come to this shard: as many slots as the former one had used. See `KeyTransfers.modifiedSlot`.

@@ -13,6 +13,10 @@ extension KeyTransfers {
             let mayClaim = isAwaited ? incoming == nil && rows.count == 0 : incoming?.isFirstRange ?? true
             if mayClaim { self[.first] = KeyTransfer(.first, keys: keys, attempt: 0, stage: isAwaited ? .copying : .finished) }
             return .done
+        case .establish(let keys, let departures):
+            guard all.isEmpty, rows.count == 0 else { return .done }
+            self = KeyTransfers([KeyTransfer(.first, keys: keys, attempt: 0, stage: .finished)] + departures)
+            return .done
         case .begin(_, let keys): return begin(link, keys, slot: slot)
         case .callOff:
             guard self[link]?.hasLeft != true else { return .integer(Int64(self[link]?.stage.rawValue ?? 0)) }
@@ -74,8 +78,10 @@ extension KeyTransfers {
         // A shard may give away only keys that it has received. To give away all, it has to know its range.
         let knowsKeys: Bool = if case .mergeInto = link { incoming != nil } else { true }
         guard stage != .copying || knowsKeys && hasReceived(keys) else { return .failed(.keysElsewhere) }
-        self[link] = KeyTransfer(link, keys: stage == .copying ? keys : existing?.keys ?? keys, attempt: slot, stage: stage)
-        return .integers([Int64(clamping: slot), Int64(stage.rawValue)])
+        // The attempts of an established departure go on from its number, which is above all that a lost group has used.
+        let attempt = max(slot, (existing?.attempt ?? 0) &+ 1)
+        self[link] = KeyTransfer(link, keys: stage == .copying ? keys : existing?.keys ?? keys, attempt: attempt, stage: stage)
+        return .integers([Int64(clamping: attempt), Int64(stage.rawValue)])
     }
 
     private mutating func prepare(merge link: KeyTransfer.Link, _ attempt: UInt64, _ keys: KeyBounds, largestID: UInt64) -> Outcome {

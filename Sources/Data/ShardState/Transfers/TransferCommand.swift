@@ -4,6 +4,9 @@ package import DecreeRows
 package enum TransferCommand: Hashable, Sendable {
     /// Records the shard's first range: it serves these keys and no others. If they are awaited, it serves none before a split has brought them.
     case claim(KeyBounds, isAwaited: Bool)
+    /// Records the first range of an empty shard, and the keys in it that the map gives to other shards. Those count as handed over: an
+    /// earlier group of this shard may have given them away, and then have been lost.
+    case establish(KeyBounds, departures: [KeyTransfer])
 
     // To the shard that has the keys.
 
@@ -46,7 +49,8 @@ package enum TransferCommand: Hashable, Sendable {
         case .begin(let receiver, _), .callOff(let receiver), .takeBack(let receiver, _), .handOver(let receiver, _),
             .remove(let receiver, _):
             return source == nil ? .split(to: receiver) : .mergeInto(receiver)
-        case .claim, .prepare, .clear, .put, .libraries, .absentKeys, .open, .merge: return source.map { .mergeFrom($0) } ?? .first
+        case .claim, .establish, .prepare, .clear, .put, .libraries, .absentKeys, .open, .merge:
+            return source.map { .mergeFrom($0) } ?? .first
         }
     }
 
@@ -54,6 +58,7 @@ package enum TransferCommand: Hashable, Sendable {
 
     var neededLevel: UInt16 {
         switch self {
+        case .establish: 7
         case .put(_, let parts, _) where parts.contains(where: \.hasOrder): 4
         case .merge(_, let step): max(3, step.neededLevel)
         case .claim, .callOff, .clear, .libraries, .absentKeys, .put(_, _, ignoresExpiry: true): 3
@@ -99,6 +104,7 @@ extension TransferCommand {
     var byteCount: Int {
         switch self {
         case .claim(let keys, _), .begin(_, let keys), .prepare(_, let keys): keys.lower.count + (keys.upper?.count ?? 0) + 16
+        case .establish(let keys, let departures): departures.reduce(keys.lower.count + (keys.upper?.count ?? 0) + 16) { $0 + $1.byteCount }
         case .callOff, .takeBack, .handOver, .remove, .clear, .open: 25
         case .merge(_, let step): step.byteCount + 5
         case .put(_, let parts, _): parts.reduce(14) { $0 + $1.byteCount }
@@ -139,6 +145,9 @@ extension TransferCommand {
         case .merge(let source, let step):
             write(15, source)
             step.write(to: &writer)
+        case .establish(let keys, let departures):
+            write(16, keys: keys)
+            writer.write(list: departures) { $1.write(to: &$0) }
         }
     }
 
@@ -165,6 +174,13 @@ extension TransferCommand {
         case 12: self = .absentKeys(attempt: try reader.read(), try AbsentKeys(from: &reader))
         case 13: self = .callOff(receiver: try reader.read())
         case 14: self = .clear(attempt: try reader.read(), after: try reader.read())
+        case 16:
+            let keys = try KeyBounds(from: &reader)
+            let departures = try reader.readList(KeyTransfer.init(from:))
+            guard departures.allSatisfy(\.hasLeft), Set(departures.map(\.link)).count == departures.count else {
+                throw .malformed("the keys that may have left a shard")
+            }
+            self = .establish(keys, departures: departures)
         default: throw .malformed("a transfer of keys")
         }
     }

@@ -34,7 +34,8 @@ struct Participant {
         let footprint: Footprint = step.footprint
         let held: Footprint? = deferred.parts.unlock(id)
         let needed: Footprint = held.map(footprint.subtracting) ?? footprint
-        guard serves(interpreter), id.number > deferred.parts.floor, deferred.overlap(needed) else {
+        let isBlocked = held.map { deferred.overlap(needed, holding: $0) } ?? deferred.overlap(needed)
+        guard serves(interpreter), id.number > deferred.parts.floor, isBlocked else {
             return try acquire(footprint, in: &deferred.parts, interpreter, rows).outcome
         }
         guard !deferred.parts.stall(needed) else { return .failed(.undecided) }

@@ -27,8 +27,7 @@ package struct StoredTable: Sendable {
 
     private init?(_ connection: borrowing Connection) throws(StorageError) {
         guard let state = try TableState.read(connection) else { return nil }
-        var deferred = try DeferredTable.read(connection)
-        deferred.parts = try PartTable.read(connection)
+        let deferred = try DeferredTable.read(connection).with(parts: try PartTable.read(connection))
         let isCurrent = try Schema.check(connection, .table) == DatabaseKind.table.migrations.count
         self.path = connection.path
         self.state = state

@@ -48,7 +48,7 @@ struct Keyspace {
 enum WorkloadKind: String, CaseIterable {
     case values, appends, bank, jobs, windows, leases, watches, listing, flushes, strays, libraries, users, sizes, feeds, messages, bulk
     case spans, tokens, pipelines, crossings, ageing, joins, priorities, pairs, types, order, fresh, overtaking, subscribers, moves
-    case shares
+    case shares, pointers
 
     /// Databases that a single workload has to itself.
     static let (listingDatabase, flushedDatabase, countedDatabase, emptiedDatabase) = (7, 9, 11, 12)
@@ -65,7 +65,7 @@ enum WorkloadKind: String, CaseIterable {
             + allCases.filter {
                 ![
                     .values, .sizes, .bulk, .pipelines, .crossings, .ageing, .joins, .priorities, .pairs, .types, .order, .fresh,
-                    .overtaking, .subscribers, .moves, .shares,
+                    .overtaking, .subscribers, .moves, .shares, .pointers,
                 ].contains($0)
             }
         let needed: [WorkloadKind] = (run.plan.hasSmallSizes ? [.sizes] : []) + (run.wallClocks?.hasSlowOne == true ? [.leases] : [])
@@ -84,6 +84,7 @@ enum WorkloadKind: String, CaseIterable {
         }
         if seed >= MoveWorkload.firstSeed, run.plan.hasMoves { kinds.append(.moves) }
         if seed >= ShareWorkload.firstSeed, seed % 3 != 1 { kinds.append(.shares) }
+        if seed >= PointerWorkload.firstSeed, seed % 2 == 0 { kinds.append(.pointers) }
         let favourite = 1 + random.below(run.plan.familyCount - 1)
         let omitted = run.simulation.options.omissions.commands
         return kinds.enumerated().compactMap { index, kind in
@@ -125,6 +126,7 @@ enum WorkloadKind: String, CaseIterable {
         case .overtaking: OvertakingWorkload(space, variant: variant)
         case .moves: MoveWorkload(space, variant: variant)
         case .shares: ShareWorkload(space, variant: variant)
+        case .pointers: PointerWorkload(space, variant: variant)
         case .order: OrderWorkload(space, variant: variant)
         case .crossings: CrossingWorkload(space, variant: variant)
         }

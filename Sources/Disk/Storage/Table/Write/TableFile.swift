@@ -109,8 +109,7 @@ struct TableFile: ~Copyable {
     static func machine(_ connection: borrowing Connection) throws(StorageError) -> StateMachine {
         let records = try SessionTable.read(connection)
         let absentKeys = try AbsentKeyTable.read(connection)
-        var deferred = try DeferredTable.read(connection)
-        deferred.parts = try PartTable.read(connection)
+        let deferred = try DeferredTable.read(connection).with(parts: try PartTable.read(connection))
         let libraries = FunctionLibraries(try LibraryTable.read(connection))
         let transfers = try KeyTransfers(TransferTable.read(connection))
         do throws(CodingError) {
