@@ -65,6 +65,10 @@ struct ScenarioTests {
         try expectComplete(.merge(attempts: 2, writes: 1))
     }
 
+    @Test(arguments: [false, true]) func aShardThatBeginsAgainServesNoKeyThatItHasGivenAway(isMerge: Bool) throws {
+        try expectComplete(.loss(attempts: 2, writes: 1, isMerge: isMerge))
+    }
+
     @Test func transactionsCommitWholeInEveryOrder() throws { try expectComplete(.commit(recoveries: 1)) }
 
     private func expectComplete(_ exploration: LogExploration) throws {

@@ -97,6 +97,8 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
         server.onProblem = { [unowned self] in problems.append($0) }
     }
 
+    var hasRange: Bool { machine.transfers.incoming != nil }
+
     func use(keys: [KeyRange]) { keysOfScripts = keys }
 
     /// Lets time pass, and does everything that becomes due.

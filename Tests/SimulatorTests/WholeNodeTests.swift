@@ -70,6 +70,25 @@ struct WholeNodeTests {
         #expect(expectKept(options).statistics.commandsAcknowledged > 100)
     }
 
+    @Test func aScriptAcrossShardsSeesAPipelineInItsOrder() {
+        var options = wholeNodes(seed: 400_000, profile: .lan)
+        options.nodeCount = 3
+        options.shardCount = 2
+        options.omissions.loadMilliseconds = 3_000
+        options.omissions.onlyStrikes = []
+        options.omissions.commands = SimulationOmissions.commandNames.filter { $0 != "pointers" }
+        #expect(expectKept(options).statistics.commands["EVAL", default: 0] > 10)
+    }
+
+    @Test(arguments: [400_001, 400_003] as [UInt64]) func aLostShardAnswersForNoKeyThatItHasGivenAway(seed: UInt64) {
+        var options = wholeNodes(seed: seed, profile: .lan)
+        options.shardCount = 3
+        options.omissions.loadMilliseconds = 500
+        options.omissions.onlyStrikes = []
+        options.omissions.commands = SimulationOmissions.commandNames
+        #expect(expectKept(options).statistics.faults["group lost"] == 1)
+    }
+
     @Test func subscribersGetEveryMessageOrAnError() {
         var options = wholeNodes(seed: 100_022, profile: .chaos)
         options.nodeCount = 3

@@ -75,6 +75,8 @@ package struct ReadPoint: Hashable, Sendable {
 package protocol TablePort: InlineTable {
     /// The bytes that the table's file used at its last checkpoint, and so about those of a snapshot. 0 before the first.
     var byteCount: Int { get }
+    /// Whether the applied entries say which keys the shard serves. It is true before `applied` reports the entry that does.
+    var hasRange: Bool { get }
     /// Answered by `applied`.
     func apply(_ entries: [SlottedEntry])
     /// Answered by `answers`, in the order of the queries. Entries that are handed over later may pass reads that wait behind a long one.

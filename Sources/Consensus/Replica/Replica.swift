@@ -16,6 +16,8 @@ final class Replica {
     private var cachedReadStatus: ReadStatus?
     /// The ledger decides this, not the cluster file.
     let isWitness: Bool
+    /// The shard has a range, and its group has not been restored from a backup.
+    private let beginsWithoutRange: Bool
     private let shard: ShardDescription
     private let stalenessMax: TimeSpan
     /// A read that begins later would end after its client's timeout.
@@ -65,6 +67,7 @@ final class Replica {
         self.elections = ElectionGate(elections, at: timing.now)
         status = group.status
         isWitness = group.isWitness
+        beginsWithoutRange = settings.firstRange != nil && recovered.origin == .empty
         mayHaveHadHolders = group.settings.reads == .everywhere
         shard = settings.shard
         stalenessMax = settings.cluster.stalenessMax
@@ -96,6 +99,10 @@ final class Replica {
 
     /// A client that is redirected to the node which it has just asked would not retry. So a leader names none.
     var notLeader: Refusal { .notLeader(status.leads == nil ? status.leader?.rawValue : nil) }
+
+    /// Whether the group has begun empty, and does not know yet which keys it serves. It answers nothing before that: it may be the
+    /// successor of a lost group, and take the keys that are in other shards by now for absent.
+    var awaitsRange: Bool { beginsWithoutRange && status.firstLevel >= .v7 && !table.hasRange }
 
     /// Whether this replica applies the log.
     var hasTable: Bool { status.isMember && !isWitness }
@@ -144,7 +151,7 @@ final class Replica {
     private func publishLease() {
         var terms: ReadLease.Terms?
         let hasTime: Bool = status.leads == nil ? expiry.clockLead != nil : expiry.hasTimeForReads(at: status.level)
-        if !isClosed, status.readsUnder != nil, hasTime, let endsAt = readStatus.leaseEnd {
+        if !isClosed, status.readsUnder != nil, hasTime, !awaitsRange, let endsAt = readStatus.leaseEnd {
             terms = ReadLease.Terms(
                 endsAt: endsAt, chosenUpTo: status.chosenUpTo, horizon: status.horizon, level: status.level,
                 clockLead: status.level >= .v2 ? expiry.clockLead : nil,
@@ -169,7 +176,7 @@ final class Replica {
         sessions.follow(ballot)
         // The first copy's outcome also answers this retry. Otherwise retries would fill the window of a leader without followers.
         if sessions.isInFlight(sequence, of: session) { return }
-        guard sessions.follows(previous, of: session) else { return refuse(.notLeader(nil)) }
+        guard sessions.follows(previous, of: session), !awaitsRange else { return refuse(.notLeader(nil)) }
         guard hasProposalRoom else { return refuse(.busy) }
         if let refusal = refusal(of: command, isProcedure: call != nil) { return refuse(refusal) }
         announce(commandOf: command.count)
@@ -252,7 +259,7 @@ final class Replica {
     func read(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID? = nil) {
         let mayRead: Bool = !isHolder || id.node == group.identity.node && !query.needsLeader && holdsLeaseAndTime
         guard mayRead, let ballot = status.readsUnder else { return onAnswer(.readRefused(id, notLeader)) }
-        guard expiry.hasTime(for: query, at: status.level) else { return onAnswer(.readRefused(id, .notLeader(nil))) }
+        guard expiry.hasTime(for: query, at: status.level), !awaitsRange else { return onAnswer(.readRefused(id, .notLeader(nil))) }
         var read = Read(query: query, reader: .client(id), arrivedAt: timing.now, ballot: ballot, leastTime: horizon.time)
         read.needs = continuesOwnScan(query) ? horizon.slot(for: EmptyCollection()) : horizon.slot(for: query)
         expiry.clientRequested(at: read.arrivedAt)
@@ -443,7 +450,7 @@ final class Replica {
         advance(ticket.pipeline)
     }
 
-    var isFresh: Bool { readStatus.staleness(at: timing.now).map { $0 <= stalenessMax } ?? false }
+    var isFresh: Bool { !awaitsRange && readStatus.staleness(at: timing.now).map { $0 <= stalenessMax } ?? false }
 
     /// Runs `body` with the lease up to date, and then asks for what the reads that it has answered still need.
     private func finishReads(_ body: () -> Void) {

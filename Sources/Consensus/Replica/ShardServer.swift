@@ -100,6 +100,7 @@ package final class ShardServer: CommandExecutor {
             claim = RangeClaim(range, settings, replica, procedures: procedurePort) { [weak self] in
                 self?.execute(.query(.transfers), isLocal: false, completion: $0)
             }
+            claim?.shard = { [weak self] in self?.shard($0) }
         }
         timing.requestIteration()
     }
@@ -165,6 +166,9 @@ package final class ShardServer: CommandExecutor {
         claim?.connectedNodes = nodes
         step(.streamsChanged(with: nodes))
     }
+
+    /// The settings are those of the cluster's map, and not only of this node's cluster file.
+    package func mapIsKnown() { claim?.mapIsKnown() }
 
     package func streamClosed(to node: NodeID) { if replica.status.leader == node { step(.streamClosed(node)) } }
 

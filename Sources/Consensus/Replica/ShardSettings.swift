@@ -16,13 +16,16 @@ extension ShardServer {
         package let target: ShardDescription?
         /// The keys that the shard has before it is split. Nil for a group that serves any key.
         package let firstRange: KeyRange?
+        /// The cluster's splits and merges. Nil for a group that can't be the successor of a lost one.
+        package let history: ShardHistory?
 
         package init(
             shard: ShardDescription, node: NodeID, nodes: [NodeID], cluster: ClusterSettings,
             group: DecreePaxos.Settings = DecreePaxos.Settings(),
             limits: ShardLimits = ShardLimits(), receivers: [ShardDescription] = [], target: ShardDescription? = nil,
-            firstRange: KeyRange? = nil
+            firstRange: KeyRange? = nil, history: ShardHistory? = nil
         ) {
+            self.history = history
             self.firstRange = firstRange
             self.receivers = receivers
             self.target = target

@@ -77,6 +77,12 @@ package struct ShardHistory: Hashable, Sendable {
         }
     }
 
+    /// The shards that were split off this one, and have been merged and removed since. Each has the keys that it got.
+    package func removedReceivers(of shard: ShardDescription) -> [ShardDescription] {
+        guard hasMerges else { return [] }
+        return shards.filter { $0.source == shard.id && $0.isRemoved }.map { $0.with(keys: firstRange(of: $0)) }
+    }
+
     /// The shard into which this one is merged, with the keys that it gets.
     package func target(of shard: ShardDescription) -> ShardDescription? { shard.target.flatMap { self[$0] }?.with(keys: shard.keys) }
 

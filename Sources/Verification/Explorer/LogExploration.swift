@@ -17,7 +17,10 @@ package struct LogExploration {
         package let transitions: Int
     }
 
-    package static var all: [LogExploration] { [split(attempts: 3, writes: 2), merge(attempts: 3, writes: 2), commit(recoveries: 2)] }
+    package static var all: [LogExploration] {
+        let losses = [false, true].map { loss(attempts: 3, writes: 1, isMerge: $0) }
+        return [split(attempts: 3, writes: 2), merge(attempts: 3, writes: 2)] + losses + [commit(recoveries: 2)]
+    }
 
     package let name: String
     package let summary: String
@@ -40,6 +43,14 @@ package struct LogExploration {
                 "two keys move to a shard that serves others; \(attempts) attempts overlap, clients write \(writes) times, and one flushes"
         ) {
             try search(from: SplitState(attempts: attempts, writes: writes, isMerge: true), statesMax: $0)
+        }
+    }
+
+    /// See docs/internals/moving-keys.md, "A shard that begins empty".
+    package static func loss(attempts: Int, writes: Int, isMerge: Bool) -> LogExploration {
+        let kind = isMerge ? "merge" : "split"
+        return LogExploration(name: "lost-\(kind)", summary: "the former shard of a \(kind) is lost at any step, and begins again empty") {
+            try search(from: SplitState(attempts: attempts, writes: writes, isMerge: isMerge, losesFormer: true), statesMax: $0)
         }
     }
 

@@ -98,6 +98,8 @@ extension SimulatedLedger {
 }
 
 final class SimulatedTable: TablePort {
+    /// The shards of this world serve any key.
+    let hasRange = false
     private unowned let life: Life
     private let worker: Worker
 

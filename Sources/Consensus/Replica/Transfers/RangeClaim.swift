@@ -15,6 +15,10 @@ final class RangeClaim {
     private let procedures: (any ProcedurePort)?
     private let readTransfers: (@escaping (ServiceReply) -> Void) -> Void
     var connectedNodes: [NodeID] = []
+    /// Finds the shards that get keys from this one.
+    var shard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
+    private var knowsMap = false
+    private var inquiry: DepartureInquiry?
     private var ballot: Ballot?
     /// The log has the range. That does not change while this process runs.
     private var isRecorded: Bool = false
@@ -45,6 +49,11 @@ final class RangeClaim {
         if hidesMergedKeys, ballot != nil { retry(after: .zero) }
     }
 
+    func mapIsKnown() {
+        knowsMap = true
+        wake()
+    }
+
     func tick() {
         guard !isRecorded else { return }
         // The holder of a read lease runs scripts too, so it has to know whether the log has a range.
@@ -56,7 +65,28 @@ final class RangeClaim {
         }
         guard replica.timing.now >= deadline else { return }
         deadline = .distantFuture
+        if replica.awaitsRange, !establish() { return retry() }
         readTransfers { [weak self] reply in if let self, !isRecorded, ballot == current { compare(reply.transfers) } }
+    }
+
+    private func wake() { if ballot != nil, replica.awaitsRange { retry(after: .zero) } }
+
+    /// Proposes the first range of an empty group. Returns false if that has to wait.
+    private func establish() -> Bool {
+        // An outdated cluster file may lack shards to which a lost group of this shard has given keys.
+        guard knowsMap, replica.status.leads != nil else { return false }
+        guard let departures = isAwaited ? [] : findDepartures() else { return false }
+        replica.proposeOwn(.transfer(isAwaited ? .claim(keys, isAwaited: true) : .establish(keys, departures: departures)))
+        return true
+    }
+
+    private func findDepartures() -> [KeyTransfer]? {
+        guard let history = settings.history else { return [] }
+        let now = replica.timing.now
+        if inquiry?.history != history { inquiry = DepartureInquiry(of: settings.shard, in: history, at: now) }
+        inquiry?.ask(shard) { [weak self] in self?.wake() }
+        // No group has used as many slots as there have been milliseconds. So the receivers take this group's attempts for later ones.
+        return inquiry?.transfers(numbered: replica.timing.stamp.rawValue, at: now)
     }
 
     private func compare(_ transfers: KeyTransfers?) {

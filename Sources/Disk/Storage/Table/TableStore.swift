@@ -18,6 +18,7 @@ package final class TableStore: TablePort, Sendable {
     private let viewReader: ViewReader
     private let reportsChanges = Atomic(false)
     private let appliedKeyCount: Atomic<UInt64> = Atomic(0)
+    private let hasAppliedRange: Atomic<Bool>
     /// Whether a flush for `makeDurable` is under way.
     private let isFlushing = Atomic(false)
 
@@ -41,6 +42,7 @@ package final class TableStore: TablePort, Sendable {
         viewReader = ViewReader(executor: readerExecutor, handlers: handlers)
         damage = TableDamage(path: file.path, sums: file.sums, ledger: ledger, medium.fileSystem, handlers: handlers)
         let failed: @Sendable (StorageError) -> Void = damage.report
+        hasAppliedRange = Atomic(table.hasRange)
         let guarded = GuardedFile(table, failed: failed)
         self.table = guarded
         writer = TableWriter(
@@ -57,6 +59,12 @@ package final class TableStore: TablePort, Sendable {
 
     /// The rows of all databases, as of a moment ago.
     package var keyCount: UInt64 { appliedKeyCount.load(ordering: .relaxed) }
+
+    package var hasRange: Bool { hasAppliedRange.load(ordering: .relaxed) }
+
+    private func noteRange(of table: borrowing AppliedTable) {
+        if !hasRange, table.hasRange { hasAppliedRange.store(true, ordering: .relaxed) }
+    }
 
     /// A table that is made again has another path.
     package var path: String { damage.path }
@@ -164,6 +172,7 @@ package final class TableStore: TablePort, Sendable {
                 guard table.fitsInline(entries) else { return nil }
                 var after = TableFollowUp()
                 try apply(entries, isAnswered: true, &table, &after)
+                noteRange(of: table)
                 // Taking a batch frees the one before, which is not brief.
                 if table.isBatchDue { after.continuations.append { [self] in executor.enqueue { [self] in takeBacklog() } } }
                 after.needsInterval = table.beginsInterval()
@@ -254,6 +263,7 @@ package final class TableStore: TablePort, Sendable {
             isPolling.store(table.waitingReads.obstacle == .disk || table.backlog.yield?.missing.isEmpty == false, ordering: .relaxed)
             if let parts = table.takePartChanges() { after.add(parts) }
             appliedKeyCount.store(table.keyCount, ordering: .relaxed)
+            noteRange(of: table)
             after.continuations += table.takeFlushes().map { done in { [writer] in writer.executor.enqueue(done) } }
             if let batch = table.dueBatch() { after.batches = [batch] }
             if !table.isDirty, let seal = table.snapshotSeal.take() {

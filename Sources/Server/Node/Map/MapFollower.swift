@@ -24,6 +24,7 @@ actor MapFollower {
     /// The process has been asked to stop this node.
     private var isEnding: Bool = false
     private var knowsOfRemoval: Bool = false
+    private var knowsMap = false
 
     init(
         _ configuration: NodeConfiguration, _ parts: NodeParts, _ runtime: NodeRuntimeHandle, users: NodeUsers, leftovers: LeftoverReplicas,
@@ -85,6 +86,7 @@ actor MapFollower {
         case .ignore: break
         }
         if map.epoch == epoch { failure = nil }
+        if !exchange(&knowsMap, with: true) { await runtime.mapIsKnown() }
         await users.shardsAreKnown()
     }
 

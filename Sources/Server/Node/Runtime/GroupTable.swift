@@ -17,6 +17,8 @@ package final class GroupTable {
     var reopening: Set<Int> = []
     /// The transport reports only changes, and a replica may be added later.
     package var nodesWithStreams: [NodeID]?
+    /// Kept for the replicas that are added later. See `ShardHost.mapIsKnown`.
+    var knowsMap = false
     package weak var gateway: Gateway?
     weak var router: Router?
 
@@ -38,6 +40,7 @@ package final class GroupTable {
     func set(_ server: ShardServer?, at ordinal: Int) {
         servers[ordinal] = server
         if let nodesWithStreams { server?.streamsChanged(with: nodesWithStreams) }
+        if knowsMap { server?.mapIsKnown() }
     }
 
     /// Calls `toServer` if the group's replica has to get the envelope.

@@ -148,6 +148,8 @@ final class NodeRuntimeHandle: Sendable {
 
     func show(_ map: StatusDocument.Map, removed: [NodeID: String]) async { await onEveryLoop { $0.show(map, removed: removed) } }
 
+    func mapIsKnown() async { await onEveryLoop { $0.host.mapIsKnown() } }
+
     /// Replaces the reply to `DECREE CONFIG`.
     func show(fileText: String) async { await onEveryLoop { $0.gateway.clusterFile = fileText } }
 

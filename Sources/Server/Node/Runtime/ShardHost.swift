@@ -78,6 +78,12 @@ package final class ShardHost {
         table.gateway?.shardsChanged()
     }
 
+    /// The node has read the map from its group, and runs with it. Before that it may have only an outdated cluster file.
+    package func mapIsKnown() {
+        guard !exchange(&table.knowsMap, with: true) else { return }
+        for ordinal in table.executors.indices where table.owns(ordinal) { port.withServer(ordinal) { $0.mapIsKnown() } }
+    }
+
     private func makeNewGroups() {
         for ordinal in table.executors.count..<groups.all.count {
             let executor: any CommandExecutor = makeGroup(ordinal)
@@ -103,7 +109,8 @@ package final class ShardHost {
         return ShardServer.Settings(
             shard: shard, node: node, nodes: cluster.nodes.map(\.id), cluster: own, group: groupSettings, limits: limits,
             receivers: cluster.history.receivers(of: shard), target: cluster.history.target(of: shard),
-            firstRange: shard.isMap ? nil : cluster.history.firstRange(of: shard))
+            firstRange: shard.isMap ? nil : cluster.history.firstRange(of: shard),
+            history: cluster.history)
     }
 
     /// Does nothing unless the replica's files are open.

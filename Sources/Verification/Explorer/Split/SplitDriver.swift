@@ -10,14 +10,17 @@ struct SplitDriver: Hashable {
         case put(key: String, value: [UInt8]?)
     }
 
-    let attempt: UInt64
+    /// The slot of its `begin`, until the shard has told it its number.
+    private var attempt: UInt64
     private let isMerge: Bool
     private(set) var next = Step.begin
     /// Keys whose rows have to be copied. Nil before the scan.
     private var queue: Set<String>?
     private var isHandedOver = false
+    /// Its shard is lost. The command that it has sent to the receiver may still arrive.
+    private var isLost = false
 
-    private static let receiver: UInt32 = 2
+    static let receiver: UInt32 = 2
     static let bounds = KeyBounds(lower: Array("m".utf8), upper: Array("x".utf8))
 
     init(attempt: UInt64, isMerge: Bool) {
@@ -27,8 +30,17 @@ struct SplitDriver: Hashable {
 
     mutating func changed(_ key: String) { queue?.insert(key) }
 
+    mutating func loseShard() {
+        switch next {
+        case .begin: break
+        case .prepare, .clear, .put, .open: isLost = true
+        case .takeBack, .scan, .read, .handOver, .remove, .ended: next = .ended
+        }
+    }
+
     mutating func step(_ former: inout SplitShard, _ new: inout SplitShard) throws {
         next = try perform(&former, &new)
+        if isLost { next = .ended }
         guard next == .ended || next == .remove || next == .open else { return }
         queue = nil
         isHandedOver = false
@@ -40,6 +52,7 @@ struct SplitDriver: Hashable {
             guard case .integers(let numbers) = try former.apply(mutation(.begin(receiver: Self.receiver, Self.bounds)), slot: attempt),
                 let stage = numbers[1].flatMap({ KeyTransfer.Stage(rawValue: UInt8($0)) }), stage != .finished
             else { return .ended }
+            attempt = UInt64(numbers[0] ?? 0)
             return stage == .handedOver ? .remove : .prepare(isHandingOver: stage == .handingOver)
         case .prepare(let isHandingOver):
             let outcome = try new.apply(mutation(.prepare(attempt: attempt, Self.bounds)))

@@ -9,11 +9,13 @@ struct SplitState: LogState {
         case write(key: String, value: [UInt8]?, isToNew: Bool)
         /// Of the shard that gets the keys of a merge.
         case flush
+        case loseFormer
 
         var description: String {
             switch self {
             case .driver(let index, let step): "attempt \(index + 1): \(step)"
             case .flush: "a client flushes the new shard"
+            case .loseFormer: "the former shard is lost, and begins again empty"
             case .write(let key, let value, let isToNew):
                 "a client \(value.map { "sets \(key) to \($0)" } ?? "deletes \(key)") at the \(isToNew ? "new" : "former") shard"
             }
@@ -34,14 +36,19 @@ struct SplitState: LogState {
     private var isFlushed: Bool = false
     /// The flush has come while the last attempt was under way.
     private var isSpoilt: Bool = false
+    private var mayLoseFormer: Bool
+    /// No shard served these keys when the former one was lost. They are gone, unless a late `open` brings them.
+    private var doubtful: Set<String> = []
 
-    init(attempts: Int, writes: Int, isMerge: Bool = false) throws {
+    init(attempts: Int, writes: Int, isMerge: Bool = false, losesFormer: Bool = false) throws {
+        mayLoseFormer = losesFormer
         drivers = (1...attempts).map { SplitDriver(attempt: UInt64($0), isMerge: isMerge) }
         (writesLeft, self.isMerge, isNewAsked) = (writes, isMerge, isMerge)
         if isMerge {
             try former.apply(.transfer(.claim(SplitDriver.bounds, isAwaited: false)))
             try new.apply(.transfer(.claim(KeyBounds(lower: SplitDriver.bounds.upper ?? [], upper: nil), isAwaited: false)))
         }
+        if losesFormer, !isMerge { try new.apply(.transfer(.claim(SplitDriver.bounds, isAwaited: true))) }
         _ = try write(Self.stayingKey, [0], isToNew: isMerge)
         _ = try write(Self.movingKeys[0], [0], isToNew: false)
     }
@@ -54,6 +61,7 @@ struct SplitState: LogState {
             if driver.next == .begin { break }
         }
         if isMerge, !isFlushed { events.append(.flush) }
+        if mayLoseFormer, drivers.last?.next == .begin { events.append(.loseFormer) }
         guard writesLeft > 0 else { return events }
         for key in Self.movingKeys {
             for isToNew in isNewAsked ? [false, true] : [false] {
@@ -75,7 +83,21 @@ struct SplitState: LogState {
             try new.apply(.write(Flush(database: nil)))
             isFlushed = true
             isSpoilt = drivers.last?.next != .begin
+        case .loseFormer: try loseFormer()
         }
+    }
+
+    private mutating func loseFormer() throws {
+        for key in acknowledged.keys {
+            if try former.read(key) != nil { acknowledged[key] = nil } else if try new.read(key) == nil { doubtful.insert(key) }
+        }
+        for index in drivers.indices { drivers[index].loseShard() }
+        let link: KeyTransfer.Link = isMerge ? .mergeInto(SplitDriver.receiver) : .split(to: SplitDriver.receiver)
+        let departure = KeyTransfer(link, keys: SplitDriver.bounds, attempt: 100, stage: .handingOver)
+        former = SplitShard()
+        try former.apply(.transfer(.establish(isMerge ? SplitDriver.bounds : .all, departures: [departure])))
+        mayLoseFormer = false
+        isNewAsked = true
     }
 
     /// Returns whether the write was acknowledged.
@@ -84,6 +106,7 @@ struct SplitState: LogState {
         let mutation = value.map { Mutation.write(SetStrings(pairs: [.init(key: name, value: $0)])) } ?? .write(DeleteKeys(keys: [name]))
         if case .failed = try isToNew ? new.apply(mutation) : former.apply(mutation) { return false }
         acknowledged[key] = value
+        doubtful.remove(key)
         if !isToNew { for index in drivers.indices { drivers[index].changed(key) } }
         return true
     }
@@ -94,7 +117,7 @@ struct SplitState: LogState {
             let here = try former.read(key)
             let there = isNewAsked ? try new.read(key) : nil
             guard here == nil || there == nil else { throw Violation(property: "two shards serve \(key)") }
-            if let found = here ?? there, found != .value(acknowledged[key]) {
+            if let found = here ?? there, found != .value(acknowledged[key]), !doubtful.contains(key) || found != .value(nil) {
                 throw Violation(property: "an acknowledged write of \(key) is lost: a client reads \(found)")
             }
             if key == Self.stayingKey {

@@ -86,7 +86,7 @@ struct ClusterRestore {
 
 extension Simulation {
     /// A new group begins with the former one's log up to `cut`, and the backup's own entries. Without a cut it begins empty.
-    fileprivate func forget(group ordinal: Int, after cut: Slot, adding added: [Entry]) {
+    func forget(group ordinal: Int, after cut: Slot, adding added: [Entry]) {
         if cut == .none { for node in nodes { node.removeReplica(ordinal) } }
         chosen[ordinal].restore(at: cut, adding: added)
         tableHashes[ordinal] = TableHashCheck()

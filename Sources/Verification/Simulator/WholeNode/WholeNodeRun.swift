@@ -83,6 +83,7 @@ final class WholeNodeRun {
         simulation.run(for: simulation.cluster.settings.requestTimeout)
         for node in simulation.nodes { finish(workloads.map { workload in start("audit") { try workload.audit($0, at: node) } }) }
         simulation.finish()
+        if options.seed >= LostGroup.firstSeed { finish([start("director") { try LostGroup(director: $0).run() }]) }
         simulation.statistics.pairs = overlaps.pairs
     }
 

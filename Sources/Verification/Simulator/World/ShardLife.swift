@@ -119,6 +119,7 @@ final class ShardLife {
             limits: simulation.limits.shard, receivers: history.receivers(of: description), target: history.target(of: description),
             firstRange: simulation.options.movesKeys ? cluster.history.firstRange(of: description) : nil)
         let server = startServer(settings, procedures: self, client: ShardClients.init)
+        server?.mapIsKnown()
         server?.shard = { [weak life] in life?.anyRouter?.plainShard($0) }
         // Only a host opens a replica again, so the process starts again instead.
         server?.onTableDamaged = { [unowned self] reason in
@@ -276,6 +277,8 @@ extension ShardLife: LedgerPort, TablePort {
         if time.followsLog, wasGrantedReads { simulation.statistics.holderReads += 1 }
         stores?.table.read(queries, at: time)
     }
+
+    var hasRange: Bool { stores?.table.hasRange ?? false }
 
     func dropReads(keeping count: Int) { stores?.table.dropReads(keeping: count) }
     func dropLongReads(through number: UInt64) { stores?.table.dropLongReads(through: number) }

@@ -125,6 +125,7 @@ struct AppliedTable: ~Copyable {
     var appliedStamp: Stamp { memory.state.stamp }
     var keyCount: UInt64 { rows.count }
     var deferred: DeferredCommands { memory.machine.deferred }
+    var hasRange: Bool { memory.machine.transfers.incoming != nil }
 
     /// Whether there are applied changes that are in no batch yet.
     var isDirty: Bool { memory.schedule.isDirty }

@@ -1,0 +1,92 @@
+import DecreeCommands
+import DecreePaxos
+import DecreeShardState
+import DecreeSharding
+
+/// Finds out for a group that begins empty which keys a lost group of its shard has given away (docs/internals/moving-keys.md, "A shard that
+/// begins empty"). It asks every shard that the map leads these keys to, since the first receiver may have been lost too.
+final class DepartureInquiry {
+    /// One step of the keys' way.
+    private struct Move: Hashable {
+        let receiver: ShardID
+        /// Nil for a split.
+        let mergedShard: ShardID?
+
+        /// Whether a receiver with these transfers serves the keys, or has been prepared to get them.
+        func isKnown(to transfers: KeyTransfers) -> Bool {
+            if let mergedShard { return transfers[.mergeFrom(mergedShard.rawValue)] != nil }
+            return transfers.incoming.map { !$0.isFirstRange || $0.hasArrived } ?? false
+        }
+    }
+
+    private struct Departure {
+        let move: Move
+        let keys: KeyBounds
+        /// The moves by which the receiver passes some of the keys on.
+        let laterMoves: [Move]
+    }
+
+    /// The shard serves none of its keys meanwhile, so a receiver that is down must not hold it up for long.
+    private static let timeMax = TimeSpan.milliseconds(1000)
+
+    let history: ShardHistory
+    private let endsAt: Instant
+    private let departures: [Departure]
+    /// Lacks the moves whose receivers have not answered.
+    private var hasBegun: [Move: Bool] = [:]
+    private var asked: Set<Move> = []
+
+    init(of shard: ShardDescription, in history: ShardHistory, at now: Instant) {
+        self.history = history
+        endsAt = now + Self.timeMax
+        let splits = history.receivers(of: shard) + history.removedReceivers(of: shard)
+        var firstMoves = splits.map { (Move(receiver: $0.id, mergedShard: nil), $0.keys) }
+        if let target = history.target(of: shard) { firstMoves.append((Move(receiver: target.id, mergedShard: shard.id), target.keys)) }
+        let ways = firstMoves.isEmpty ? [] : history.stretches.map { Self.moves(of: $0, from: shard.id, in: history) }
+        departures = firstMoves.map { move, keys in
+            Departure(move: move, keys: KeyBounds(keys), laterMoves: ways.filter { $0.first == move }.flatMap { $0.dropFirst() })
+        }
+    }
+
+    private static func moves(of stretch: ShardHistory.Stretch, from shard: ShardID, in history: ShardHistory) -> [Move] {
+        let holders = stretch.holders.drop { $0 != shard }
+        return zip(holders, holders.dropFirst()).map { giver, receiver in
+            let isMerge = history[giver]?.target == receiver && history[giver]?.keys.contains(stretch.keys.lower) == true
+            return Move(receiver: receiver, mergedShard: isMerge ? giver : nil)
+        }
+    }
+
+    /// Asks the receivers whose answers are missing, and calls `onAnswer` for each that comes.
+    func ask(_ shard: (ShardID) -> (any CommandExecutor)?, onAnswer: @escaping () -> Void) {
+        for move in departures.flatMap({ [$0.move] + $0.laterMoves }) where hasBegun[move] == nil && !asked.contains(move) {
+            guard !isRemoved(move), let receiver = shard(move.receiver) else { continue }
+            asked.insert(move)
+            receiver.execute(.query(.transfers), isLocal: false) { [weak self] reply in
+                self?.asked.remove(move)
+                guard let transfers = reply.transfers else { return }
+                self?.hasBegun[move] = move.isKnown(to: transfers)
+                onAnswer()
+            }
+        }
+    }
+
+    /// A shard is removed only after it has got its keys, and passed them on.
+    private func isRemoved(_ move: Move) -> Bool { history[move.receiver]?.isRemoved == true }
+
+    /// What the group has to record. Nil while it has to wait for answers.
+    func transfers(numbered attempt: UInt64, at now: Instant) -> [KeyTransfer]? {
+        var transfers: [KeyTransfer] = []
+        for departure in departures {
+            let move = departure.move
+            let hasLeft = isRemoved(move) || departure.laterMoves.contains { isRemoved($0) || hasBegun[$0] == true }
+            if !hasLeft {
+                guard departure.laterMoves.allSatisfy({ hasBegun[$0] != nil }), hasBegun[move] != nil || now >= endsAt else { return nil }
+                if hasBegun[move] == false { continue }
+            }
+            // From `handingOver`, a `KeySender` takes the keys back unless the receiver serves them.
+            let link: KeyTransfer.Link = move.mergedShard == nil ? .split(to: move.receiver.rawValue) : .mergeInto(move.receiver.rawValue)
+            transfers.append(KeyTransfer(link, keys: departure.keys, attempt: attempt, stage: hasLeft ? .finished : .handingOver))
+        }
+        return transfers
+    }
+}

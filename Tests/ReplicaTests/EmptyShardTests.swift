@@ -1,0 +1,25 @@
+import DecreeCommandFixtures
+import DecreeCommands
+import DecreePaxos
+import DecreeReplica
+import DecreeShardState
+import DecreeSharding
+import Testing
+
+@Suite struct EmptyShardTests {
+    @Test func aGroupThatBeginsEmptyServesNothingBeforeItsNodeKnowsTheMap() throws {
+        let shard = try LoneShard(firstRange: try KeyRange(text: "*"))
+        var replies: [ServiceReply] = []
+        for command in [Command.mutation(Mutation.request("INCR k")), .query(Query.request("GET absent"))] {
+            shard.server.execute(command, isLocal: false) { replies.append($0) }
+        }
+        shard.run()
+        #expect(replies.isEmpty)
+        #expect(shard.server.leasedTable() == nil)
+        #expect(!shard.server.checkFreshness())
+        shard.server.mapIsKnown()
+        shard.run()
+        #expect(replies.count == 2)
+        #expect(replies.contains(.outcome(.integer(1))))
+    }
+}
