@@ -31,7 +31,7 @@ COUNTS ?= check
 FORMATTED = Package.swift Sources Tests Benchmarks
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall package test-package demo test-program test test-long test-upgrade test-past test-damage soak second-opinion simulate fuzz explore mutants verify fix bench bench-recovery bench-docs bench-counts clean dependencies
+.PHONY: help build install uninstall package test-package demo test-program test test-long test-upgrade test-past test-damage soak second-opinion simulator simulate fuzz explore mutants verify fix bench bench-recovery bench-docs bench-counts clean dependencies
 
 help: ## list the tasks
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -70,8 +70,9 @@ test: test-program ## run the quick tests of every kind (options: ONLY=LedgerTes
 	@$(TEST) -- '$(value ONLY)'
 
 # The tests of clusters mostly wait, so two of them share a core.
-test-long: test-program build ## run the long tests, the upgrade, and all tests of clusters on the optimized program
-	$(WITH_RELEASED) DECREE_EXECUTABLE="$(CURDIR)/.build/release/decree" $(TEST) --long --jobs $$((2 * $$(nproc)))
+test-long: test-program build simulator ## run the long tests, the upgrade, and all tests of clusters, on the optimized programs
+	$(WITH_RELEASED) DECREE_EXECUTABLE="$(CURDIR)/.build/release/decree" DECREE_SIMULATOR="$(CURDIR)/.build/release/decree-simulate" \
+		$(TEST) --long --jobs $$((2 * $$(nproc)))
 
 test-upgrade: test-program ## upgrade a real cluster from the last release, node by node, under load
 	$(WITH_RELEASED) $(TEST) ClusterTests/upgrade
@@ -88,8 +89,10 @@ test-damage: test-program ## damage a running node's files in every listed way, 
 second-opinion: test-program ## send random commands to real nodes and to Redis, and compare (options: MINUTES=60)
 	DECREE_NO_SKIPS=1 DECREE_SEED=$(SEED) DECREE_MINUTES=$(MINUTES) $(TEST) --minutes 0 ClusterTests/secondOpinion
 
-simulate: dependencies ## run whole clusters over simulated disks on fresh seeds (options: MINUTES=60)
+simulator: dependencies
 	$(BUILD) release --product decree-simulate
+
+simulate: simulator ## run whole clusters over simulated disks on fresh seeds (options: MINUTES=60)
 	.build/release/decree-simulate --minutes $(MINUTES)
 
 fuzz: test-program ## feed the parsers random and changed input from fresh seeds (options: MINUTES=60)

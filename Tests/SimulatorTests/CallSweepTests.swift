@@ -1,17 +1,32 @@
 import DecreeSimulator
 import Testing
 
+/// A run with a fault at one call.
+private struct Trial {
+    let call: DiskCall
+    let options: SimulationOptions
+    let result: SimulationResult
+
+    init(_ sweep: CallSweep, _ call: DiskCall) {
+        self.call = call
+        options = sweep.options(withFaultAt: call)
+        result = simulate(options)
+    }
+
+    var hasEnded: Bool { !result.endings.isEmpty }
+}
+
 /// `decree-simulate each-call` tries every call. These tests try a few, at regular intervals.
 @Suite("A fault at each call of a disk in turn")
 struct CallSweepTests {
     private static let callsMax = 500
 
-    private func outcomes(_ kind: PlannedFault.Kind, _ scenario: Scenario, step: Int) -> [CallSweep.Outcome] {
+    private func outcomes(_ kind: PlannedFault.Kind, _ scenario: Scenario, step: Int) -> [Trial] {
         // Under the first seeds the node makes too few writes.
         let sweep = CallSweep(kind: kind, scenario: scenario, node: 3, seed: kind == .full ? 3 : 1)
         let calls = Array(sweep.calls().prefix(Self.callsMax))
         #expect(calls.count == Self.callsMax)
-        return stride(from: 0, to: calls.count, by: step).map { sweep.run(calls[$0]) }
+        return stride(from: 0, to: calls.count, by: step).map { Trial(sweep, calls[$0]) }
     }
 
     /// The error may also come after SQLite has returned its answer, while the statement ends.
@@ -41,7 +56,7 @@ struct CallSweepTests {
         }
         #expect(calls.contains { $0.path.contains("incoming") } && calls.contains { $0.path.contains("adopting") })
         for index in stride(from: 0, to: calls.count, by: max(1, calls.count / 18) * 3) {
-            let outcome = sweep.run(calls[index])
+            let outcome = Trial(sweep, calls[index])
             #expect(outcome.result.violations.isEmpty, "\(outcome.options.replayCommand)")
             // `integrity_check` reports unreadable pages as damage. The replica then refuses the snapshot and requests it again.
             if !outcome.call.changesDisk, outcome.call.path.contains("adopting") { continue }

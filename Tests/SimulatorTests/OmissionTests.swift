@@ -30,11 +30,11 @@ struct OmissionTests {
 
     @Test func withoutLoadNothingIsAskedBeforeAllIsWell() {
         var options = SimulationOptions(seed: 9, profile: .lan, nodeCount: 3, shardCount: 1)
-        let all = Simulation.run(options).statistics
+        let all = simulate(options).statistics
         options.omissions.commands = SimulationOmissions.commandNames
         options.omissions.onlyStrikes = []
         options.omissions.noise = true
-        let least = Simulation.run(options).statistics
+        let least = simulate(options).statistics
         // The remaining commands are the final check that the cluster works: three at each node.
         #expect(least.commandsAcknowledged == 9 && least.localReads == 3)
         #expect(all.commandsAcknowledged > 50 && least.faults.isEmpty)

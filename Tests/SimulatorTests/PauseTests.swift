@@ -7,7 +7,7 @@ import Testing
     private func violations(_ scenario: Scenario) -> [String] {
         (1...2 as ClosedRange<UInt64>).flatMap { (seed) -> [String] in
             let options = SimulationOptions(seed: seed, profile: .lan, scenario: scenario)
-            return Simulation.run(options).violations
+            return simulate(options).violations
         }
     }
 

@@ -1,19 +1,6 @@
 import DecreeFuzzing
 import DecreeSimulator
-import Foundation
 import Testing
-
-/// Runs a seed. A failure prints the command that repeats the run, and its last events.
-@discardableResult
-func expectKept(_ options: SimulationOptions) -> SimulationResult {
-    let result = Simulation.run(options)
-    guard !result.violations.isEmpty else { return result }
-    var again = options
-    again.keepsTranscript = true
-    let transcript = Simulation.run(again).transcript.suffix(60).joined(separator: "\n")
-    Issue.record("\(options.replayCommand)\n\(result.violations.joined(separator: "\n"))\n\(transcript)")
-    return result
-}
 
 @Suite("Whole clusters over simulated disks")
 struct SeedTests {
@@ -32,7 +19,7 @@ struct SeedTests {
         let options = SimulationOptions(seed: seed, profile: profile, shardCount: 3)
         let first = expectKept(options)
         #expect(first.statistics.faults["keys moved"] == 2)
-        #expect(Simulation.run(options).digest == first.digest, "one seed is one run")
+        #expect(simulate(options).digest == first.digest, "one seed is one run")
     }
 
     @Test func aStaleMapCostsOnlyRetries() {
@@ -48,12 +35,12 @@ struct SeedTests {
     @Test(arguments: [Profile.wan, .disk])
     func oneSeedIsOneRun(profile: Profile) {
         var options = SimulationOptions(seed: 2, profile: profile)
-        let first = Simulation.run(options)
+        let first = simulate(options)
         options.keepsTranscript = true
-        let second = Simulation.run(options)
+        let second = simulate(options)
         #expect(first.digest == second.digest)
         #expect(first.statistics == second.statistics)
-        #expect(Simulation.run(SimulationOptions(seed: 4, profile: .lan, nodeCount: 3, shardCount: 1)).digest != first.digest)
+        #expect(simulate(SimulationOptions(seed: 4, profile: .lan, nodeCount: 3, shardCount: 1)).digest != first.digest)
     }
 
     /// The seed decides whether the others are up, one of them is down, or all restart.
@@ -75,14 +62,14 @@ struct SeedTests {
     /// Logs are compacted, so that nodes which were away need snapshots. Lost directories are replaced, and lost tables are rebuilt.
     @Test func whatAFilesWholeLifeIsMadeOfHappens() {
         var statistics = SimulationStatistics()
-        for seed in [UInt64(39), 48] { statistics.add(Simulation.run(SimulationOptions(seed: seed, profile: .disk)).statistics) }
+        for seed in [UInt64(39), 48] { statistics.add(simulate(SimulationOptions(seed: seed, profile: .disk)).statistics) }
         for name in ["snapshot installed", "replacement begun", "storage repairs itself"] {
             #expect(statistics.faults[name, default: 0] > 0, "no \(name)")
         }
     }
 
     @Test func runsAreBusy() {
-        let statistics = Simulation.run(SimulationOptions(seed: 3, profile: .chaos)).statistics
+        let statistics = simulate(SimulationOptions(seed: 3, profile: .chaos)).statistics
         #expect(statistics.commandsAcknowledged > 50)
         #expect(statistics.localReads > 10)
         #expect(statistics.starts > 3 && statistics.leaderships > 1 && statistics.faults.count > 3)

@@ -103,9 +103,9 @@ struct WholeNodeTests {
     @Test func oneSeedIsOneRun() {
         var options = wholeNodes(seed: 5, profile: .wan)
         options.omissions.loadMilliseconds = 2_000
-        let first = Simulation.run(options)
+        let first = simulate(options)
         options.keepsTranscript = true
-        let second = Simulation.run(options)
+        let second = simulate(options)
         #expect(first.violations == [], "\(options.replayCommand)")
         #expect(first.digest == second.digest)
         #expect(first.statistics == second.statistics)

@@ -15,15 +15,6 @@ package struct CallSweep: Sendable {
         self.seed = seed
     }
 
-    /// The result of a run with a fault at one call.
-    package struct Outcome: Sendable {
-        package let call: DiskCall
-        package let options: SimulationOptions
-        package let result: SimulationResult
-
-        package var hasEnded: Bool { !result.endings.isEmpty }
-    }
-
     private var plain: SimulationOptions {
         var options = SimulationOptions(seed: seed, profile: .disk)
         options.scenario = scenario
@@ -46,11 +37,10 @@ package struct CallSweep: Sendable {
         }
     }
 
-    package func run(_ call: DiskCall) -> Outcome {
+    package func options(withFaultAt call: DiskCall) -> SimulationOptions {
         var options = plain
         options.planned = PlannedFault(node: node, call: call.number, kind: kind)
-        Simulation.seedSQLite(seed)
-        return Outcome(call: call, options: options, result: Simulation.run(options))
+        return options
     }
 }
 

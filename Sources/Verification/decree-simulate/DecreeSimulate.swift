@@ -1,5 +1,6 @@
 import ArgumentParser
 import DecreeSimulator
+import Foundation
 
 @main
 struct Program: ParsableCommand {
@@ -23,6 +24,7 @@ struct DecreeSimulate: ParsableCommand {
     @Flag(help: "Look for a smaller run that breaks the same property.") var shrink = false
     @Option(help: "How long to look.") var shrinkSeconds = 300.0
     @Flag(help: ArgumentHelp("Run the seed once, and tell the outcome to another program.", visibility: .private)) var verdict = false
+    @Flag(help: ArgumentHelp("Run the seed once, and print the result as JSON for a test.", visibility: .private)) var report = false
 
     func validate() throws {
         if [seed != nil, seeds != nil, minutes != nil].count(where: { $0 }) != 1 {
@@ -33,6 +35,7 @@ struct DecreeSimulate: ParsableCommand {
     func run() throws {
         if shrink { return try shrinkFailure() }
         TrapReport.install()
+        if let seed, report { return try printReport(seed) }
         if let seed { return verdict ? try Verdict.tell(scope.options(seed: seed)) : try runOnce(seed) }
         let start = ContinuousClock.now
         let end = minutes.map { start + .seconds($0 * 60) }
@@ -68,6 +71,12 @@ struct DecreeSimulate: ParsableCommand {
         TrapReport.isRunning(options)
         Simulation.seedSQLite(options.seed)
         return Simulation.run(options, observe: observe)
+    }
+
+    private func printReport(_ seed: UInt64) throws {
+        var options = scope.options(seed: seed)
+        options.keepsTranscript = transcript
+        print(String(decoding: try JSONEncoder().encode(Self.run(options)), as: UTF8.self))
     }
 
     private func runOnce(_ seed: UInt64) throws {
@@ -125,21 +134,7 @@ struct DecreeSimulate: ParsableCommand {
 
     /// Parses the line with which a failed run says how to repeat it.
     private static func options(replaying line: String) throws -> SimulationOptions? {
-        let command = try parse(Shell.words(String(line.dropFirst(TrapReport.replayPrefix.count))).dropFirst().map { $0 })
+        let command = try parse(SimulationOptions.arguments(in: String(line.dropFirst(TrapReport.replayPrefix.count))))
         return command.seed.map { command.scope.options(seed: $0) }
     }
-}
-
-/// Splits a line into words as a shell does, as far as quotes in replay commands need it.
-enum Shell {
-    static func words(_ line: String) -> [String] {
-        line.split(separator: "\"", omittingEmptySubsequences: false).enumerated().flatMap { index, part in
-            index % 2 == 1 ? [String(part)] : part.split(separator: " ").map(String.init)
-        }
-    }
-}
-
-extension SimulationOptions {
-    /// The arguments of the command that repeats this run.
-    var arguments: [String] { Array(Shell.words(replayCommand).dropFirst()) }
 }

@@ -34,12 +34,13 @@ struct EachCall: ParsableCommand {
         print("\(fault.rawValue) at each of \(chosen.count) calls, from \(first.number) to \(last.number) of \(all.last?.number ?? 0)")
         var table = OutcomeTable()
         for index in stride(from: 0, to: chosen.count, by: step) {
-            let outcome = sweep.run(chosen[index])
-            table.add(outcome)
-            if verbose { print("\(chosen[index].number) \(chosen[index].text): \(outcome.result.endings.first ?? "went on")") }
-            if let violation = outcome.result.violations.first {
+            let options = sweep.options(withFaultAt: chosen[index])
+            let result = DecreeSimulate.run(options)
+            table.add(result, at: chosen[index])
+            if verbose { print("\(chosen[index].number) \(chosen[index].text): \(result.endings.first ?? "went on")") }
+            if let violation = result.violations.first {
                 table.print()
-                print("\n\(chosen[index].text): \(violation)\n\(TrapReport.replayPrefix)\(outcome.options.replayCommand)")
+                print("\n\(chosen[index].text): \(violation)\n\(TrapReport.replayPrefix)\(options.replayCommand)")
                 throw ExitCode.failure
             }
         }
@@ -65,14 +66,14 @@ extension DiskCall {
 private struct OutcomeTable {
     private var rows: [String: (calls: Int, endings: Int, line: String)] = [:]
 
-    mutating func add(_ outcome: CallSweep.Outcome) {
-        var row = rows[outcome.call.kindText] ?? (0, 0, "")
+    mutating func add(_ result: SimulationResult, at call: DiskCall) {
+        var row = rows[call.kindText] ?? (0, 0, "")
         row.calls += 1
-        if let line = outcome.result.endings.first {
+        if let line = result.endings.first {
             row.endings += 1
             if row.line.isEmpty { row.line = line }
         }
-        rows[outcome.call.kindText] = row
+        rows[call.kindText] = row
     }
 
     func print() {

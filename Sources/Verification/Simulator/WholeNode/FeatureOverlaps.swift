@@ -76,7 +76,7 @@ struct FeatureOverlaps {
 }
 
 /// In how many runs each pair of features has met.
-package struct FeaturePairs: Hashable, Sendable {
+package struct FeaturePairs: Codable, Hashable, Sendable {
     private static let count = Feature.allCases.count
     private var runs = [Int](repeating: 0, count: count * count)
 

@@ -189,15 +189,19 @@ package final class Simulation {
     }
 
     var result: SimulationResult {
-        SimulationResult(
-            options: options, digest: digest.value, violations: violations, statistics: statistics,
-            transcript: Array(journal.suffix(Self.journalMax)), endings: endings,
-            diskCalls: options.recordsCallsOfNode.map { nodes[$0 - 1].diskFaults.recorded } ?? [])
+        var result = SimulationResult()
+        result.digest = digest.value
+        result.violations = violations
+        result.statistics = statistics
+        result.transcript = Array(journal.suffix(Self.journalMax))
+        result.endings = endings
+        result.diskCalls = options.recordsCallsOfNode.map { nodes[$0 - 1].diskFaults.recorded } ?? []
+        return result
     }
 
     /// Ends all processes, closes their files, and cancels all events.
     func end() {
-        statistics.virtualTime = now - .zero
+        statistics.virtualMilliseconds = (now - .zero).milliseconds
         statistics.slotsApplied = chosen.reduce(0) { $0 + $1.entries.count }
         statistics.syncs = nodes.reduce(0) { $0 + $1.disk.counters.syncs }
         whole?.end()

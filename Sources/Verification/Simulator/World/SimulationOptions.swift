@@ -118,69 +118,15 @@ package struct SimulationOptions: Hashable, Sendable {
         return (["decree-simulate --seed \(seed) --profile \(profile.rawValue)\(nodes)\(shards)"] + arguments)
             .joined(separator: " ")
     }
-}
 
-/// The result of a run.
-package struct SimulationResult: Sendable {
-    package let options: SimulationOptions
-    package let digest: UInt64
-    /// The properties that were violated; empty if all held.
-    package let violations: [String]
-    package let statistics: SimulationStatistics
-    /// The last events, if the run kept a transcript.
-    package let transcript: [String]
-    /// The error messages with which storage has ended a process.
-    package let endings: [String]
-    /// The calls of the node that `recordsCallsOfNode` names.
-    package let diskCalls: [DiskCall]
-}
+    /// The arguments of `replayCommand`.
+    package var arguments: [String] { Self.arguments(in: replayCommand) }
 
-/// Totals over one run, or over many.
-package struct SimulationStatistics: Hashable, Sendable {
-    package var virtualTime = TimeSpan.zero
-    package var commandsAcknowledged = 0
-    package var localReads = 0
-    /// Slots that a follower has applied before its leader knew them to be chosen.
-    package var earlyChoices: Int = 0
-    /// Linearizable reads of a follower's table. A batch counts once.
-    package var holderReads: Int = 0
-    /// Failures after which the client knows that nothing happened, and failures after which it does not know.
-    package var definiteFailures = 0
-    package var indeterminateFailures = 0
-    package var slotsApplied = 0
-    package var syncs = 0
-    package var messages = 0
-    package var starts = 0
-    package var leaderships = 0
-    package var faults: [String: Int] = [:]
-    /// For each command's name, how many were acknowledged.
-    package var commands: [String: Int] = [:]
-    /// Only runs of whole nodes record these.
-    package var pairs = FeaturePairs()
-
-    package init() {}
-
-    package mutating func add(_ other: SimulationStatistics) {
-        virtualTime = virtualTime + other.virtualTime
-        commandsAcknowledged += other.commandsAcknowledged
-        localReads += other.localReads
-        earlyChoices += other.earlyChoices
-        holderReads += other.holderReads
-        definiteFailures += other.definiteFailures
-        indeterminateFailures += other.indeterminateFailures
-        slotsApplied += other.slotsApplied
-        syncs += other.syncs
-        messages += other.messages
-        starts += other.starts
-        leaderships += other.leaderships
-        pairs.add(other.pairs)
-        faults.merge(other.faults, uniquingKeysWith: +)
-        commands.merge(other.commands, uniquingKeysWith: +)
+    /// Splits a command as a shell does, as far as the quotes of `replayCommand` need it, and leaves the program out.
+    package static func arguments(in command: String) -> [String] {
+        let words = command.split(separator: "\"", omittingEmptySubsequences: false).enumerated().flatMap { index, part in
+            index % 2 == 1 ? [String(part)] : part.split(separator: " ").map(String.init)
+        }
+        return Array(words.dropFirst())
     }
-
-    package var virtualHours: Double { virtualTime.milliseconds / 3_600_000 }
-
-    /// Sorted by name.
-    package var faultLines: [String] { faults.keys.sorted().map { "\($0) \(faults[$0] ?? 0)" } }
-    package var commandLines: [String] { commands.keys.sorted().map { "\($0) \(commands[$0] ?? 0)" } }
 }
