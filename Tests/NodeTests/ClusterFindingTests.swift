@@ -75,9 +75,9 @@ import Testing
     }
 
     @Test func aReplicaThatChecksItsTableIsNotLost() throws {
-        let checking = status("dc3", role: "none", more: #""isCheckingTable": true,"#)
+        let checking = status("dc3", role: "none", more: #""isCheckingTable": true, "checkProgress": "step 2 of 4","#)
         let found = try findings([status("dc1", role: "leader"), status("dc2", role: "follower"), checking])
-        #expect(found == ["warning: D3 (dc3) checks its replica of shard1, since a table was not as written."])
+        #expect(found == ["warning: D3 (dc3) checks its replica of shard1: step 2 of 4."])
     }
 
     @Test func aHealthyClusterHasNone() throws {

@@ -18,7 +18,6 @@ import Testing
 
     init() {
         var limits = StorageLimits()
-        limits.upgradeCheckBytesMax = 0
         limits.cachedBytesMax = 0
         replicas = Replicas(limits: limits)
     }
@@ -159,6 +158,24 @@ import Testing
         try expectAll("new", in: crashed)
     }
 
+    @Test func aDamagedIndexOfTheLogBringsNoOldValueBack() throws {
+        try write(sets("old"))
+        let crashed = try crashAfter(sets("new"))
+        let own = Recorder()
+        let replica = try crashed.open(own)
+        // This connection keeps the damaged index beyond the replica's end.
+        let holder = try Connection(path: crashed.tablePath(), access: .readOnly, busyTimeout: 0)
+        try holder.execute("SELECT 1 FROM state")
+        replica.table.read([.get(key: bytes("key100"))])
+        try editFile(crashed.tablePath() + "-shm") { $0.resetBytes(in: 16_384..<32_768) }
+        replica.table.read([.get(key: bytes("key399"))])
+        replica.close()
+        #expect(own.seen.answers == [.value(bytes("new"))])
+        #expect(own.seen.damages.count == 1)
+        #expect(isKept(try expectAll("new", in: crashed)))
+        try holder.execute("SELECT 1 FROM state")
+    }
+
     @Test func aBadFrameEndsACheckpointBeforeItsFirstWrite() throws {
         try write(sets("old"))
         let crashed = try crashAfter(sets("new"))
@@ -243,6 +260,23 @@ import Testing
         #expect(try expectAll("new", in: replicas) == [])
     }
 
+    /// A read behind the file's end is empty on every kernel.
+    @Test(.enabled(if: NonblockingReads.isAvailable)) func anEmptyReadThatMayNotWaitIsNoMismatch() throws {
+        try write(sets("new"))
+        let file = try fileContents(table)
+        let sums = PageSums(PageMap(unknownBytes: UInt64(file.count)))
+        _ = sums.check(Array(file), at: 0)
+        let connection = try Connection(path: table, access: .readOnly, busyTimeout: 0, vfs: LayeredVFS.plain, sums: sums)
+        try connection.execute("BEGIN; SELECT 1 FROM state")
+        truncate(table, 4096)
+        let reads = NonblockingReads()
+        reads.begin(pageCount: 100)
+        let error = #expect(throws: StorageError.self) { try connection.execute("SELECT count(*) FROM key_values") }
+        #expect(reads.end() == .needsWait)
+        #expect(error?.kind == .busy)
+        #expect(sums.mismatch == nil)
+    }
+
     @Test func aTornCommitNeedsNoCheckOfAllRows() throws {
         try write(sets("old"))
         let crashed = try crashAfter(sets("new"))
@@ -291,53 +325,38 @@ import Testing
         unlink(table + "-sums")
     }
 
-    @Test func theScrubLearnsTheSumsOfALargeTable() throws {
+    @Test func anUpgradedTableGetsItsSumsQuietly() throws {
         try writeAsFormerRelease()
         #expect(try expectAll("new", in: replicas) == [])
         try flipInIndex("key250", of: table)
         #expect(isMadeAgain(try expectAll("new", in: replicas)))
     }
 
-    @Test func damageFromBeforeTheUpgradeEntersNoSnapshot() throws {
-        try writeAsFormerRelease()
+    @Test(arguments: ["0.5.0", "0.6.0", "lost sums"]) func olderDamageIsFoundBeforeAnyAnswer(origin: String) throws {
+        if origin == "0.5.0" { try writeAsFormerRelease() } else { try write(sets("new")) }
         try flipInIndex("key250", of: table)
-        let replica = try replicas.open(recorder)
-        replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
-        replica.close()
-        #expect(recorder.seen.offers == [nil])
-        #expect(isMadeAgain(try expectAll("new", in: replicas)))
+        if origin == "0.6.0" { try blessPages(of: table, baseKind: 2) } else { unlink(table + "-sums") }
+        try replicas.open(recorder).close()
+        #expect(isMadeAgain(recorder.seen.notices))
+        #expect(try expectAll("new", in: replicas) == [])
     }
 
-    @Test(arguments: [false, true]) func aLargeTableIsCheckedSoonAfterItsUpgrade(isDamaged: Bool) throws {
+    @Test(arguments: CheckProgress.Step.allCases) func anInterruptedCheckKeepsTheTableAndBeginsAgain(step: CheckProgress.Step) throws {
         try writeAsFormerRelease()
-        if isDamaged { try flipInIndex("key250", of: table) }
-        let replica = try replicas.open(recorder)
-        for _ in 0..<4 { replicas.executor.runDelayed() }
-        replica.close()
-        #expect(recorder.seen.damages.count == (isDamaged ? 1 : 0))
-        #expect(try fileContents(table + "-sums")[0] == (isDamaged ? 2 : 1), "the kind of its base")
-        #expect(try FileManager.default.contentsOfDirectory(atPath: replicas.path + "/snapshots") == [])
+        var stopping = replicas
+        stopping.checkSupervisor = { $0.step != step }
+        #expect(#expect(throws: StorageError.self) { _ = try stopping.open(recorder) }?.kind == .interrupted)
+        #expect(!FileManager.default.fileExists(atPath: table + "-sums"))
+        #expect(try expectAll("new", in: replicas) == [])
     }
 
-    @Test(arguments: [false, true]) func keysMoveOnlyOnceAnUpgradedTableIsChecked(isDiskTight: Bool) throws {
-        try writeAsFormerRelease()
-        var replicas = replicas
-        if isDiskTight { replicas.limits.reserveBytes = 1 << 50 }
-        let replica = try replicas.open(recorder)
-        defer { replica.close() }
-        let scan = Query.scan(after: 0, count: 1, pattern: nil, in: nil)
-        replica.table.read([scan])
-        #expect(recorder.lastAnswer == .failed(.undecided))
-        replicas.executor.runDelayed()
-        replica.table.read([scan])
-        #expect(recorder.lastAnswer != .failed(.undecided))
-    }
-
-    @Test func aSmallTableIsCheckedAtItsUpgrade() throws {
-        try writeAsFormerRelease()
-        try flipInIndex("key250", of: table)
-        var usual = replicas
-        usual.limits = StorageLimits()
-        #expect(isMadeAgain(try expectAll("new", in: usual)))
+    /// SQLite reports a read that fails there as damage.
+    @Test func anInterruptionWithinSQLitesOwnCheckIsNoDamage() throws {
+        try write(sets(String(repeating: "v", count: 3000)))
+        unlink(table + "-sums")
+        var stopping = replicas
+        stopping.checkSupervisor = { $0.step != .structure || $0.readBytes == 0 }
+        #expect(#expect(throws: StorageError.self) { _ = try stopping.open(recorder) }?.kind == .interrupted)
+        #expect(recorder.seen.notices == [])
     }
 }

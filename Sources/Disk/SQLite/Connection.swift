@@ -126,6 +126,13 @@ package struct Connection: ~Copyable {
         return bytes
     }
 
+    /// From now on, a read of the file fails unless `admit` returns true for its size. The VFS has to add a `FileLayer`.
+    package borrowing func admitReads(by admit: @escaping (_ byteCount: Int) -> Bool) {
+        withExtendedLifetime(FileLayer.ReadGate(admit)) {
+            _ = sqlite3_file_control(database.pointer, "main", FileLayer.useReadGate, Unmanaged.passUnretained($0).toOpaque())
+        }
+    }
+
     package borrowing func setBusyTimeout(milliseconds: Int32) {
         sqlite3_busy_timeout(database.pointer, milliseconds)
     }

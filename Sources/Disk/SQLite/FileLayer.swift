@@ -1,8 +1,8 @@
 package import DecreeCSQLite
 import Glibc
 
-/// Stands between SQLite and an open database or write-ahead log of any VFS. It gathers a log's frames (`FrameBuffer`). It may check
-/// pages (`PageChecker`), and pace writes.
+/// Stands between SQLite and an open database or write-ahead log of any VFS. It gathers a log's frames (`FrameBuffer`), and checks
+/// its index (`IndexChecker`). It may check pages (`PageChecker`), and pace writes.
 ///
 /// A paced file is synced after each 256 KiB, and the writer rests. Without this, a checkpoint of thousands of pages would leave them all to
 /// the one sync at its end. Every other sync, the ledgers' too, would have to wait for as long as the disk takes for that.
@@ -29,13 +29,23 @@ package final class FileLayer {
         }
     }
 
+    /// Decides whether a read of so many bytes may happen.
+    final class ReadGate {
+        fileprivate let admits: (Int) -> Bool
+
+        init(_ admits: @escaping (Int) -> Bool) { self.admits = admits }
+    }
+
     /// A file that loses more than this many pieces gets longer ones, so that the writer's next batch is not late.
     private static let truncationsMax: Int64 = 64
-    private static let logHeaderBytes = 32
     /// The first of the locks in a log's shared memory is the writer's.
     private static let writeLock: Int32 = 0
+    /// Those from here on are the readers'.
+    private static let firstReadLock: Int32 = 3
     /// The file control whose argument is a `PageSums`. SQLite leaves the numbers above 100 to programs.
     static let useSums: Int32 = 0x4463_7253
+    /// The file control whose argument is a `ReadGate`.
+    static let useReadGate: Int32 = 0x4463_7247
 
     private let file: File
     private let base: UnsafePointer<sqlite3_io_methods>
@@ -43,8 +53,11 @@ package final class FileLayer {
     private var frames: FrameBuffer?
     /// Of a database.
     private var log: FileLayer?
-    /// A database shares it with its log.
+    /// A database shares both checkers with its log.
     private var checker: PageChecker?
+    private var indexChecker: IndexChecker?
+    private var sums: PageSums?
+    private var readGate: ReadGate?
     private let isWritable: Bool
     private let pacing: Pacing?
     private var pace: WritePace?
@@ -71,6 +84,8 @@ package final class FileLayer {
             database.log = layer
             layer.checker = database.checker
             layer.checker?.isLogOpen = true
+            layer.indexChecker = IndexChecker(sums: database.sums, readFile: database.reader, readLog: layer.reader)
+            database.indexChecker = layer.indexChecker
         }
         let table: UnsafeMutablePointer<Table> = .allocate(capacity: 1)
         table.initialize(to: Table(methods: methods(over: base.pointee), layer: layer))
@@ -78,6 +93,9 @@ package final class FileLayer {
     }
 
     private var isLog: Bool { frames != nil }
+
+    /// Reads the file as it is, while it is open. It does not refer to this layer, which keeps the checker that gets it.
+    private var reader: IndexChecker.Read { { [file, base] in base.pointee.xRead(file, $0.baseAddress, Int32($0.count), Int64($1)) } }
 
     /// Reads from a database's file as it is, without a check.
     static func readUnchecked(_ file: UnsafeMutablePointer<sqlite3_file>, into bytes: UnsafeMutableRawBufferPointer, at offset: Int)
@@ -102,6 +120,13 @@ package final class FileLayer {
         methods.xFileControl = { FileLayer.of($0).control($1, $2) }
         methods.xFileSize = { file, size in FileLayer.of(file).flushed { $0.base.pointee.xFileSize(file, size) } }
         if base.xShmLock != nil { methods.xShmLock = { FileLayer.of($0).lock($1, count: $2, flags: $3) } }
+        if base.xShmMap != nil {
+            methods.xShmMap = { FileLayer.of($0).map(region: $1, byteCount: $2, extends: $3, $4) }
+            methods.xShmUnmap = { file, deletes in
+                FileLayer.of(file).indexChecker?.willUnmap()
+                return FileLayer.of(file).base.pointee.xShmUnmap(file, deletes)
+            }
+        }
         methods.xClose = { file in
             let table: UnsafeMutablePointer<Table> = FileLayer.table(of: file)
             let layer: FileLayer = table.move().layer
@@ -115,21 +140,36 @@ package final class FileLayer {
 
     private func write(_ bytes: UnsafeRawBufferPointer, at offset: Int64) -> Int32 {
         guard isLog else {
-            return checker?.writeFile(bytes, at: Int(offset)) { writeThrough(bytes, at: offset) } ?? writeThrough(bytes, at: offset)
+            func write() -> Int32 {
+                checker?.writeFile(bytes, at: Int(offset)) { writeThrough(bytes, at: offset) } ?? writeThrough(bytes, at: offset)
+            }
+            return indexChecker?.writeFile(at: Int(offset), write) ?? write()
         }
-        let code: Int32 = checker?.willWriteLog(bytes, at: Int(offset)) ?? SQLITE_OK
+        var code = indexChecker?.willWriteLog(bytes, at: Int(offset)) ?? SQLITE_OK
+        if code == SQLITE_OK { code = checker?.willWriteLog(bytes, at: Int(offset)) ?? SQLITE_OK }
         return code == SQLITE_OK ? frames?.write(bytes, at: offset, writeThrough) ?? code : code
     }
 
     private func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int64) -> Int32 {
+        guard readGate?.admits(bytes.count) != false else { return SQLITE_IOERR }
         let code: Int32 = frames?.willRead(count: Int32(bytes.count), at: offset, writeThrough) ?? SQLITE_OK
         guard code == SQLITE_OK else { return code }
-        func read() -> Int32 {
-            guard let checker else { return readThrough(into: bytes, at: Int(offset)) }
-            return isLog
-                ? checker.readLog(into: bytes, at: Int(offset), readThrough) : checker.readFile(into: bytes, at: Int(offset), readThrough)
-        }
+        func read() -> Int32 { isLog ? readLog(into: bytes, at: Int(offset)) : readFile(into: bytes, at: Int(offset)) }
         return NonblockingReads.current?.perform(read) ?? read()
+    }
+
+    private func readLog(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) -> Int32 {
+        if let code = indexChecker?.willReadLog(at: offset), code != SQLITE_OK { return code }
+        return checker?.readLog(into: bytes, at: offset, readThrough) ?? readThrough(into: bytes, at: offset)
+    }
+
+    private func readFile(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) -> Int32 {
+        let code = checker?.readFile(into: bytes, at: offset, readThrough) ?? readThrough(into: bytes, at: offset)
+        // A wrong index may be the cause of a mismatch, and has to be made again before the table is checked.
+        guard code == SQLITE_OK || code == SQLiteError.shortRead || code == SQLiteError.pageMismatch,
+            let verdict = indexChecker?.didReadFile(UnsafeRawBufferPointer(bytes), at: offset), verdict != SQLITE_OK
+        else { return code }
+        return verdict
     }
 
     private func readThrough(into bytes: UnsafeMutableRawBufferPointer, at offset: Int) -> Int32 {
@@ -137,6 +177,7 @@ package final class FileLayer {
     }
 
     private func truncate(to size: Int64) -> Int32 {
+        if isLog, size == 0, let code = indexChecker?.willRestartLog(salt: nil), code != SQLITE_OK { return code }
         var code = pacing.map { truncatePieces(of: $0.truncatedBytes, above: size) } ?? SQLITE_OK
         if code == SQLITE_OK { code = base.pointee.xTruncate(file, size) } else { truncationFailure = code }
         if code == SQLITE_OK, !isLog { checker?.recordTruncation(to: Int(size)) }
@@ -163,7 +204,7 @@ package final class FileLayer {
 
     /// After a crash, SQLite would lay the first commits of a half truncated log over the newer database. A log without a header counts as empty.
     private func invalidateLog() -> Int32 {
-        let code = [UInt8](repeating: 0, count: Self.logHeaderBytes).withUnsafeBytes { writeThrough($0, at: 0) }
+        let code = [UInt8](repeating: 0, count: LogLayout.headerBytes).withUnsafeBytes { writeThrough($0, at: 0) }
         return code == SQLITE_OK ? sync(SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY) : code
     }
 
@@ -174,10 +215,19 @@ package final class FileLayer {
 
     private func control(_ operation: Int32, _ argument: UnsafeMutableRawPointer?) -> Int32 {
         if operation == Self.useSums, let argument {
-            checker = PageChecker(Unmanaged<PageSums>.fromOpaque(argument).takeUnretainedValue())
+            sums = Unmanaged<PageSums>.fromOpaque(argument).takeUnretainedValue()
+            checker = sums.map(PageChecker.init)
             return SQLITE_OK
         }
-        if operation == SQLITE_FCNTL_CKPT_START { checker?.isCheckpointBeginning = true }
+        if operation == Self.useReadGate, let argument {
+            readGate = Unmanaged<ReadGate>.fromOpaque(argument).takeUnretainedValue()
+            return SQLITE_OK
+        }
+        if operation == SQLITE_FCNTL_CKPT_START {
+            checker?.isCheckpointBeginning = true
+            indexChecker?.beginCheckpoint()
+        }
+        if operation == SQLITE_FCNTL_CKPT_DONE { indexChecker?.endCheckpoint() }
         if operation == SQLITE_FCNTL_COMMIT_PHASETWO { checker?.recordCommit() }
         return base.pointee.xFileControl(file, operation, argument)
     }
@@ -192,7 +242,25 @@ package final class FileLayer {
         if first == Self.writeLock, flags & SQLITE_SHM_UNLOCK != 0, log?.frames != nil { log?.frames = FrameBuffer() }
         // A reader takes this lock too, to repair the log's index.
         if first == Self.writeLock, flags & SQLITE_SHM_LOCK != 0, isWritable { checker?.beginTransaction() }
-        return base.pointee.xShmLock(file, first, count, flags)
+        let isReadLock = first >= Self.firstReadLock && flags & SQLITE_SHM_SHARED != 0
+        guard flags & SQLITE_SHM_LOCK != 0 else {
+            if first == Self.writeLock { indexChecker?.endWriting() }
+            if isReadLock { indexChecker?.endReading() }
+            return base.pointee.xShmLock(file, first, count, flags)
+        }
+        var code = base.pointee.xShmLock(file, first, count, flags)
+        guard code == SQLITE_OK, let indexChecker else { return code }
+        if first == Self.writeLock { indexChecker.beginWriting() }
+        if isReadLock { code = indexChecker.beginReading() }
+        if code != SQLITE_OK { _ = lock(first, count: count, flags: SQLITE_SHM_UNLOCK | SQLITE_SHM_SHARED) }
+        return code
+    }
+
+    /// A region that this process may only read comes with another code. Nothing could invalidate it, so it is not checked.
+    private func map(region: Int32, byteCount: Int32, extends: Int32, _ address: UnsafeMutablePointer<UnsafeMutableRawPointer?>?) -> Int32 {
+        let code = base.pointee.xShmMap(file, region, byteCount, extends, address)
+        if code == SQLITE_OK, let start = address?.pointee { indexChecker?.recordMapping(ofRegion: Int(region), at: start) }
+        return code
     }
 
     private func writeThrough(_ bytes: UnsafeRawBufferPointer, at offset: Int64) -> Int32 {

@@ -68,6 +68,14 @@ package final class NonblockingReads {
 
     package func refuse(_ reason: Refusal) { refusal = refusal ?? reason }
 
+    /// Runs a rare read that has to succeed, even if this thread is not meant to wait.
+    static func waiting<Result>(_ read: () -> Result) -> Result {
+        let own = pthread_getspecific(key)
+        pthread_setspecific(key, nil)
+        defer { pthread_setspecific(key, own) }
+        return read()
+    }
+
     /// Runs a read of a VFS, and returns SQLite's code. An I/O error would end the reader's transaction.
     func perform(_ read: () -> Int32) -> Int32 {
         pagesLeft -= 1
@@ -80,6 +88,11 @@ package final class NonblockingReads {
         guard let current else { return original?.read(descriptor, bytes, count, offset) ?? -1 }
         // After a short read SQLite asks for the rest. tmpfs refuses the flag with another error.
         let result: Int = decree_read_without_waiting(descriptor, bytes, count, offset)
+        // Linux 5.9 and 5.10 may return 0 although the file has the bytes. SQLite would take that for the file's end, and fill in zeros.
+        if result == 0 {
+            errno = EAGAIN
+            return -1
+        }
         if result < 0, errno == EAGAIN {
             current.refuse(.pending(offset: Int64(offset)))
             current.readAround(offset, in: descriptor)

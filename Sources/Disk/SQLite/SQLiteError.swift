@@ -12,6 +12,8 @@ struct SQLiteError: CustomStringConvertible {
     static let shortRead = SQLITE_IOERR | 2 << 8
     /// `SQLITE_IOERR_DATA`, which SQLite leaves to layers that check pages.
     static let pageMismatch = SQLITE_IOERR | 32 << 8
+    /// `SQLITE_IOERR_VNODE`, which SQLite leaves to extensions. The `-shm` was wrong, which says nothing against the other files.
+    static let indexMismatch = SQLITE_IOERR | 27 << 8
     /// `SQLITE_IOERR_CORRUPTFS`: the disk can't read a sector. A statement reports that as `SQLITE_CORRUPT`, and other calls do not.
     private static let badSector = SQLITE_IOERR | 33 << 8
 
@@ -21,7 +23,12 @@ struct SQLiteError: CustomStringConvertible {
 
     init(code: Int32, message: String) {
         self.code = code
-        self.message = code == Self.pageMismatch ? "a page does not match its sum" : message
+        self.message =
+            switch code {
+            case Self.pageMismatch: "a page does not match its sum"
+            case Self.indexMismatch: "its -shm does not match its -wal, and is made again when the file is next opened"
+            default: message
+            }
     }
 
     /// The error that a call on `database` has just returned.

@@ -17,6 +17,8 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         case full
         /// The operating system reported an I/O error. Nothing may be assumed about writes that were not acknowledged, and the process must end.
         case inputOutput
+        /// The caller has put off or ended the check of a table. That says nothing about its files.
+        case interrupted
         /// Anything else: a wrong use of the program, or a bug in it.
         case other
     }
@@ -74,8 +76,9 @@ package struct StorageError: Error, Hashable, Sendable, CustomStringConvertible 
         // The failed connection has deleted the companion files that it could make, so a few inodes may be free again.
         case .inputOutput where error.mayBeFailedCreation && Self.lacksInodes(beside: path):
             self.init(.full, "\(path): the disk has no room for more files (inodes); delete other files there and try again")
+        case .inputOutput where error.code == SQLiteError.indexMismatch: self.init(.inputOutput, "\(path): \(error); start again")
         case .inputOutput: self.init(.inputOutput, "\(path): \(error); check the disk and the file's permissions, then start again")
-        case .other, .foreign, .inUse, .newerVersion: self.init(.other, "\(path): \(error)")
+        case .other, .foreign, .inUse, .newerVersion, .interrupted: self.init(.other, "\(path): \(error)")
         }
     }
 }

@@ -42,8 +42,6 @@ package struct StorageLimits: Hashable, Sendable {
     package var snapshotsMax = 2
     /// The time between two steps of the scrub. Each step reads 32 of the table's pages.
     package var scrubMilliseconds: Int64 = 100
-    /// The first start on a table of an older release checks all of its rows, up to this size. That takes half a second.
-    package var upgradeCheckBytesMax = 16 << 20
     /// The space that the node keeps free on its disk. With less, it accepts only writes that free space.
     package var reserveBytes: UInt64 = 64 << 20
 

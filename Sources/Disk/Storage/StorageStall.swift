@@ -63,7 +63,7 @@ extension StorageObstacle {
         switch error.kind {
         case .busy: self = .lock([])
         case .full: self = .noRoom
-        case .damaged, .inputOutput, .other, .foreign, .inUse, .newerVersion: return nil
+        case .damaged, .inputOutput, .other, .foreign, .inUse, .newerVersion, .interrupted: return nil
         }
     }
 

@@ -114,6 +114,7 @@ package final class RunningNode: Sendable {
     /// Hands leadership over, answers the requests in flight and closes the files. Later calls do nothing.
     package func stop() async {
         guard !isStopped.exchange(true, ordering: .relaxed) else { return }
+        storage.checks.interrupt()
         watching.cancel()
         polling.cancel()
         requests.finish()

@@ -7,7 +7,7 @@ extension ExitFailure {
         switch error.kind {
         case .foreign: self = .configuration(error.description)
         case .inUse, .busy: self = .unavailable(error.description)
-        case .newerVersion, .damaged, .full, .inputOutput, .other: self = .inputOutput(error.description)
+        case .newerVersion, .damaged, .full, .inputOutput, .interrupted, .other: self = .inputOutput(error.description)
         }
     }
 }

@@ -19,7 +19,7 @@ package struct ClusterDiagnosis {
         case longReader(node: Int, String)
         case stuckTable(node: Int, stopsShard: Bool)
         case fetching(node: Int, isLed: Bool)
-        case checkingTable(node: Int, stopsShard: Bool)
+        case checkingTable(node: Int, progress: String?, stopsShard: Bool)
         case noTable
     }
 
@@ -115,7 +115,7 @@ package struct ClusterDiagnosis {
         }
         for (index, node) in row.nodes.enumerated() where node.status?.shards.first?.hasReplica == false {
             if node.status?.shards.first?.isCheckingTable == true {
-                note(.checkingTable(node: index, stopsShard: !isLed))
+                note(.checkingTable(node: index, progress: node.status?.shards.first?.checkProgress, stopsShard: !isLed))
             } else if leader?.voters.contains(node.name) == true {
                 note(.lost(node: index))
             }
@@ -246,10 +246,10 @@ package struct ClusterDiagnosis {
                     .warning, "\(name(node)), \(names): \(cause).",
                     "End that query, or leave its pager. The file grows with each write until then, and shrinks afterwards."
                 )
-            case .checkingTable(let node, let stopsShard):
+            case .checkingTable(let node, let progress, let stopsShard):
                 (
-                    stopsShard ? .failure : .warning, "\(name(node)) checks its \(replica) of \(names), since a table was not as written.",
-                    "Its log names the file. It keeps a sound table, and makes a damaged one again. Check its disk then."
+                    stopsShard ? .failure : .warning, "\(name(node)) checks its \(replica) of \(names)\(progress.map { ": \($0)" } ?? "").",
+                    "Wait for that. It does so once after an upgrade, and if a table was not as written: its log then names the damage."
                 )
             case .stuckTable(let node, let stopsShard):
                 (

@@ -149,6 +149,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var longReader: String?
         /// True while the replica is closed, to check its table or to make it again.
         package var isCheckingTable: Bool?
+        /// How far that check has come. Nil while it waits for its turn, and before release 0.7.0.
+        package var checkProgress: String?
         /// Whether a restart would find the newest configuration in force. Nil before release 0.4.0.
         package var isConfigurationStored: Bool?
         /// Set while the disk is slow: how long a sync of the ledger takes.

@@ -23,6 +23,7 @@ package struct Replicas {
     package var owner: ReplicaOwner
     package var limits: StorageLimits
     package var writeBudget = WriteBudget(memoryLimit: nil)
+    package var checkSupervisor: StorageMedium.CheckSupervisor?
     package let executor = InlineExecutor()
     package let expiredTotals = ExpiredTotals()
 
@@ -45,6 +46,7 @@ package struct Replicas {
         var medium = StorageMedium.operatingSystem(limits: limits)
         medium.writeBudget = writeBudget
         medium.expiredTotals = expiredTotals
+        medium.checkSupervisor = checkSupervisor
         return try ReplicaDirectory(nodeDirectory: directory.path, owner: owner).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
             readerExecutor: reader, handlers: recorder.handlers, medium: medium, random: { incarnation })
@@ -107,6 +109,6 @@ package func shell(_ path: String, _ sql: String) throws -> String { try run("/u
 /// Takes from a closed file the triggers and the views that came with them.
 package func dropGuards(of path: String) throws {
     let added =
-        "SELECT format('DROP %s %s;', type, name) FROM sqlite_schema WHERE type = 'trigger' OR name IN ('key_prefixes', 'log_reach')"
+        "SELECT format('DROP %s %s;', type, name) FROM sqlite_schema WHERE type = 'trigger' OR name IN ('key_prefixes', 'log_reach', 'keyless_operations')"
     _ = try shell(path, shell(path, added))
 }

@@ -3,15 +3,11 @@ import DecreeHashing
 import Synchronization
 
 /// Follows one connection's calls on a database and its write-ahead log. It compares what is read with the sums, and records what is
-/// written. Results are SQLite's codes. Format: <https://www.sqlite.org/fileformat2.html#the_write_ahead_log>.
+/// written. Results are SQLite's codes.
 final class PageChecker {
     typealias Read = (UnsafeMutableRawBufferPointer, _ offset: Int) -> Int32
 
-    private static let pageBytes = PageChecksum.pageBytes
-    private static let logHeaderBytes = 32
-    private static let frameHeaderBytes = 24
-    private static let frameBytes = frameHeaderBytes + pageBytes
-
+    private static let pageBytes = LogLayout.pageBytes
     private static let framesAtOnce = 16
 
     private let sums: PageSums
@@ -88,9 +84,9 @@ final class PageChecker {
     func readLog(into bytes: UnsafeMutableRawBufferPointer, at offset: Int, _ read: Read) -> Int32 {
         if exchange(&isCheckpointBeginning, with: false), case let code = checkUncopiedFrames(read), code != SQLITE_OK { return code }
         let code = read(bytes, offset)
-        let (index, start) = (offset - Self.logHeaderBytes).quotientAndRemainder(dividingBy: Self.frameBytes)
+        let (index, start) = LogLayout.position(at: offset)
         // SQLite reads a frame with its header only for its own checksum.
-        guard start == Self.frameHeaderBytes, code == SQLITE_OK || code == SQLiteError.shortRead else { return code }
+        guard start == LogLayout.frameHeaderBytes, code == SQLITE_OK || code == SQLiteError.shortRead else { return code }
         guard bytes.count == Self.pageBytes, let version = sums.map.withLock({ $0.frame(index) }),
             version.sum == PageChecksum.of(UnsafeRawBufferPointer(bytes), page: Int(version.page))
         else { return refuse(frame: index) }
@@ -102,14 +98,14 @@ final class PageChecker {
     /// which the ledger continues.
     private func checkUncopiedFrames(_ read: Read) -> Int32 {
         let (start, versions) = sums.map.withLock { $0.uncopied }
-        return withUnsafeTemporaryAllocation(byteCount: Self.framesAtOnce * Self.frameBytes, alignment: 8) { piece in
+        return withUnsafeTemporaryAllocation(byteCount: Self.framesAtOnce * LogLayout.frameBytes, alignment: 8) { piece in
             for (number, version) in versions.enumerated() {
-                let offset = number % Self.framesAtOnce * Self.frameBytes
+                let offset = number % Self.framesAtOnce * LogLayout.frameBytes
                 if offset == 0 {
-                    let code = read(piece, Self.logHeaderBytes + (start + number) * Self.frameBytes)
+                    let code = read(piece, LogLayout.offset(ofFrame: start + number))
                     guard code == SQLITE_OK || code == SQLiteError.shortRead else { return code }
                 }
-                let page = UnsafeRawBufferPointer(rebasing: piece[offset + Self.frameHeaderBytes..<offset + Self.frameBytes])
+                let page = UnsafeRawBufferPointer(rebasing: piece[offset + LogLayout.frameHeaderBytes..<offset + LogLayout.frameBytes])
                 guard version.sum == PageChecksum.of(page, page: Int(version.page)) else { return refuse(frame: start + number) }
             }
             return SQLITE_OK
@@ -119,10 +115,10 @@ final class PageChecker {
     /// The sums of a commit are durable before its last frame is written. So any program may checkpoint it, also after a crash.
     func willWriteLog(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int32 {
         guard offset > 0 else { return restartLog() }
-        let (index, start) = (offset - Self.logHeaderBytes).quotientAndRemainder(dividingBy: Self.frameBytes)
-        if start == 0, bytes.count == Self.frameHeaderBytes {
-            func number(at offset: Int) -> UInt32 { bytes.loadUnaligned(fromByteOffset: offset, as: UInt32.self).bigEndian }
-            header = (index, number(at: 0), Int(number(at: 4)))
+        let (index, start) = LogLayout.position(at: offset)
+        if start == 0, bytes.count == LogLayout.frameHeaderBytes {
+            let frame = LogLayout.FrameHeader(bytes)
+            header = (index, frame.page, frame.pageCount)
             return SQLITE_OK
         }
         // A transaction that writes a page again overwrites its frame, without the header.

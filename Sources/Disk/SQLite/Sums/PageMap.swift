@@ -24,8 +24,6 @@ package struct PageMap: Sendable {
     package private(set) var stored: [UInt32]
     /// The size of the database as of its last commit.
     package private(set) var pageCount: Int
-    /// How many sums were unknown, and have been taken from the pages as they were read.
-    package private(set) var learnedCount = 0
     private var frames: [Frame]
     private(set) var committedCount: Int
     /// The file is known to have so many of the frames.
@@ -44,21 +42,12 @@ package struct PageMap: Sendable {
         self.init(sums: Array(repeating: PageChecksum.unknown, count: Int(byteCount) / PageChecksum.pageBytes))
     }
 
-    /// It searches from the end, since a pass learns from the beginning.
-    package var knowsAllSums: Bool { !stored.reversed().contains(PageChecksum.unknown) }
-
-    /// Whether the file has all commits.
-    var isSettled: Bool { settledCount == committedCount }
-
     // MARK: The file
 
     /// Returns false if the file must not hold this.
     mutating func recordRead(of page: Int, sum: UInt32) -> Bool {
         if page <= stored.count {
-            if stored[page - 1] == PageChecksum.unknown {
-                stored[page - 1] = sum
-                learnedCount += 1
-            }
+            if stored[page - 1] == PageChecksum.unknown { stored[page - 1] = sum }
             if stored[page - 1] == sum { return true }
         }
         // Another program's checkpoint may have copied a frame.

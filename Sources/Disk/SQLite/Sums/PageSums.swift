@@ -8,7 +8,7 @@ package protocol PageSumStore: Sendable {
     /// The prepared commit has happened.
     mutating func commit()
     /// The database's file durably has all commits.
-    mutating func settle(_ map: PageMap, isVerified: Bool) throws(StorageError)
+    mutating func settle(_ map: PageMap) throws(StorageError)
 }
 
 /// The sums of one database. All of a process's connections to it share them, on any thread.
@@ -16,25 +16,19 @@ package final class PageSums: Sendable {
     /// Event loops take this lock, so nothing waits for the disk under it.
     let map: Mutex<PageMap>
     let store: Mutex<(any PageSumStore)?>
+    let logFrames = LogFrames()
     private let firstMismatch = Mutex<String?>(nil)
-    private let verified: Atomic<Bool>
 
     /// Without a `store`, the sums end with this value.
-    package init(_ map: PageMap, isVerified: Bool, store: (any PageSumStore)? = nil) {
+    package init(_ map: PageMap, store: (any PageSumStore)? = nil) {
         self.map = Mutex(map)
         self.store = Mutex(store)
-        verified = Atomic(isVerified)
     }
 
-    /// False if sums are learned from pages that nothing has checked. They then reveal only later damage.
-    package var isVerified: Bool { verified.load(ordering: .relaxed) }
     /// Describes the first page that was not as written. Nil if there was none.
     package var mismatch: String? { firstMismatch.withLock { $0 } }
     package var stored: [UInt32] { map.withLock { $0.stored } }
     package var pageCount: Int { map.withLock { $0.pageCount } }
-
-    /// Records that all pages were read through these sums, and made a sound database.
-    package func markVerified() { verified.store(true, ordering: .relaxed) }
 
     /// Checks the whole pages in a piece of the file that was read without SQLite's locks. Returns false at a mismatch.
     package func check(_ piece: [UInt8], at offset: UInt64) -> Bool {
@@ -50,14 +44,11 @@ package final class PageSums: Sendable {
 
     /// Records a checkpoint that has copied all frames, and has synced the file.
     package func settle() throws(StorageError) {
-        map.withLock { $0.settle() }
-        try save()
-    }
-
-    /// Stores what has been learned, unless that has to wait for a checkpoint.
-    package func save() throws(StorageError) {
-        guard let settled = map.withLock({ $0.isSettled ? $0 : nil }) else { return }
-        try store.withLock { (store) throws(StorageError) in try store?.settle(settled, isVerified: isVerified) }
+        let settled = map.withLock { map in
+            map.settle()
+            return map
+        }
+        try store.withLock { (store) throws(StorageError) in try store?.settle(settled) }
     }
 
     func recordMismatch(ofPage page: Int) { recordMismatch("page \(page) does not match its sum") }

@@ -152,7 +152,7 @@ package struct BackupTable: Sendable {
         var group: GroupRecord = try GroupRecord.read(reader())
         // The table has to be closed before its write-ahead log can go.
         func apply() throws(StorageError) {
-            let sums = PageSums(PageMap(unknownBytes: try medium.fileSystem.byteCount(of: path) ?? 0), isVerified: false)
+            let sums = PageSums(PageMap(unknownBytes: try medium.fileSystem.byteCount(of: path) ?? 0))
             var table = try OpenTable(path: path, sums: sums, medium: medium, expected: state, hashEvery: .max)
             table.applied.recorder.onRefusal = observer.onRefusal
             if let watch = observer.watch { try table.applied.use(watch) }

@@ -2,6 +2,9 @@ package import DecreeSQLite
 
 /// Where the databases are stored: in the operating system's files, or in a simulation of them.
 package struct StorageMedium: Sendable {
+    /// Gets the progress of a table's check before it begins, and often while it runs. Returns whether the check may go on.
+    package typealias CheckSupervisor = @Sendable (CheckProgress) -> Bool
+
     /// The name of the SQLite virtual file system (VFS) that opens the databases. Nil is the operating system's.
     package let vfs: String?
     /// The VFS for a table's writer. It paces writes, so that ledgers don't wait for the disk.
@@ -15,6 +18,8 @@ package struct StorageMedium: Sendable {
     package var writeBudget = WriteBudget(memoryLimit: nil)
     package var expiredTotals: ExpiredTotals = ExpiredTotals()
     package var snapshotRegistry = SnapshotRegistry()
+    /// Without one, each check runs to its end.
+    package var checkSupervisor: CheckSupervisor?
 
     /// The bytes that the pages of a batch may take while it is written.
     var batchPageBytes: Int { min(limits.batchPageBytes, 2 * writeBudget.share) }

@@ -13,9 +13,6 @@ package final class SnapshotRegistry: Sendable {
     /// Files are deleted under this lock, so that no thread finds the disk full while another one frees it.
     fileprivate let state: Mutex<State> = Mutex(State())
 
-    /// Set while a table is copied for its first check. The tables of a node take turns, since each check takes a core and a cache.
-    let isCheckingTable = Atomic(false)
-
     package init() {}
 }
 

@@ -42,7 +42,7 @@ extension SnapshotStore {
             throw StorageError(.other, "the snapshot at slot \(slot) is incomplete")
         }
         let offer = incoming.offer
-        var sums = PageSums(PageMap(unknownBytes: offer.byteCount), isVerified: true)
+        var sums = PageSums(PageMap(unknownBytes: offer.byteCount))
         guard try SnapshotHash.of(desk.receiver.partPath(slot), byteCount: offer.byteCount, medium.fileSystem, sums: sums) == offer.hash
         else { throw StorageError(.damaged, "the snapshot at slot \(slot) is not what the peer sent: its hash is another") }
         try desk.receiver.hand(over: slot, to: path)

@@ -36,7 +36,6 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         let hasFiles: Bool = desk.hasFiles
         desk.isReviewPlanned = hasFiles
         self.desk = GuardedFile(desk, failed: handlers.failed)
-        planFirstCheck(after: FirstCheck.delay)
         guard hasFiles else { return }
         review()
         watchTransfer()
@@ -164,21 +163,10 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 
     // MARK: Making
 
-    private func planFirstCheck(after delay: TimeSpan) {
-        guard !table.damage.isVerified else { return }
-        executor.enqueue(after: delay) { [weak self] in
-            guard let self, !desk.isClosing, !table.damage.isVerified else { return }
-            guard let turn = FirstCheck(medium.snapshotRegistry) else { return planFirstCheck(after: FirstCheck.delay) }
-            _ = desk.perform { (desk) throws(StorageError) in desk.firstCheck = turn }
-            make()
-            planFirstCheck(after: FirstCheck.retryDelay)
-        }
-    }
-
     /// Call it on the executor. It makes one snapshot at a time, and requests that come meanwhile get the same one.
     func make() {
         let path: String?? = desk.perform { (desk) throws(StorageError) in
-            guard !desk.isMaking, !desk.waiting.isEmpty || desk.firstCheck != nil, !desk.isInstalling else { return nil }
+            guard !desk.isMaking, !desk.waiting.isEmpty, !desk.isInstalling else { return nil }
             desk.isMaking = true
             try desk.folder.clearMaking()
             return desk.folder.makingPath
@@ -196,7 +184,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     }
 
     private func finish(_ copy: TableCopy, _ group: GroupRecord) {
-        let outcome = desk.attempt { (desk) throws(StorageError) -> Result<SnapshotOffer?, SnapshotFailure> in
+        let outcome = desk.attempt { (desk) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> in
             do throws(StorageError) {
                 return try keep(copy, group, &desk)
             } catch {
@@ -212,21 +200,11 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         }
     }
 
-    /// The offer is nil if the copy was made only for the table's first check.
     private func keep(
         _ copy: TableCopy, _ group: GroupRecord, _ desk: inout SnapshotStoreState
-    ) throws(StorageError) -> Result<SnapshotOffer?, SnapshotFailure> {
+    ) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> {
         let state = copy.state
         let path: String = desk.folder.makingPath
-        // Receivers rely on the pages. Sums that were learned from an older release's table may cover its damage.
-        if !copy.source.isVerified {
-            _ = try SnapshotContents(path: path, vfs: medium.vfs, sums: copy.sums)
-            copy.source.markVerified()
-        }
-        guard !desk.waiting.isEmpty else {
-            try desk.folder.clearMaking()
-            return .success(nil)
-        }
         // The table is still the same. Keep the old file, since a transfer may be reading it.
         if let offer = desk.folder.offer(at: state.appliedUpTo), try offerAgain(offer, &desk) {
             try desk.folder.clearMaking()
@@ -251,15 +229,9 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     }
 
     private func giveUp(_ failure: SnapshotFailure) {
-        let purpose = desk.perform { (desk) throws(StorageError) in
-            try desk.folder.clearMaking()
-            return (isCheck: desk.firstCheck != nil, isAwaited: !desk.waiting.isEmpty)
-        }
+        _ = desk.perform { (desk) throws(StorageError) in try desk.folder.clearMaking() }
         switch failure {
-        case .lacksRoom(let shortage):
-            // A split waits for the check, and is how a tight disk gets relief.
-            if purpose?.isCheck == true { table.damage.verify(vfs: medium.vfs) }
-            if purpose?.isAwaited != false { handlers.completed(.snapshotLacksRoom(shortage)) }
+        case .lacksRoom(let shortage): handlers.completed(.snapshotLacksRoom(shortage))
         case .other(let error):
             handlers.noticed("no snapshot could be made: \(error)")
             if error.kind == .full { space.deleteIdle() }
@@ -271,7 +243,6 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         let waiting = desk.perform { (desk) throws(StorageError) in
             defer { desk.waiting = [] }
             desk.isMaking = false
-            desk.firstCheck = nil
             space.release(desk.folder.makingPath)
             return desk.waiting
         }
@@ -296,7 +267,6 @@ struct SnapshotStoreState: Sendable {
     var isInstalling = false
     /// The lowest slot that each unanswered request for an offer accepts.
     var waiting: [Slot] = []
-    var firstCheck: FirstCheck?
     var isReviewPlanned: Bool = false
     var isWatchPlanned: Bool = false
     /// How often the incoming transfer was checked since its last piece was stored.

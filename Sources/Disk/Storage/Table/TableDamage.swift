@@ -23,23 +23,6 @@ final class TableDamage: Sendable {
 
     var path: String { table.withLock { $0.path } }
 
-    /// Whether the table's sums are known to cover no damage.
-    var isVerified: Bool { table.withLock { $0.sums.isVerified } }
-
-    /// Checks all rows of the open table. Its write-ahead log grows meanwhile.
-    func verify(vfs: String?) {
-        let (path, sums) = table.withLock { $0 }
-        do throws(StorageError) {
-            let timeout = Int32(Database.busyReadingMilliseconds)
-            let connection = try Database.connect(path, .readOnly, busyTimeout: timeout, vfs: vfs, sums: sums)
-            try connection.execute("BEGIN")
-            if let problem = try TableCheck.problems(of: connection).first { return suspect(problem) }
-            sums.markVerified()
-        } catch {
-            if error.kind == .damaged { suspect("\(error.cause)") } else { handlers.noticed("the table's check is put off: \(error)") }
-        }
-    }
-
     /// `decree verify` leaves a mark. If it can't be read now, the next call tries again.
     func lookForMark() {
         if let reason = try? SuspectMark(ofTable: path, fileSystem).reason() { suspect(reason) }

@@ -157,7 +157,8 @@ actor MapFollower {
     }
 
     private func called(by caller: UnknownCaller) async {
-        guard let second = SecondCluster(shownBy: caller, configuration, ledgers: parts.storage.openedLedgers) else { return }
+        guard let ledgers = parts.storage.openedLedgers, let second = SecondCluster(shownBy: caller, configuration, ledgers: ledgers)
+        else { return }
         // A new node may have got this cluster's own map before this node has. Without an answer, the next call decides.
         let map: ClusterMap?
         do throws(ExitFailure) { map = try await table.read() } catch { return }

@@ -60,7 +60,7 @@ package struct ServiceGate {
     /// Why the group can't rely on this node's replica yet. Nil also if the cluster file wants no replica here.
     private static func lack(of group: StatusDocument.Shard, _ status: StatusDocument) -> String? {
         guard group.nodes?.contains(status.node) ?? group.hasReplica else { return nil }
-        guard group.hasReplica else { return "this node lacks its replica: decree status says what to do" }
+        guard group.hasReplica || group.isCheckingTable == true else { return "this node lacks its replica: decree status says what to do" }
         // A witness has no table that could be old.
         let isFollowingWitness: Bool = group.isWitness == true && group.leader != nil && group.fetching == nil
         if !isFollowingWitness, let doubt = Readiness.doubt(group, status, ageMax: ageMaxMilliseconds) { return doubt }

@@ -132,6 +132,7 @@ final class StatusSource: NodeDescriber {
         }
         for (index, shard) in cluster.shards.enumerated() where states[shard.id]?.isReopening == true {
             document.shards[index].isCheckingTable = true
+            document.shards[index].checkProgress = parts.storage.checks.progress(of: shards.groups.ordinal(shard.id))?.description
         }
         document.tableFailures = parts.storage.tableFailureCount
         document.backupAgeSeconds = parts.facts.backupTime.map {

@@ -13,7 +13,7 @@ package final class GroupTable {
     private(set) var servers: [ShardServer?] = []
     /// Nil for the groups of other loops.
     var accesses: [ShardAccess?] = []
-    /// The groups whose replicas are closed for a moment, to check or rebuild a table.
+    /// The groups whose replicas are closed, to check or rebuild a table. A start may leave some so.
     var reopening: Set<Int> = []
     /// The transport reports only changes, and a replica may be added later.
     package var nodesWithStreams: [NodeID]?

@@ -25,6 +25,7 @@ final class NodeShards: LoopMember {
         self.loop = loop
         self.members = members
         table = GroupTable(parts.groups, loopIndex: loop.index)
+        table.reopening = Set(parts.storage.checks.ordinals.filter(table.owns))
         mailbox = parts.mailboxes[loop.index]
         members.add(self, on: loop)
     }

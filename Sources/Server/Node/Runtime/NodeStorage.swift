@@ -19,6 +19,8 @@ final class NodeStorage: Sendable {
         let files: OpenReplica
         let queues: StorageThreads.Queues
 
+        var hasBeenMember: Bool { files.state.membership.stage == .bootstrapped || files.state.chosenUpTo > .none }
+
         /// Writes the applied entries to disk and closes the files. Blocks until they are closed.
         func close() {
             files.ledger.close()
@@ -39,6 +41,7 @@ final class NodeStorage: Sendable {
         let batchPace: BatchPace = BatchPace()
         let expiredTotals: ExpiredTotals = ExpiredTotals()
         let snapshotRegistry = SnapshotRegistry()
+        let checks = TableChecks()
         let log: Logger
 
         var folders: ReplicaFolders { ReplicaFolders(in: directory) }
@@ -46,7 +49,7 @@ final class NodeStorage: Sendable {
         /// The number of shards of which the map gives this node a replica.
         func assignedCount(in cluster: ClusterDescription) -> Int { cluster.shards.count { $0.nodes?.contains(node.id) ?? true } }
 
-        /// Opens a replica at a start. Nil if it is damaged, and has been set aside.
+        /// Opens a replica at a start. Nil if its table needs a long check, or if it is damaged and has been set aside.
         func openAtStart(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues) throws(StorageError) -> Replica? {
             let shard = groups.all[ordinal]
             do throws(StorageError) {
@@ -54,8 +57,10 @@ final class NodeStorage: Sendable {
                     throw StorageError(.damaged, "an earlier process has found damage in \(folders.path(of: shard))")
                 }
                 folders.unmarkDamaged(shard)
-                return try open(ordinal, of: groups, queues)
+                // The node can't serve without its map.
+                return try open(ordinal, of: groups, queues, supervisor: shard.isMap ? nil : checks.supervisorAtStart(of: ordinal))
             } catch {
+                if error.kind == .interrupted { return nil }
                 guard error.kind == .damaged, folders.setsAside(damaged: shard, of: groups.cluster) else { throw error }
                 let path: String
                 do throws(StorageError) { path = try folders.setAside(shard) } catch let failure {
@@ -67,9 +72,10 @@ final class NodeStorage: Sendable {
             }
         }
 
-        func open(_ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, isWitness: Bool? = nil) throws(StorageError)
-            -> Replica
-        {
+        func open(
+            _ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, isWitness: Bool? = nil,
+            supervisor: StorageMedium.CheckSupervisor?
+        ) throws(StorageError) -> Replica {
             let cluster = groups.cluster
             let shard = groups.all[ordinal]
             let mailbox = mailboxes[groups.owners[ordinal]]
@@ -94,6 +100,7 @@ final class NodeStorage: Sendable {
             medium.writeBudget = writeBudget
             medium.expiredTotals = expiredTotals
             medium.snapshotRegistry = snapshotRegistry
+            medium.checkSupervisor = supervisor
             let files = try replica.open(
                 ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
                 snapshotExecutor: queues.snapshots, readerExecutor: queues.reader, handlers: handlers(ordinal, shard, mailbox),
@@ -129,11 +136,10 @@ final class NodeStorage: Sendable {
     private let threads: StorageThreads
     private let replicas: Mutex<[Int: Replica]>
     private let tableFailures = Atomic(0)
-    /// The path of each table that is closed for a check, by its shard's ordinal.
-    private let checkedTables = Mutex<[Int: String]>([:])
     /// Replicas are added and removed one after the other.
     private let changes = DispatchQueue(label: "decree.replicas")
 
+    var checks: TableChecks { opener.checks }
     var expiredTotals: ExpiredTotals { opener.expiredTotals }
     var writeBudget: WriteBudget { opener.writeBudget }
 
@@ -180,22 +186,23 @@ final class NodeStorage: Sendable {
         do throws(StorageError) {
             try recordLosses(of: groups.cluster, opener)
             try openEach(ordinals.filter { ReplicaPaths.isReplica("\(directory)/\(groups.all[$0].folder)") })
-            var stored: [ShardID: StoredKeys?] = [:]
-            for ordinal in ordinals where replicas[ordinal]?.files.state.identity.incarnation.isWitness != true {
-                let shard = groups.all[ordinal]
-                let keys = replicas[ordinal].map { StoredKeys(replica: "\(directory)/\(shard.folder)", transfers: $0.files.transfers) }
-                stored.updateValue(keys, forKey: shard.id)
-            }
+            let postponed = opener.checks.ordinals
             do throws(StorageError) {
+                var stored: [ShardID: StoredKeys?] = [:]
+                for ordinal in ordinals where replicas[ordinal]?.files.state.identity.incarnation.isWitness != true {
+                    let path = "\(directory)/\(groups.all[ordinal].folder)"
+                    var keys = replicas[ordinal].map { StoredKeys(replica: path, transfers: $0.files.transfers) }
+                    if postponed.contains(ordinal) { keys = try StoredKeys(StoredReplica(directory: path)) }
+                    stored.updateValue(keys, forKey: groups.all[ordinal].id)
+                }
                 for warning in try RangeCheck(groups.cluster, shards: stored).run() { log.warning("\(warning)") }
             } catch {
                 // A table is rebuilt only once its running replica has met the damage.
                 guard error.kind == .damaged else { throw error }
                 log.warning("the shards' ranges can't be checked: \(error)")
             }
-            try openEach(ordinals.filter { replicas[$0] == nil })
-            let members = replicas.values.filter { $0.files.state.membership.stage == .bootstrapped || $0.files.state.chosenUpTo > .none }
-            hold(members.map(\.shard), opener)
+            try openEach(ordinals.filter { replicas[$0] == nil && !postponed.contains($0) })
+            hold(replicas.values.filter(\.hasBeenMember).map(\.shard), opener)
             return replicas
         } catch {
             for replica in replicas.values { replica.close() }
@@ -239,8 +246,8 @@ final class NodeStorage: Sendable {
 
     func replica(ofShard ordinal: Int) -> OpenReplica? { replicas.withLock { $0[ordinal]?.files } }
 
-    /// What each ledger held when it was opened.
-    var openedLedgers: [LedgerState] { replicas.withLock { $0.values.map(\.files.state) } }
+    /// What each ledger held when it was opened. Nil while a replica is closed.
+    var openedLedgers: [LedgerState]? { checks.ordinals.isEmpty ? replicas.withLock { $0.values.map(\.files.state) } : nil }
 
     /// How long the commits of each shard's ledger took, by the shard's name.
     var commitTimes: [String: DurationHistogram] {
@@ -255,15 +262,21 @@ final class NodeStorage: Sendable {
         completion: @escaping @Sendable (Result<Void, StorageError>) -> Void
     ) {
         changes.async { [self] in
-            let queues = threads.makeQueues()
-            do throws(StorageError) {
-                let replica = try opener.open(ordinal, of: groups, queues, isWitness: isWitness)
-                replicas.withLock { $0[ordinal] = replica }
-                completion(.success(()))
-            } catch {
-                queues.stop()
-                completion(.failure(error))
-            }
+            completion(Result { () throws(StorageError) in _ = try open(ordinal, of: groups, isWitness: isWitness, supervisor: nil) })
+        }
+    }
+
+    private func open(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, supervisor: StorageMedium.CheckSupervisor?)
+        throws(StorageError) -> Replica
+    {
+        let queues = threads.makeQueues()
+        do throws(StorageError) {
+            let replica = try opener.open(ordinal, of: groups, queues, isWitness: isWitness, supervisor: supervisor)
+            replicas.withLock { $0[ordinal] = replica }
+            return replica
+        } catch {
+            queues.stop()
+            throw error
         }
     }
 
@@ -274,13 +287,13 @@ final class NodeStorage: Sendable {
     func closeReplica(ofShard ordinal: Int, completion: @escaping @Sendable () -> Void) {
         changes.async { [self] in
             let replica = replicas.withLock { $0.removeValue(forKey: ordinal) }
+            checks.add(ordinal, table: replica?.files.table.path)
             replica?.close()
-            checkedTables.withLock { $0[ordinal] = replica?.files.table.path }
             completion()
         }
     }
 
-    /// `HostPort.reopenReplica`. Calls `completion` on another thread.
+    /// `HostPort.reopenReplica`. Calls `completion` on another thread, unless the node stops meanwhile.
     func reopenReplica(ofShard ordinal: Int, of groups: NodeGroups, completion: @escaping @Sendable (Bool) -> Void) {
         let shard = groups.all[ordinal]
         // An empty replica would take the place of one whose directory has gone.
@@ -288,15 +301,20 @@ final class NodeStorage: Sendable {
         if access(ledgerPath, F_OK) != 0 {
             opener.exit(after: StorageError(.inputOutput, "\(ledgerPath) has gone while in use: put it back, and start again"), of: shard)
         }
-        addReplica(ofShard: ordinal, of: groups, isWitness: false) { [self] result in
-            guard case .failure(let error) = result else {
-                let former = checkedTables.withLock { $0.removeValue(forKey: ordinal) }
-                if former != replica(ofShard: ordinal)?.table.path { tableFailures.add(1, ordering: .relaxed) }
-                return completion(true)
+        let log = NodeLog.of(shard.name, opener.log)
+        checks.enqueue { [self] in
+            do throws(StorageError) {
+                let replica = try open(ordinal, of: groups, isWitness: false, supervisor: checks.supervisor(of: ordinal, log: log))
+                if checks.remove(ordinal) != replica.files.table.path { tableFailures.add(1, ordering: .relaxed) }
+                if replica.hasBeenMember { hold(shard: ordinal) }
+                Self.describe(replica.files, of: groups.cluster, to: log)
+                if !checks.isStopping { completion(true) }
+            } catch {
+                if error.kind == .interrupted { return }
+                guard error.kind == .busy || error.kind == .full else { opener.exit(after: error, of: shard) }
+                log.warning("\(error.cause); the replica tries again")
+                if !checks.isStopping { completion(false) }
             }
-            guard error.kind == .busy || error.kind == .full else { opener.exit(after: error, of: shard) }
-            NodeLog.of(shard.name, opener.log).warning("\(error.cause); the replica tries again")
-            completion(false)
         }
     }
 
@@ -343,24 +361,28 @@ final class NodeStorage: Sendable {
             NodeLog.of(shard.name, log).notice("the shard has been removed: the next decree apply deletes its files here")
         }
         for (ordinal, shard) in cluster.shards.enumerated() {
-            guard let replica = replica(ofShard: ordinal) else { continue }
-            let log = NodeLog.of(shard.name, log)
-            let identity = replica.state.identity
-            log.notice(
-                """
-                incarnation \(identity.incarnation), start \(identity.boot.count), \
-                chosen up to \(replica.state.chosenUpTo), applied up to \(replica.rolledUpTo)
-                """)
-            if let reporter = replica.state.membership.reporter {
-                log.warning("this replica does not vote: \(NoticeText.olderCopy(rememberedBy: reporter, cluster))")
-            } else if replica.state.membership.stage == .notMember {
-                log.warning("this replica is not a member of its group and does not vote: see decree replace and decree apply")
-            }
+            if let replica = replica(ofShard: ordinal) { Self.describe(replica, of: cluster, to: NodeLog.of(shard.name, log)) }
+        }
+    }
+
+    private static func describe(_ replica: OpenReplica, of cluster: ClusterDescription, to log: Logger) {
+        let identity = replica.state.identity
+        log.notice(
+            """
+            incarnation \(identity.incarnation), start \(identity.boot.count), \
+            chosen up to \(replica.state.chosenUpTo), applied up to \(replica.rolledUpTo)
+            """)
+        if let reporter = replica.state.membership.reporter {
+            log.warning("this replica does not vote: \(NoticeText.olderCopy(rememberedBy: reporter, cluster))")
+        } else if replica.state.membership.stage == .notMember {
+            log.warning("this replica is not a member of its group and does not vote: see decree replace and decree apply")
         }
     }
 
     /// Writes the applied entries to disk and closes the files. Blocks until they are closed.
     func close() {
+        checks.interrupt()
+        checks.waitForOpenings()
         changes.sync {
             for replica in replicas.withLock({ $0.values }) { replica.close() }
         }

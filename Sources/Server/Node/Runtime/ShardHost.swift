@@ -24,7 +24,7 @@ package final class ShardHost {
 
     private static let busy = AdministrationReply.refused("BUSY a replica of this shard is being added or removed; try again")
 
-    /// The caller has opened the files of the replicas that `opensAtStart` names.
+    /// The caller has opened the files of the replicas that `opensAtStart` names, except for those in `table.reopening`.
     package init(
         node: NodeID, table: GroupTable, groupSettings: DecreePaxos.Settings, limits: ShardLimits, port: any HostPort,
         otherLoops: (any OtherLoopsPort)?
@@ -97,6 +97,7 @@ package final class ShardHost {
         if !groups.all[ordinal].isMap { access.onChanges = { [weak table] in table?.gateway?.changed($0) } }
         table.accesses[ordinal] = access
         startServer(ordinal)
+        if table.reopening.contains(ordinal), begin(ordinal, { _ in }) { openAgain(ordinal) }
         return port.executor(for: access)
     }
 

@@ -421,8 +421,6 @@ struct AppliedTable: ~Copyable {
 
     /// Returns nil if the read has to wait, for the disk or for another long one.
     private mutating func answer(_ query: Query, at time: ReadTime) throws -> Outcome? {
-        // A split or a merge begins with this scan, and tries again. All replicas would delete the keys that older damage hides from it.
-        if case .scan(_, _, _, _, nil) = query, rows.stored.sums?.isVerified == false { return .failed(.undecided) }
         if memory.machine.deferred.lock(query, for: time.wait) {
             return .failed(memory.machine.deferred.stall(query, for: time.wait) ? .undecided : .locked)
         }

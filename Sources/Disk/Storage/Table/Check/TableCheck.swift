@@ -7,14 +7,18 @@ enum TableCheck {
     private static let writeVersionOffset = 18
 
     /// One line for each problem; empty if the table is sound.
-    static func problems(of connection: borrowing Connection) throws(StorageError) -> [String] {
+    static func problems(of connection: borrowing Connection, beginning: (CheckProgress.Step) -> Void = { _ in }) throws(StorageError)
+        -> [String]
+    {
         // The check looks up each row in the index of keys. Without a cache, each look-up would read pages again.
         try connection.limitCache(byteCount: 32 << 20)
         let verdict = try connection.text("PRAGMA integrity_check(3)") ?? ""
         if verdict != "ok" { return [verdict.split(separator: "\n").joined(separator: "; ")] }
         if try connection.readFile(at: writeVersionOffset, count: 1)[0] > 2 { return ["its header forbids SQLite to write it"] }
         guard let state = try TableState.read(connection) else { return ["there is no state row"] }
+        beginning(.keys)
         let (found, damagedIDs) = try count(connection, state)
+        beginning(.elements)
         let collections = try damagedCollections(connection)
         var problems = damagedIDs.map { StorageError.mismatch(id: $0, of: "key_values") } + collections.values.sorted().prefix(3)
         if found.keyCount != state.keyCount { problems.append("it has \(found.keyCount) keys, and its state says \(state.keyCount)") }

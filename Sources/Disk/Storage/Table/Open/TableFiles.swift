@@ -57,7 +57,7 @@ struct TableFiles: Sendable {
         let generation = try nextGeneration(above: expected.generation)
         let state = TableState(owner: expected.owner, incarnation: expected.incarnation, generation: generation, isCopy: expected.isCopy)
         try SnapshotFile.adopt(path, sums: sums, as: state, forgetsSessions: forgetsSessions, medium)
-        try fileSystem.sync(SumFile(ofTable: path, sums.stored, isVerified: true, fileSystem).path)
+        try fileSystem.sync(SumFile(ofTable: path, sums.stored, fileSystem).path)
         let tablePath = ReplicaDirectory.tablePath(directory, generation: generation)
         for suffix in ["", SumFile.suffix] { try fileSystem.rename(path + suffix, to: tablePath + suffix) }
         try fileSystem.syncDirectory(directory)

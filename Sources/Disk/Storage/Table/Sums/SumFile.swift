@@ -17,22 +17,20 @@ struct SumFile: PageSumStore {
     private var prepared: (end: SumRecord.Position, frameCount: Int)?
     /// The frames of the commits since the last checkpoint's record.
     private var openFrameCount: Int
-    private var base: (isVerified: Bool, learnedCount: Int)
 
     /// Continues a file at `end`. What stands behind that is overwritten.
-    init(ofTable path: String, end: SumRecord.Position, openFrameCount: Int, isVerified: Bool, _ fileSystem: any StorageFileSystem) {
+    init(ofTable path: String, end: SumRecord.Position, openFrameCount: Int, _ fileSystem: any StorageFileSystem) {
         tablePath = path
         self.fileSystem = fileSystem
         self.end = end
         self.openFrameCount = openFrameCount
-        base = (isVerified, 0)
     }
 
     /// Makes the file in place of any former one. It is durable with the table's next commit. Losing it costs only a check of the table.
-    init(ofTable path: String, _ sums: [UInt32], isVerified: Bool, _ fileSystem: any StorageFileSystem) throws(StorageError) {
-        self.init(ofTable: path, end: SumRecord.Position(), openFrameCount: 0, isVerified: isVerified, fileSystem)
+    init(ofTable path: String, _ sums: [UInt32], _ fileSystem: any StorageFileSystem) throws(StorageError) {
+        self.init(ofTable: path, end: SumRecord.Position(), openFrameCount: 0, fileSystem)
         if try fileSystem.byteCount(of: self.path) != nil { try fileSystem.delete(self.path) }
-        end = try append(.base(sums, isVerified: isVerified))
+        end = try append(.base(sums))
     }
 
     var path: String { tablePath + Self.suffix }
@@ -48,13 +46,13 @@ struct SumFile: PageSumStore {
         openFrameCount += commit.frameCount
     }
 
-    mutating func settle(_ map: PageMap, isVerified: Bool) throws(StorageError) {
+    mutating func settle(_ map: PageMap) throws(StorageError) {
         do throws(StorageError) {
             if openFrameCount > 0 {
                 end = try append(.checkpoint)
                 if exchange(&openFrameCount, with: 0) > Self.unsyncedPagesMax { try fileSystem.sync(path) }
             }
-            if needsNewBase(map, isVerified: isVerified) { try writeBase(map, isVerified: isVerified) }
+            if end.offset > 8 * map.pageCount + Self.slackBytes { try writeBase(map) }
         } catch {
             // The file is right as it is, and a checkpoint must not fail for its sake.
             guard error.kind == .full else { throw error }
@@ -62,22 +60,14 @@ struct SumFile: PageSumStore {
         }
     }
 
-    /// Only a base holds learned sums. A pass that learns them writes at most seventeen.
-    private func needsNewBase(_ map: PageMap, isVerified: Bool) -> Bool {
-        if end.offset > 8 * map.pageCount + Self.slackBytes || isVerified != base.isVerified { return true }
-        let learnedCount = map.learnedCount - base.learnedCount
-        return learnedCount > map.pageCount / 16 || learnedCount > 0 && map.knowsAllSums
-    }
-
-    private mutating func writeBase(_ map: PageMap, isVerified: Bool) throws(StorageError) {
+    private mutating func writeBase(_ map: PageMap) throws(StorageError) {
         let part = tablePath + Self.partSuffix
         var next = SumRecord.Position()
         try fileSystem.delete(part)
-        try fileSystem.write(SumRecord.base(map.stored, isVerified: isVerified).encode(at: &next), to: part, at: 0)
+        try fileSystem.write(SumRecord.base(map.stored).encode(at: &next), to: part, at: 0)
         try fileSystem.sync(part)
         try fileSystem.rename(part, to: path)
         end = next
-        base = (isVerified, map.learnedCount)
         try fileSystem.syncDirectory(FileSystem.parent(of: path))
     }
 

@@ -17,15 +17,13 @@ struct SumHistory {
         let openFrameCount: Int
     }
 
-    let isVerified: Bool
     private var settled: [UInt32]
     private var settledEnd = SumRecord.Position()
     private var commits: [Commit] = []
 
     /// Nil unless the file begins with a sound base.
     init?(_ file: UnsafeRawBufferPointer) {
-        guard case .base(let sums, let isVerified)? = SumRecord.decode(file, at: &settledEnd) else { return nil }
-        self.isVerified = isVerified
+        guard case .base(let sums)? = SumRecord.decode(file, at: &settledEnd) else { return nil }
         settled = sums
         var position = settledEnd
         while let record = SumRecord.decode(file, at: &position) {

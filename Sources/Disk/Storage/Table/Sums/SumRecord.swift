@@ -7,8 +7,8 @@ import DecreeSQLite
 ///
 /// Each checksum has the one before it as its seed, so a record counts only at its place.
 enum SumRecord {
-    /// The first record: the sum of each page. Kind 1, or 2 if the sums are not verified.
-    case base([UInt32], isVerified: Bool)
+    /// Kind 1, the first record: the sum of each page.
+    case base([UInt32])
     /// Kind 3: page and sum of each frame of a transaction, which may have been committed.
     case commit([PageVersion], pageCount: Int)
     /// Kind 4: the table's file durably has all commits before it.
@@ -20,13 +20,16 @@ enum SumRecord {
         var checksum: UInt64 = 0
     }
 
+    /// Release 0.6.0 gave this kind to the base of a table that it had yet to check. Such sums may cover damage, so they count as none.
+    static let uncheckedBaseKind: UInt8 = 2
+
     private static let headerWords = 3
 
     /// Returns the bytes that belong at `position`, and moves it behind them.
     func encode(at position: inout Position) -> [UInt8] {
         let (kind, pageCount, body): (UInt32, Int, [UInt32]) =
             switch self {
-            case .base(let sums, let isVerified): (isVerified ? 1 : 2, sums.count, sums)
+            case .base(let sums): (1, sums.count, sums)
             case .commit(let versions, let pageCount): (3, pageCount, Self.words(of: versions))
             case .checkpoint: (4, 0, [])
             }
@@ -50,7 +53,7 @@ enum SumRecord {
         guard checksum == file.loadUnaligned(fromByteOffset: end, as: UInt64.self).littleEndian else { return nil }
         position = Position(offset: end + 8, checksum: checksum)
         switch word(0) {
-        case 1, 2: return .base(body.map(word), isVerified: word(0) == 1)
+        case 1: return .base(body.map(word))
         case 3:
             let starts = stride(from: body.lowerBound, to: body.upperBound - 1, by: 2)
             return .commit(starts.map { PageVersion(page: word($0), sum: word($0 + 1)) }, pageCount: Int(word(1)))

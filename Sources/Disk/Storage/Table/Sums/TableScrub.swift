@@ -1,7 +1,6 @@
 import DecreeSQLite
 
-/// Reads all pages of a table's file again and again, a few at a time. So it finds what the disk has changed before a client needs it,
-/// and learns the sums of a table from an older release.
+/// Reads all pages of a table's file again and again, a few at a time. So it finds what the disk has changed before a client needs it.
 struct TableScrub {
     private static let pagesPerStep = 32
 
@@ -18,7 +17,6 @@ struct TableScrub {
             _ = sums.check(piece, at: UInt64(checkedPages * pageBytes))
         }
         if let mismatch = sums.mismatch { throw .damaged(connection.path, mismatch) }
-        try sums.save()
         checkedPages = checkedPages + count < pageCount ? checkedPages + count : 0
         return checkedPages == 0
     }

@@ -4,6 +4,16 @@ import DecreeSQLite
 /// Gives a table its sums before it is opened. Where table and sums disagree, a check of all rows decides which of them is wrong
 /// (docs/internals/page-sums.md).
 struct TableSums {
+    /// Why a table gets new sums.
+    private enum Cause: Equatable {
+        case noSums
+        /// Release 0.6.0 has stopped before its first check of the table.
+        case uncheckedSums
+        case suspicion(String)
+
+        var suspicion: String? { if case .suspicion(let reason) = self { reason } else { nil } }
+    }
+
     let path: String
     let medium: StorageMedium
 
@@ -15,34 +25,35 @@ struct TableSums {
     /// Makes the table's file, which is missing or empty.
     func create() throws(StorageError) -> PageSums {
         let bytes = try DatabaseTemplate.copy(.table, to: path, medium)
-        let sums = PageSums(PageMap(unknownBytes: UInt64(bytes.count)), isVerified: true)
+        let sums = PageSums(PageMap(unknownBytes: UInt64(bytes.count)))
         _ = sums.check(bytes, at: 0)
-        let store = try SumFile(ofTable: path, sums.stored, isVerified: true, files)
-        return PageSums(PageMap(sums: sums.stored), isVerified: true, store: store)
+        let store = try SumFile(ofTable: path, sums.stored, files)
+        return PageSums(PageMap(sums: sums.stored), store: store)
     }
 
-    /// Throws `damaged` if the table had to be checked, and is not sound.
+    /// Throws `damaged` if the table had to be checked, and is not sound. Throws `interrupted` if the medium's supervisor ends the check.
     func open(as expected: TableState, _ log: WriteAheadLog, noticed: (String) -> Void) throws(StorageError) -> PageSums {
-        func renew(because reason: String?) throws(StorageError) -> PageSums { try self.renew(as: expected, log, because: reason, noticed) }
-        if let reason = try SuspectMark(ofTable: path, files).reason() { return try renew(because: reason) }
+        func renew(_ cause: Cause) throws(StorageError) -> PageSums { try self.renew(as: expected, log, cause, noticed) }
+        if let reason = try SuspectMark(ofTable: path, files).reason() { return try renew(.suspicion(reason)) }
         var bytes: [UInt8] = []
         // An earlier process may have ended at a failed sync of this file.
         _ = try files.renew(path + SumFile.suffix) { bytes += $0 }
-        guard let history = bytes.withUnsafeBytes(SumHistory.init) else { return try renew(because: nil) }
-        // Unknown sums can't tell whether a log that was cut has left pages of two states.
-        if !history.isVerified, log.losesCommitsOfTable { return try renew(because: "SQLite has dropped commits of its -wal") }
-        guard let state = history.state(matching: try newestSums(of: history.openPages, log)) else {
-            return try renew(because: "its last commits do not match their sums")
+        guard let history = bytes.withUnsafeBytes(SumHistory.init) else {
+            return try renew(bytes.first == SumRecord.uncheckedBaseKind ? .uncheckedSums : .noSums)
         }
-        let store = SumFile(ofTable: path, end: state.end, openFrameCount: state.openFrameCount, isVerified: history.isVerified, files)
-        return PageSums(PageMap(sums: state.sums, frames: log.committed), isVerified: history.isVerified, store: store)
+        guard let state = history.state(matching: try newestSums(of: history.openPages, log)) else {
+            return try renew(.suspicion("its last commits do not match their sums"))
+        }
+        let store = SumFile(ofTable: path, end: state.end, openFrameCount: state.openFrameCount, files)
+        return PageSums(PageMap(sums: state.sums, frames: log.committed), store: store)
     }
 
     /// Reads the whole file, which the caller has found sound.
-    func compute() throws(StorageError) -> PageSums {
-        let connection = try Database.connect(path, .immutable, vfs: medium.vfs)
+    func compute() throws(StorageError) -> PageSums { try compute(Database.connect(path, .immutable, vfs: medium.vfs)) }
+
+    private func compute(_ connection: borrowing Connection) throws(StorageError) -> PageSums {
         let byteCount = try files.byteCount(of: path) ?? 0
-        let sums = PageSums(PageMap(unknownBytes: byteCount), isVerified: true)
+        let sums = PageSums(PageMap(unknownBytes: byteCount))
         for offset in stride(from: 0, to: byteCount, by: Self.pieceBytes) {
             _ = sums.check(try connection.readFile(at: Int(offset), count: Self.pieceBytes), at: offset)
         }
@@ -62,39 +73,53 @@ struct TableSums {
         return found
     }
 
-    /// Makes new sums. `reason` is nil if there were none.
-    private func renew(as expected: TableState, _ log: WriteAheadLog, because reason: String?, _ noticed: (String) -> Void)
-        throws(StorageError) -> PageSums
+    /// Checks all rows, and makes new sums.
+    private func renew(as expected: TableState, _ log: WriteAheadLog, _ cause: Cause, _ noticed: (String) -> Void) throws(StorageError)
+        -> PageSums
     {
         let connection = try Database.connect(path, .readWrite, busyTimeout: Int32(Database.busyOpeningMilliseconds), vfs: medium.vfs)
         // A damaged table stays as it is, for a salvage.
         try connection.skipCheckpointAtClosing()
-        let version = try version(connection, isSuspect: reason != nil)
-        var frames = log.frames
-        // A person's index may need a collation or a function that only their shell has. The check would take that for damage.
-        if try Additions.drop(connection) {
-            var longer = WriteAheadLog()
-            _ = try files.renew(path + "-wal") { longer.read($0) }
-            frames = longer.frames
-        }
-        let pageCount = Int(try connection.integer("PRAGMA page_count") ?? 0)
-        let isUpgrade = reason == nil && version < Schema.pageSumsVersion
-        let isChecked = !isUpgrade || log.losesCommitsOfTable || pageCount * Self.pageBytes <= medium.limits.upgradeCheckBytesMax
-        // The check reads the columns of this release's tables, and of the snapshots of all releases.
-        if isUpgrade, version < Schema.firstReleasedVersion { return try store([], pageCount, log.committed, isVerified: false) }
-        // A process that has ended while it made the table may have left it without a state.
-        if isChecked, version > 0, let state = try TableState.read(connection) {
-            try state.check(isOf: expected, path: path)
-            if let problem = try TableCheck.problems(of: connection).first {
-                throw StorageError(.damaged, "\(path) is damaged: \(problem)")
+        let version = try version(connection, isSuspect: cause.suspicion != nil)
+        let tableBytes = Int(try connection.integer("PRAGMA page_count") ?? 0) * Self.pageBytes
+        let meter = CheckMeter(ofTable: path, byteCount: tableBytes, supervisor: medium.checkSupervisor)
+        let sums = try meter.measure(connection) { () throws(StorageError) in
+            var frames = log.frames
+            if try prepareForCheck(connection, version: version) {
+                var longer = WriteAheadLog()
+                _ = try files.renew(path + "-wal") { longer.read($0) }
+                frames = longer.frames
             }
-            try TableCheck.requirePageSize(connection)
-            let cause = reason ?? "its -sums is missing or damaged"
-            if !isUpgrade { noticed("\(path): \(cause), but the table is sound: all rows were checked, and it gets new sums") }
+            // A process that has ended while it made the table may have left it without a state.
+            if version > 0, let state = try TableState.read(connection) {
+                try state.check(isOf: expected, path: path)
+                if let problem = try TableCheck.problems(of: connection, beginning: meter.begin).first {
+                    throw StorageError(.damaged, "\(path) is damaged: \(problem)")
+                }
+                try TableCheck.requirePageSize(connection)
+                let hasLostSums = cause == .noSums && version >= Schema.pageSumsVersion
+                if let reason = hasLostSums ? "its -sums is missing or damaged" : cause.suspicion {
+                    noticed("\(path): \(reason), but the table is sound: all rows were checked, and it gets new sums")
+                }
+            }
+            let pageCount = Int(try connection.integer("PRAGMA page_count") ?? 0)
+            // While another program keeps the log's index, SQLite goes by that.
+            frames = Array(frames.prefix(max(0, try connection.checkpoint(.passive).frames)))
+            meter.begin(.sums)
+            var sums = try compute(connection).stored
+            sums.apply(frames, pageCount: pageCount)
+            return (ofPages: sums, frames: frames)
         }
-        // While another program keeps the log's index, SQLite goes by that.
-        frames = Array(frames.prefix(max(0, try connection.checkpoint(.passive).frames)))
-        return try store(isChecked ? try compute().stored : [], pageCount, frames, isVerified: isChecked)
+        return try store(sums.ofPages, sums.frames)
+    }
+
+    /// Returns whether it has changed the table.
+    private func prepareForCheck(_ connection: borrowing Connection, version: Int) throws(StorageError) -> Bool {
+        // The check reads columns that tables have only since the first release.
+        let isUnreleased = (1..<Schema.firstReleasedVersion).contains(version)
+        if isUnreleased { try Schema.upgrade(connection, .table) }
+        // A person's index may need a collation or a function that only their shell has. The check would take that for damage.
+        return try Additions.drop(connection) || isUnreleased
     }
 
     /// One bad bit in the header makes a table look like a file of another program, or of a newer release.
@@ -115,13 +140,11 @@ struct TableSums {
         }
     }
 
-    private func store(_ ofFile: [UInt32], _ pageCount: Int, _ frames: [PageVersion], isVerified: Bool) throws(StorageError) -> PageSums {
-        var sums = ofFile
-        sums.apply(frames, pageCount: pageCount)
-        let store = try SumFile(ofTable: path, sums, isVerified: isVerified, files)
+    private func store(_ sums: [UInt32], _ frames: [PageVersion]) throws(StorageError) -> PageSums {
+        let store = try SumFile(ofTable: path, sums, files)
         try files.sync(store.path)
         try SuspectMark(ofTable: path, files).remove()
         try files.syncDirectory(FileSystem.parent(of: path))
-        return PageSums(PageMap(sums: sums, frames: frames), isVerified: isVerified, store: store)
+        return PageSums(PageMap(sums: sums, frames: frames), store: store)
     }
 }

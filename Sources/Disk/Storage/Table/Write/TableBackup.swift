@@ -5,8 +5,6 @@ import DecreeSQLite
 struct TableCopy: Sendable {
     let state: TableState
     let sums: PageSums
-    /// The sums of the table, through which the pages were read.
-    let source: PageSums
 }
 
 /// A snapshot that is being copied. The source is the table's own connection, so that commits can happen between two steps.
@@ -35,7 +33,7 @@ struct TableBackup: ~Copyable {
 
     /// `path` is free. The file there becomes a database only when the copy is complete.
     init(of table: borrowing Connection, to path: String, vfs: String?) throws(StorageError) {
-        let sums = PageSums(PageMap(sums: []), isVerified: false)
+        let sums = PageSums(PageMap(sums: []))
         let destination = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs, sums: sums)
         // No other connection sees the file before it is complete and synced.
         try destination.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -4096")
@@ -78,6 +76,6 @@ extension TableFile {
         let isDone: Bool? = try backup?.step(pages: pages)
         guard isDone == true, let copySums = backup?.sums else { return .hasMore }
         backup = nil
-        return .ended(.success(TableCopy(state: state, sums: copySums, source: sums)))
+        return .ended(.success(TableCopy(state: state, sums: copySums)))
     }
 }

@@ -1,0 +1,257 @@
+import DecreeCSQLite
+import Synchronization
+
+/// Keeps a damaged `-shm` from deciding anything (docs/internals/files.md, "The index of a log").
+///
+/// SQLite trusts that index of the write-ahead log. With a wrong one it reads an older version of a page, which has valid checksums, or
+/// starts the log over before the file has all frames. So this follows one connection's calls, and compares each choice of SQLite with
+/// the `LogFrames`. A transaction's *snapshot* is the header of the index as it was at its beginning. Results are SQLite's codes.
+final class IndexChecker {
+    typealias Read = (UnsafeMutableRawBufferPointer, _ offset: Int) -> Int32
+
+    /// SQLite adds 1 to the first half of the salt whenever it starts the log over, and otherwise draws it at random.
+    private static let laterSalts: ClosedRange<UInt32> = 1...65_536
+
+    /// With sums, a mismatch counts as one of those: the replica closes, and its process goes on.
+    private let sums: PageSums?
+    private let log: LogFrames
+    private let readFile: Read
+    private let readLog: Read
+    private var index = LogIndex()
+    private var snapshot: LogIndex.Header?
+    private var isWriting = false
+    private var hasWritten = false
+    private var isCheckpointing = false
+    /// The frame whose header was written last.
+    private var written: (frame: Int, header: LogLayout.FrameHeader)?
+    /// A checkpoint writes each page right after it has read its frame.
+    private var lastReadFrame: Int?
+    /// The first of its own frames that the writer has ignored. That is right only after a rollback.
+    private var firstIgnoredFrame = Int.max
+
+    init(sums: PageSums?, readFile: @escaping Read, readLog: @escaping Read) {
+        self.sums = sums
+        self.readFile = readFile
+        self.readLog = readLog
+        log = sums?.logFrames ?? LogFrames()
+    }
+
+    // MARK: The index
+
+    func recordMapping(ofRegion number: Int, at address: UnsafeMutableRawPointer) { index.add(region: number, at: address) }
+
+    /// SQLite closes the log next. Without a snapshot, nothing here reads it.
+    func willUnmap() {
+        // A commit of another thread may have made the header valid again.
+        if isDamaged { index.invalidate() }
+        index = LogIndex()
+        snapshot = nil
+    }
+
+    /// SQLite has a read lock. It begins again if the header changes around this call, so the one read here is its snapshot.
+    func beginReading() -> Int32 {
+        let known = log.state.withLock { (salt: $0.salt, frameCount: $0.committedCount) }
+        snapshot = index.header
+        guard let snapshot, let salt = known.salt, known.frameCount > 0 else { return SQLITE_OK }
+        // An outdated header causes no read if the connection has cached the pages of that time.
+        if snapshot.salt == salt { return snapshot.frameCount < known.frameCount ? refuse() : SQLITE_OK }
+        if Self.laterSalts.contains(UInt32(snapshot.salt >> 32) &- UInt32(salt >> 32)) { return SQLITE_OK }
+        let (code, inFile) = NonblockingReads.waiting(saltOfLog)
+        return inFile == salt ? refuse() : code
+    }
+
+    func endReading() { snapshot = nil }
+
+    func beginWriting() { isWriting = true }
+
+    /// The connection still has the write lock.
+    func endWriting() {
+        let header = index.header
+        log.state.withLock { $0.commit(frameCount: header?.salt == $0.salt ? header?.frameCount ?? 0 : 0) }
+        // A read transaction that stays open sees its own commit.
+        if exchange(&hasWritten, with: false), snapshot != nil { snapshot = header }
+        isWriting = false
+        written = nil
+        firstIgnoredFrame = .max
+    }
+
+    func beginCheckpoint() {
+        isCheckpointing = true
+        snapshot = index.header
+    }
+
+    func endCheckpoint() {
+        isCheckpointing = false
+        snapshot = nil
+        lastReadFrame = nil
+    }
+
+    // MARK: Reads
+
+    /// The file's page is the right one only if the log has none for this snapshot, or the same.
+    func didReadFile(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int32 {
+        let (number, start) = offset.quotientAndRemainder(dividingBy: LogLayout.pageBytes)
+        guard let snapshot, start + bytes.count <= LogLayout.pageBytes else { return SQLITE_OK }
+        if case let code = learnFrames(), code != SQLITE_OK { return code }
+        let (uncopied, isOvertaken) = log.state.withLock { state -> (Int?, Bool) in
+            guard state.salt == snapshot.salt else { return (nil, false) }
+            let (frame, isOvertaken) = expectedFrame(of: UInt32(truncatingIfNeeded: number + 1), having: nil, state, snapshot)
+            return (frame.flatMap { state.frames[$0].isCopied ? nil : $0 }, isOvertaken)
+        }
+        if isOvertaken { return refuse() }
+        guard let uncopied else { return SQLITE_OK }
+        // Another program's checkpoint may have copied the frame. The log may even have started over since.
+        let (code, isSame) = compare(bytes, withFrame: uncopied, from: start)
+        return isSame || code != SQLITE_OK || index.header?.salt != snapshot.salt ? code : refuse()
+    }
+
+    func willReadLog(at offset: Int) -> Int32 {
+        let (frame, start) = LogLayout.position(at: offset)
+        // SQLite reads a frame with its header only for its own checksum.
+        guard start == LogLayout.frameHeaderBytes else { return SQLITE_OK }
+        if case let code = learnFrames(), code != SQLITE_OK { return code }
+        guard let snapshot else { return SQLITE_OK }
+        let isRight = log.state.withLock { state in
+            guard state.salt == snapshot.salt, frame < state.frames.count else { return true }
+            let page = state.frames[frame].page
+            if isCheckpointing {
+                lastReadFrame = frame
+                return true
+            }
+            return index.page(ofFrame: frame) ?? page == page && expectedFrame(of: page, having: frame, state, snapshot).frame == frame
+        }
+        return isRight ? SQLITE_OK : refuse()
+    }
+
+    /// SQLite does not tell its VFS of a rollback. So a writer may pass over its uncommitted frames, until it writes behind them.
+    private func expectedFrame(of page: UInt32, having chosen: Int?, _ state: LogFrames.State, _ snapshot: LogIndex.Header) -> (
+        frame: Int?, isOvertaken: Bool
+    ) {
+        guard isWriting else { return state.frame(of: page, before: snapshot.frameCount) }
+        var frame = state.frame(of: page, before: .max).frame
+        while let own = frame, own >= state.committedCount, own != chosen {
+            firstIgnoredFrame = min(firstIgnoredFrame, own)
+            frame = state.frame(of: page, before: own).frame
+        }
+        return (frame, false)
+    }
+
+    // MARK: Writes
+
+    func willWriteLog(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int32 {
+        hasWritten = true
+        guard offset > 0 else { return willRestartLog(salt: LogLayout.salt(inHeader: bytes)) }
+        if case let code = learnFrames(), code != SQLITE_OK { return code }
+        let (frame, start) = LogLayout.position(at: offset)
+        if start == 0, bytes.count == LogLayout.frameHeaderBytes {
+            written = (frame, LogLayout.FrameHeader(bytes))
+            return SQLITE_OK
+        }
+        // A transaction that writes a page again overwrites its frame, without the header.
+        let header = written.take().flatMap { $0.frame == frame ? $0.header : nil }
+        let isRight = log.state.withLock { state in
+            guard let snapshot, state.salt == snapshot.salt, frame <= state.frames.count else { return true }
+            guard frame >= state.committedCount, frame <= firstIgnoredFrame else { return false }
+            guard let header else { return frame == state.frames.count || index.page(ofFrame: frame) == state.frames[frame].page }
+            state.keepFirst(frame)
+            state.append(header)
+            firstIgnoredFrame = .max
+            return true
+        }
+        return isRight ? SQLITE_OK : refuse()
+    }
+
+    func writeFile(at offset: Int, _ write: () -> Int32) -> Int32 {
+        guard let frame = lastReadFrame.take() else { return write() }
+        // The checkpoint's lock keeps the log from starting over.
+        guard log.state.withLock({ Int($0.frames[frame].page) }) == offset / LogLayout.pageBytes + 1 else { return refuse() }
+        let code = write()
+        if code == SQLITE_OK { log.state.withLock { $0.recordCopy(ofFrame: frame) } }
+        return code
+    }
+
+    /// SQLite is about to drop all frames, since it takes them for copied. `salt` is nil if it truncates the log.
+    func willRestartLog(salt: UInt64?) -> Int32 {
+        if isDamaged { return refuse() }
+        let (former, uncopied) = log.state.withLock { ($0.salt, $0.uncopied) }
+        if !uncopied.isEmpty {
+            let (code, inFile) = saltOfLog()
+            guard code == SQLITE_OK else { return code }
+            // Under another salt, another program has dropped them already.
+            if inFile == former, case let code = requireInFile(uncopied), code != SQLITE_OK { return code }
+        }
+        log.state.withLock { $0.restart(salt: salt) }
+        if snapshot != nil { snapshot = salt.map { LogIndex.Header(salt: $0, frameCount: 0) } }
+        firstIgnoredFrame = .max
+        return SQLITE_OK
+    }
+
+    private func requireInFile(_ frames: [(frame: Int, page: UInt32)]) -> Int32 {
+        withUnsafeTemporaryAllocation(byteCount: LogLayout.pageBytes, alignment: 8) { bytes in
+            for (frame, page) in frames {
+                let read = readFile(bytes, (Int(page) - 1) * LogLayout.pageBytes)
+                guard Self.isRead(read) else { return read }
+                let (code, isSame) = compare(UnsafeRawBufferPointer(bytes), withFrame: frame, from: 0)
+                guard isSame else { return code == SQLITE_OK ? refuse() : code }
+            }
+            return SQLITE_OK
+        }
+    }
+
+    // MARK: The log itself
+
+    /// Reads the headers of the snapshot's frames that an earlier process or another program has written.
+    private func learnFrames() -> Int32 {
+        if isDamaged { return refuse() }
+        guard let snapshot, snapshot.frameCount > 0 else { return SQLITE_OK }
+        while true {
+            let (knownCount, version) = log.state.withLock { ($0.salt == snapshot.salt ? $0.frames.count : 0, $0.version) }
+            // If the log has started over, the snapshot is all in the file.
+            guard knownCount < snapshot.frameCount, index.header?.salt == snapshot.salt else { return SQLITE_OK }
+            var headers: [LogLayout.FrameHeader] = []
+            for frame in knownCount..<snapshot.frameCount {
+                let (code, header) = read(LogLayout.frameHeaderBytes, at: LogLayout.offset(ofFrame: frame), LogLayout.FrameHeader.init)
+                guard let header else { return code }
+                guard header.salt == snapshot.salt else { return index.header?.salt == snapshot.salt ? refuse() : SQLITE_OK }
+                headers.append(header)
+            }
+            log.state.withLock { state in
+                guard state.version == version else { return }
+                if state.salt != snapshot.salt { state.restart(salt: snapshot.salt) }
+                for header in headers { state.append(header) }
+                state.commit(frameCount: snapshot.frameCount)
+            }
+        }
+    }
+
+    private func saltOfLog() -> (code: Int32, salt: UInt64?) {
+        let (code, salt) = read(LogLayout.headerBytes, at: 0, LogLayout.salt)
+        return (code, salt ?? nil)
+    }
+
+    private func compare(_ bytes: UnsafeRawBufferPointer, withFrame frame: Int, from start: Int) -> (code: Int32, isSame: Bool) {
+        let offset = LogLayout.offset(ofFrame: frame) + LogLayout.frameHeaderBytes + start
+        let (code, isSame) = read(bytes.count, at: offset) { $0.elementsEqual(bytes) }
+        return (code, isSame == true)
+    }
+
+    /// The value is nil after an error. Bytes behind the log's end are zeros.
+    private func read<Value>(_ count: Int, at offset: Int, _ decode: (UnsafeRawBufferPointer) -> Value) -> (code: Int32, Value?) {
+        withUnsafeTemporaryAllocation(byteCount: count, alignment: 8) { bytes in
+            let code = readLog(bytes, offset)
+            return Self.isRead(code) ? (SQLITE_OK, decode(UnsafeRawBufferPointer(bytes))) : (code, nil)
+        }
+    }
+
+    private static func isRead(_ code: Int32) -> Bool { code == SQLITE_OK || code == SQLiteError.shortRead }
+
+    private var isDamaged: Bool { log.isIndexDamaged.load(ordering: .relaxed) }
+
+    private func refuse() -> Int32 {
+        log.isIndexDamaged.store(true, ordering: .relaxed)
+        index.invalidate()
+        guard let sums else { return SQLiteError.indexMismatch }
+        sums.recordMismatch("its -shm does not match its -wal")
+        return SQLiteError.pageMismatch
+    }
+}

@@ -1,0 +1,36 @@
+import DecreeHashing
+
+/// Where things lie in a write-ahead log. Format: <https://www.sqlite.org/fileformat2.html#the_write_ahead_log>.
+enum LogLayout {
+    static let pageBytes = PageChecksum.pageBytes
+    static let headerBytes = 32
+    static let frameHeaderBytes = 24
+    static let frameBytes = frameHeaderBytes + pageBytes
+
+    struct FrameHeader {
+        let page: UInt32
+        /// The size of the database if the frame commits, and otherwise 0.
+        let pageCount: Int
+        let salt: UInt64
+
+        init(_ bytes: UnsafeRawBufferPointer) {
+            page = bytes.loadUnaligned(as: UInt32.self).bigEndian
+            pageCount = Int(bytes.loadUnaligned(fromByteOffset: 4, as: UInt32.self).bigEndian)
+            salt = bytes.loadUnaligned(fromByteOffset: 8, as: UInt64.self).bigEndian
+        }
+    }
+
+    /// Frames count from 0. `start` is the offset within the frame.
+    static func position(at offset: Int) -> (frame: Int, start: Int) {
+        let (frame, start) = (offset - headerBytes).quotientAndRemainder(dividingBy: frameBytes)
+        return (frame, start)
+    }
+
+    static func offset(ofFrame frame: Int) -> Int { headerBytes + frame * frameBytes }
+
+    /// The salt in the log's header. Nil if its pages have another size, or the header is empty.
+    static func salt(inHeader bytes: UnsafeRawBufferPointer) -> UInt64? {
+        guard bytes.count >= headerBytes, bytes.loadUnaligned(fromByteOffset: 8, as: UInt32.self).bigEndian == pageBytes else { return nil }
+        return bytes.loadUnaligned(fromByteOffset: 16, as: UInt64.self).bigEndian
+    }
+}

@@ -1,0 +1,69 @@
+import DecreeStorage
+import Foundation
+import Logging
+import Synchronization
+
+/// The replicas of a node that are closed until their tables have been checked or made again. Their openings run beside the node's other
+/// work, show their progress, and end when the node stops. A replica's key is its ordinal in `NodeGroups`.
+final class TableChecks: Sendable {
+    private struct Check {
+        /// The table that the replica had when it was closed.
+        let path: String?
+        var progress: CheckProgress?
+        var loggedAt: ContinuousClock.Instant?
+    }
+
+    /// A start itself checks tables up to this size, which takes half a second.
+    private static let bytesAtStartMax = 16 << 20
+    private static let logInterval = Duration.seconds(5)
+    /// Each check takes a core, and a cache of 32 MiB.
+    private static let concurrentMax = 4
+
+    private let checks = Mutex<[Int: Check]>([:])
+    private let openings = OperationQueue()
+    private let stopping = Atomic(false)
+
+    init() { openings.maxConcurrentOperationCount = min(max(ProcessInfo.processInfo.activeProcessorCount / 2, 1), Self.concurrentMax) }
+
+    var ordinals: [Int] { checks.withLock { $0.keys.sorted() } }
+    var isStopping: Bool { stopping.load(ordering: .relaxed) }
+
+    /// Nil unless the check has begun.
+    func progress(of ordinal: Int) -> CheckProgress? { checks.withLock { $0[ordinal]?.progress } }
+
+    func add(_ ordinal: Int, table path: String?) { checks.withLock { $0[ordinal] = Check(path: path) } }
+
+    /// Records that the replica is open again. Returns the path of its former table.
+    func remove(_ ordinal: Int) -> String? { checks.withLock { $0.removeValue(forKey: ordinal)?.path } }
+
+    /// Refuses a long check, and keeps its replica for a later opening.
+    func supervisorAtStart(of ordinal: Int) -> StorageMedium.CheckSupervisor {
+        { [self] progress in
+            if progress.tableBytes <= Self.bytesAtStartMax { return true }
+            add(ordinal, table: progress.path)
+            return false
+        }
+    }
+
+    func supervisor(of ordinal: Int, log: Logger) -> StorageMedium.CheckSupervisor {
+        { [self] progress in
+            let now = ContinuousClock.now
+            let isLogged = checks.withLock { checks in
+                checks[ordinal]?.progress = progress
+                if let last = checks[ordinal]?.loggedAt, now - last < Self.logInterval { return false }
+                checks[ordinal]?.loggedAt = now
+                return true
+            }
+            if isLogged { log.notice("checks \(progress.path) before it serves: \(progress)") }
+            return !isStopping
+        }
+    }
+
+    /// Runs an opening on another thread, unless the node stops before its turn.
+    func enqueue(_ opening: @escaping @Sendable () -> Void) { openings.addOperation { [self] in if !isStopping { opening() } } }
+
+    /// The next start begins the unfinished checks again.
+    func interrupt() { stopping.store(true, ordering: .relaxed) }
+
+    func waitForOpenings() { openings.waitUntilAllOperationsAreFinished() }
+}

@@ -1,0 +1,111 @@
+import DecreeSQLite
+import DecreeStorageFixtures
+import Foundation
+import Testing
+
+/// A damaged `-shm` changes no answer and loses no commit, also in a file without page sums, such as a ledger.
+@Suite struct LogIndexTests {
+    enum Damage: CaseIterable {
+        case hashSlots, pageNumbers, shiftedPages, halfCopied, allCopied, olderCopy, copyOfFormerLog
+
+        /// `older` has the `-shm` before the last commit, and before the log started over.
+        func apply(to index: inout Data, older: (commit: Data, log: Data)) {
+            let (frameCount, copiedCount, firstPage) = (16, 96, 136)
+            switch self {
+            case .hashSlots: index.resetBytes(in: 16_384..<32_768)
+            case .pageNumbers: index.resetBytes(in: firstPage..<4096)
+            case .shiftedPages: index[firstPage..<firstPage + 4 * 80] = index[firstPage + 4..<firstPage + 4 * 81]
+            case .halfCopied: index[copiedCount] = index[frameCount] - 5
+            case .allCopied: index[copiedCount] = index[frameCount]
+            case .olderCopy: index = older.commit
+            case .copyOfFormerLog: index = older.log
+            }
+        }
+    }
+
+    private let directory = TemporaryDirectory()
+    private var path: String { directory.path + "/file.sqlite" }
+    private static let versions = "SELECT group_concat(DISTINCT version) || ' in ' || count(*) FROM rows"
+
+    private func connect() throws -> Connection {
+        let connection = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: LayeredVFS.plain)
+        _ = try connection.text("PRAGMA journal_mode = WAL")
+        return connection
+    }
+
+    /// Each row takes a page. The file then has version 1 of them, and the log is empty.
+    private func fill(_ connection: borrowing Connection) throws {
+        try connection.execute(
+            """
+            CREATE TABLE other (number);
+            CREATE TABLE rows (version, filling);
+            WITH RECURSIVE ids (id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM ids WHERE id < 40)
+            INSERT INTO rows SELECT 1, zeroblob(3000) FROM ids
+            """)
+        #expect(try connection.checkpoint(.passive).isComplete)
+    }
+
+    @Test(arguments: Damage.allCases, [true, false]) func nothingIsOutdatedOrLost(damage: Damage, readsFirst: Bool) throws {
+        // This connection keeps the index beyond the writer's end, as a shell does.
+        let holder = try Connection(path: path, access: .readWrite, busyTimeout: 0)
+        do {
+            let writer = try connect()
+            try fill(writer)
+            try holder.execute("SELECT 1 FROM other")
+            let formerLog = try fileContents(path + "-shm")
+            try writer.execute("UPDATE rows SET version = 2")
+            let formerCommit = try fileContents(path + "-shm")
+            try writer.execute("UPDATE rows SET version = 3")
+            writer.releaseCache()
+            try editFile(path + "-shm") { damage.apply(to: &$0, older: (formerCommit, formerLog)) }
+            do throws(StorageError) {
+                if readsFirst, let versions = try writer.text(Self.versions) { #expect(versions == "3 in 40") }
+                _ = try writer.checkpoint(.passive)
+                try writer.execute("INSERT INTO other VALUES (1)")
+            } catch {
+                #expect(error.description.contains("its -shm does not match its -wal"))
+                #expect(error.kind == .inputOutput, "the file itself is intact")
+            }
+        }
+        #expect(try connect().text(Self.versions) == "3 in 40")
+        #expect(try holder.text("PRAGMA integrity_check") == "ok")
+    }
+
+    @Test func aWriterCommitsNothingAfterItHasMissedItsOwnFrames() throws {
+        do {
+            let writer = try connect()
+            try fill(writer)
+            try writer.execute("PRAGMA cache_size = 5; BEGIN; UPDATE rows SET version = version + 1")
+            try editFile(path + "-shm") { $0.resetBytes(in: 16_384..<32_768) }
+            #expect(throws: StorageError.self) { try writer.execute("UPDATE rows SET version = version + 1; COMMIT") }
+        }
+        #expect(try connect().text(Self.versions) == "1 in 40")
+    }
+
+    @Test(arguments: [
+        "BEGIN; UPDATE rows SET version = 7; ROLLBACK",
+        "BEGIN; UPDATE rows SET version = 2; SAVEPOINT a; UPDATE rows SET version = 7; ROLLBACK TO a; SELECT * FROM rows; COMMIT",
+    ])
+    func aRollbackOfFramesIsNoDamage(sql: String) throws {
+        let writer = try connect()
+        try fill(writer)
+        try writer.execute("PRAGMA cache_size = 5; UPDATE rows SET version = 2; \(sql); UPDATE rows SET version = version + 1")
+        #expect(try writer.checkpoint(.truncate).isComplete)
+        #expect(try writer.text(Self.versions) == "3 in 40")
+    }
+
+    @Test(arguments: [
+        "PRAGMA wal_checkpoint(PASSIVE)", "PRAGMA wal_checkpoint(TRUNCATE)", "INSERT INTO other VALUES (1)", "VACUUM",
+        "PRAGMA wal_checkpoint(RESTART); INSERT INTO other VALUES (1)",
+    ])
+    func theWorkOfAnotherProgramIsNoDamage(sql: String) throws {
+        let writer = try connect()
+        try fill(writer)
+        for version in 2...4 {
+            try writer.execute("UPDATE rows SET version = version + 1")
+            _ = try shell(path, sql)
+            writer.releaseCache()
+            #expect(try writer.text(Self.versions) == "\(version) in 40")
+        }
+    }
+}
