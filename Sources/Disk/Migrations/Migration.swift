@@ -24,6 +24,7 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 12, name: "V0012_guide", release: "0.5.0", sql: PackageResources.V0012_guide_sql),
         Migration(number: 13, name: "V0013_ledger_guards", release: "0.6.0", sql: PackageResources.V0013_ledger_guards_sql),
         Migration(number: 14, name: "V0014_shared_entries", release: "0.6.0", sql: PackageResources.V0014_shared_entries_sql),
+        Migration(number: 15, name: "V0015_whole_keys", release: "0.7.0", sql: PackageResources.V0015_whole_keys_sql),
     ]
     package static let table = [
         Migration(number: 1, name: "V0001_table", release: "0.1.0", sql: PackageResources.V0001_table_sql),
@@ -49,5 +50,6 @@ package struct Migration: Hashable, Sendable {
         Migration(number: 20, name: "V0020_guide_and_refusals", release: "0.5.0", sql: PackageResources.V0020_guide_and_refusals_sql),
         Migration(number: 21, name: "V0021_page_sums", release: "0.6.0", sql: PackageResources.V0021_page_sums_sql),
         Migration(number: 22, name: "V0022_table_guards", release: "0.6.0", sql: PackageResources.V0022_table_guards_sql),
+        Migration(number: 23, name: "V0023_exact_keys", release: "0.7.0", sql: PackageResources.V0023_exact_keys_sql),
     ]
 }
