@@ -48,7 +48,13 @@ import Testing
         #expect(names(losses.lost) == missing(in: rows))
         #expect(losses.lost.count == missing(in: rows).count)
         #expect(losses.isCountExact)
-        #expect(!losses.mayBeOutdated)
+    }
+
+    @Test func aLostLeafHidesNoOlderOne() throws {
+        let older = try specimen.page(with: "key:250new")
+        var file = zeroed(try specimen.page(with: "key:380new"))
+        file[older] = specimen.older[older]
+        #expect(try salvage(file).0.mayBeOutdated)
     }
 
     @Test func aLeafWithoutItsHeaderStillGivesItsRows() throws {

@@ -75,9 +75,9 @@ struct SalvagedKeys: ~Copyable {
         losses.lost.count = max(losses.lost.count, missingCount)
         guard hash &+ damaged.stored != statedHash, hash &+ damaged.computed != statedHash else { return losses }
         try losses.doubtful.add(selectedBy: "SELECT key FROM doubtful_keys JOIN key_values USING (id)", connection)
-        let isExplained = hasDestroyedRows && missingCount > 0 && !hasTwoVersions && losses.deleted.count == 0
-        losses.mayBeOutdated = !isExplained
-        losses.isCountExact = isIndexWhole || isExplained
+        // The checksums of destroyed rows are gone. So the hash can't show that they are all that differs.
+        losses.mayBeOutdated = true
+        losses.isCountExact = isIndexWhole || hasDestroyedRows && missingCount > 0 && !hasTwoVersions && losses.deleted.count == 0
         return losses
     }
 
