@@ -78,11 +78,38 @@ extension ClusterTests {
                 }
             }
             try cluster.cutLog(of: "b", at: "prepare")
-            let open = try cluster.succeed("sql", data, "SELECT value FROM strings")
+            let open = try cluster.decree(["sql", data, "SELECT value FROM strings"], endsWith: 69)
+            try cluster.succeed("sql", "--partial", data, "SELECT value FROM strings")
+            try cluster.decree(["history", "a", "--from", data], endsWith: 69)
+            try cluster.script(
+                "mkdir -p scratch; decree sql --partial \(data) 'SELECT 1' > /dev/full", endsWith: 74, says: "standard output")
+            try cluster.script("decree inspect \(data) > /dev/full", endsWith: 74, says: "standard output")
             cluster.expect(open.contains("a has not decided") && !open.contains("new"), "with one vote: \(open)")
             try Data("no ledger".utf8).write(to: URL(fileURLWithPath: data + "/a/ledger.sqlite"))
             let alone = try cluster.succeed("sql", data, "SELECT value FROM strings WHERE key = 'b'")
             cluster.expect(alone == "old\n", "a key needs the files of another shard: \(alone)")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3))) func sqlShowsOddKeysOfAllShards() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  a: { keys: \"..b\" }\n  b: { keys: \"b..\" }")) { cluster in
+            let node = cluster.nodes[0]
+            try cluster.startServing()
+            let client = try RESPClient(node.client, seconds: 60)
+            for database in ["0", "3"] {
+                _ = try client.ask(["SELECT", database])
+                for key in oddKeys {
+                    let literal = key.map { "\\\($0)" }.joined()
+                    cluster.expect(try client.ask(["EVAL", "return redis.call('SET', '\(literal)', 'v')", "0"]) == .ok, "no SET")
+                }
+            }
+            cluster.expect(cluster.terminate(node) == .exited(0), "it does not stop")
+            let wanted = [0, 3].flatMap { database in oddKeys.map { "\(hex($0))|\(database)" } }.sorted()
+            for view in ["strings", "key_sizes", "writes", "log_writes"] {
+                let query = "SELECT DISTINCT hex(key), database FROM \(view) WHERE database NOT NULL AND key NOT LIKE '%:ready:%'"
+                let found = try cluster.succeed("sql", cluster.data(of: node), query).split(separator: "\n").map(String.init).sorted()
+                cluster.expect(found == wanted, "\(view): \(found)")
+            }
         }
     }
 
@@ -113,7 +140,8 @@ extension ClusterTests {
             try cluster.writeConfiguration(shards: "  a: { keys: \"..m\" }\n  b: { keys: \"m..\", from: a }")
             // The inner shell waits until the node has written its tables.
             let split = ".shell $program apply --config \(cluster.configuration) && $program sql \(node.name) .quit"
-            try cluster.script("decree sql \(node.name) \"\(split)\" 'SELECT key FROM keys'", says: "a has moved keys meanwhile")
+            try cluster.script(
+                "decree sql \(node.name) \"\(split)\" 'SELECT key FROM keys'", endsWith: 69, says: "a has moved keys meanwhile")
             cluster.insist("SET", "z", "new")
             cluster.kill([node])
             try cluster.script("rm -r \(node.name)/a; mv lagging \(node.name)/a", says: "")

@@ -15,7 +15,7 @@ struct SQL: ParsableCommand {
     @Option(help: "Only this shard. It may be repeated. Write it before the directory.")
     var shard: [String] = []
 
-    @Flag(help: "Answer from the shards that the node has, although it lacks others. Write it before the directory.")
+    @Flag(help: "Accept an answer although the node lacks some shards or recent writes. Write it before the directory.")
     var partial: Bool = false
 
     @Flag(help: "Fill the view 'writes' even from logs above 32 MiB. Write it before the directory.")

@@ -8,7 +8,10 @@ import Foundation
 struct Verify: ParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Check every row and page of a backup, or of a node's files. The node may run.",
-        discussion: "It prints a line for each file, and exits with 74 if something is damaged, is missing or can't be checked.")
+        discussion: """
+            It prints a line for each file. It exits with 74 if something can't be checked, or is damaged or missing beyond what the \
+            node can repair from its own files.
+            """)
 
     @Argument(
         help: "A backup, - for its stream on standard input, a node's directory, or a replica's directory or file in it.",
@@ -31,6 +34,6 @@ struct Verify: ParsableCommand {
         }
         for line in verification.lines { printNow(line) }
         printNow(verification.summary)
-        return verification.damagedCount + verification.uncheckedCount == 0
+        return verification.passes
     }
 }

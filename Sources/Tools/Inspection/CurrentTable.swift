@@ -182,8 +182,8 @@ final class CurrentTable {
 
     // MARK: Warnings
 
-    /// A line for each way in which the table may differ from what the node had applied.
-    func warnings() throws -> [String] {
+    /// A line for each way in which the table lacks writes that may have been acknowledged.
+    var gaps: [String] {
         var lines: [String] = []
         let missing: [(slot: Slot, stamp: Stamp)] = tail.writes.filter { $0.slot > loggedUpTo }
         if let first = missing.first {
@@ -193,14 +193,20 @@ final class CurrentTable {
         } else if let obstacle, hasUnfinishedCommand {
             lines.append("\(name) shows only a part of a long command: \(obstacle)")
         }
+        if let slot = undecided.map(\.slot).min() {
+            lines.append("\(name) has not decided the transaction across shards of slot \(slot), and shows none of it")
+        }
+        return lines
+    }
+
+    /// A line for each other way in which the table may differ from what the node had applied.
+    func caveats() throws -> [String] {
+        var lines: [String] = []
         let uncertain: Int = tail.writes.count { $0.slot > chosenUpTo && $0.slot <= loggedUpTo }
         if uncertain > 0, try replica?.meetsEveryQuorum(with: []) == false {
             lines.append(
                 "\(name) shows \(counted(uncertain, "write")) after slot \(chosenUpTo) that the cluster may not have chosen: this node stopped before it recorded that"
             )
-        }
-        if let slot = undecided.map(\.slot).min() {
-            lines.append("\(name) has not decided the transaction across shards of slot \(slot), and shows none of it")
         }
         if avoidsCopy, copy != nil { lines.append("\(name) is read from a copy, which gets no later writes") }
         return lines

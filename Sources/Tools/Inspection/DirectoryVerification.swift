@@ -10,10 +10,8 @@ import Foundation
 package struct DirectoryVerification {
     /// One line for each item that was checked.
     package let lines: [String]
-    package let replicaCount: Int
-    package let damagedCount: Int
-    package let repairableCount: Int
-    package let uncheckedCount: Int
+    private let replicaCount: Int
+    private let severities: [Finding.Severity]
 
     /// `path` is the directory of a node, or of one replica in it. A stopped node can't start during the check.
     package init(of path: String, isReplica: Bool) throws(ExitFailure) {
@@ -32,23 +30,29 @@ package struct DirectoryVerification {
         }
         lines = findings.map(Self.text)
         replicaCount = replicas.count
-        damagedCount = findings.count { $0.severity == .damaged }
-        repairableCount = findings.count { $0.severity == .repairable }
-        uncheckedCount = findings.count { $0.severity == .unchecked }
+        severities = findings.map(\.severity)
     }
 
+    /// Whether the node's own files are enough for it to serve all that it has acknowledged.
+    package var passes: Bool { severities.allSatisfy { $0 <= .repairable } }
+
     package var summary: String {
-        let replicas = counted(replicaCount, "replica")
-        let unchecked: String? = uncheckedCount > 0 ? "\(uncheckedCount) that could not be checked" : nil
-        guard damagedCount + repairableCount > 0 else { return "\(replicas): \(unchecked ?? "sound")" }
-        return "\(replicas): \(damagedCount) damaged, \(repairableCount) that the node repairs by itself"
-            + (unchecked.map { ", \($0)" } ?? "")
+        let names: [(severity: Finding.Severity, text: String)] = [
+            (.damaged, "damaged"), (.needsPeer, "that only a peer can repair"), (.repairable, "that the node repairs by itself"),
+            (.unchecked, "that could not be checked"),
+        ]
+        let counts = names.compactMap { name in
+            let count = severities.count { $0 == name.severity }
+            return count > 0 ? "\(count) \(name.text)" : nil
+        }
+        return "\(counted(replicaCount, "replica")): \(counts.isEmpty ? "sound" : counts.joined(separator: ", "))"
     }
 
     private static func text(_ finding: Finding) -> String {
         switch finding.severity {
         case .sound: "ok          \(finding)"
         case .repairable: "repairable  \(finding)"
+        case .needsPeer: "NEEDS PEER  \(finding)"
         case .unchecked: "UNCHECKED   \(finding)"
         case .damaged: "DAMAGED     \(finding)"
         }

@@ -13,9 +13,14 @@ import DecreeStorage
 package enum Inspection {
     private static let entriesMax = 10
 
-    /// `directory` belongs to a replica, or to a node with several of them. Returns a text for each replica, or the reason why it can't be
-    /// read.
-    package static func texts(of directory: String) throws(ExitFailure) -> [Result<String, ExitFailure>] {
+    /// What could be read of one replica, and why the rest could not.
+    package struct Report {
+        package fileprivate(set) var text: String?
+        package fileprivate(set) var failures: [ExitFailure] = []
+    }
+
+    /// `directory` belongs to a replica, or to a node with several of them.
+    package static func reports(of directory: String) throws(ExitFailure) -> [Report] {
         let paths: [String]
         switch FileLookup.mayExist(directory) ? try DataPath(directory) : .node(directory) {
         case .node(let node): paths = try DataPath.replicas(ofNode: node)
@@ -23,15 +28,17 @@ package enum Inspection {
         default: throw .inputOutput("\(directory) holds no replica: decree verify and decree sql read backups and single tables")
         }
         return paths.map { path in
+            var failures: [ExitFailure] = []
             do throws(StorageError) {
-                return .success(try text(of: StoredReplica(directory: path)))
+                let text = try text(of: StoredReplica(directory: path), &failures)
+                return Report(text: text, failures: failures)
             } catch {
-                return .failure(ExitFailure(error))
+                return Report(failures: [ExitFailure(error)])
             }
         }
     }
 
-    private static func text(of replica: StoredReplica) throws(StorageError) -> String {
+    private static func text(of replica: StoredReplica, _ failures: inout [ExitFailure]) throws(StorageError) -> String {
         let owner = replica.owner
         let nodeNames = try replica.nodeNames()
         var lines = TextTable()
@@ -56,19 +63,27 @@ package enum Inspection {
             row("applied up to", "\(table.appliedUpTo)")
             row("keys", "\(table.keyCount)")
             row("sessions", "\(try table.sessions().count)")
+        } else if replica.chosenUpTo == .none {
+            row("table", "nothing has been applied")
         } else {
-            row("table", replica.chosenUpTo == .none ? "nothing has been applied" : "missing, or nothing has been written into it yet")
+            row("table", "MISSING")
+            failures.append(.inputOutput("\(replica.tablePath) is missing or empty: see decree verify"))
         }
-        return "\(replica.directory)\n" + lines.text() + (try lastEntries(of: replica, nodeNames))
+        return "\(replica.directory)\n" + lines.text() + (try lastEntries(of: replica, nodeNames, &failures))
     }
 
-    private static func lastEntries(of replica: StoredReplica, _ names: [NodeID: String]) throws(StorageError) -> String {
+    private static func lastEntries(of replica: StoredReplica, _ names: [NodeID: String], _ failures: inout [ExitFailure])
+        throws(StorageError) -> String
+    {
         var rows: [Slot: [[String]]] = [:]
         let damage = try replica.log.scan(after: Slot(replica.lastSlot.rawValue - min(replica.lastSlot.rawValue, UInt64(entriesMax)))) {
             page in
             for row in page { rows[row.slot] = cells(row.entry, names) }
         }
         for slots in damage.chosen + damage.open { rows[slots.lowerBound] = [["DAMAGED: is missing, or does not match its checksum"]] }
+        if !(damage.chosen + damage.open).isEmpty {
+            failures.append(.inputOutput("\(replica.ledgerPath) has damaged rows: see decree verify"))
+        }
         var entries = TextTable()
         for (slot, cells) in rows.sorted(by: { $0.key < $1.key }).suffix(entriesMax) { entries.append([["    \(slot)"]] + cells) }
         return rows.isEmpty ? "" : "  the last entries of the log\n" + entries.text()

@@ -32,10 +32,13 @@ final class SQLProcess: Sendable {
         // After an error the shell would go on, and answer from the shards that it has got so far.
         let ending: [String] = arguments.contains { ["-bail", "--bail"].contains($0) } ? [] : [".bail off"]
         let commands: [String] = [".bail on", ".read /proc/self/fd/\(ends[0])"] + ending
+        // If the parent process has had this signal ignored, the kernel drops the exit code of the shell.
+        signal(SIGCHLD, SIG_DFL)
+        let relay = try OutputRelay.ifNeeded()
         let process: pid_t
         do {
             defer { close(ends[0]) }
-            process = try spawn([database] + commands.flatMap { ["-cmd", $0] } + arguments)
+            process = try spawn([database] + commands.flatMap { ["-cmd", $0] } + arguments, output: relay?.input)
         } catch {
             close(ends[1])
             throw error
@@ -45,20 +48,26 @@ final class SQLProcess: Sendable {
         try? OutputFile.write(Array(script.utf8), to: ends[1], named: "the pipe")
         signal(SIGPIPE, former)
         close(ends[1])
+        let relayed = Result { () throws(ExitFailure) in try relay?.run() }
         var status: Int32 = 0
         while waitpid(process, &status, 0) < 0, errno == EINTR {}
         identifier.withLock { $0 = nil }
+        _ = try relayed.get()
         return status & 0x7F == 0 ? status >> 8 & 0xFF : 128 + status & 0x7F
     }
 
-    private func spawn(_ words: [String]) throws(ExitFailure) -> pid_t {
+    private func spawn(_ words: [String], output: Int32?) throws(ExitFailure) -> pid_t {
+        var actions = posix_spawn_file_actions_t()
+        posix_spawn_file_actions_init(&actions)
+        defer { posix_spawn_file_actions_destroy(&actions) }
+        if let output { posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO) }
         let arguments: [UnsafeMutablePointer<CChar>?] = (["sqlite3"] + words).map { strdup($0) } + [nil]
         defer { for argument in arguments { free(argument) } }
         let variables: [UnsafeMutablePointer<CChar>?] = ProcessInfo.processInfo.environment.map { strdup("\($0)=\($1)") } + [nil]
         defer { for variable in variables { free(variable) } }
         var process: pid_t = 0
         let code: Int32 = identifier.withLock { (running) -> Int32 in
-            let code: Int32 = posix_spawnp(&process, "sqlite3", nil, nil, arguments, variables)
+            let code: Int32 = posix_spawnp(&process, "sqlite3", &actions, nil, arguments, variables)
             if code == 0 { running = process }
             return code
         }

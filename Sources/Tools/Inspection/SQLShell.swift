@@ -20,7 +20,7 @@ package struct SQLShell {
     private let isPartial: Bool
 
     /// Returns the shell's exit code. `arguments` are its options and queries. With `only`, the other shards are left out. With `isPartial`,
-    /// a node may lack some. With `readsLogs`, `writes` is made however long that takes.
+    /// a node may lack some, and an answer may lack writes. With `readsLogs`, `writes` is made however long that takes.
     package static func run(
         _ arguments: [String], on path: String, at point: RestorePoint, only: [String], isPartial: Bool, readsLogs: Bool
     ) throws(ExitFailure) -> Int32 {
@@ -41,15 +41,18 @@ package struct SQLShell {
         let named: Set<String>? = lookUp.map { [$0.view] } ?? Self.names(in: arguments)
         let tables: SQLTables = SQLTables(source, scratch: scratch, staysOpen: named == nil)
         let parts: [Part] = try failing { try self.parts(for: lookUp, tables) }
-        for part in parts { try failing { try part.table.warnings().forEach(printWarning) } }
+        for part in parts { try failing { try (part.table.gaps + part.table.caveats()).forEach(printWarning) } }
         let (file, statements): (String?, [String]) = try failing {
             try prepare(named, of: parts, key: lookUp?.key, readsLogs: readsLogs, scratch)
         }
         let script: String = ".timeout 5000\n" + (statements + ["PRAGMA query_only = ON"]).map { $0 + ";\n" }.joined()
         if arguments.isEmpty, isatty(STDIN_FILENO) == 1 { printNow("SELECT * FROM guide; lists the views.") }
         let code: Int32 = try shell.run(on: file ?? ":memory:", after: script, arguments)
-        for part in parts where source.isRunning && part.table.haveKeysMoved {
-            printWarning("\(part.table.name) has moved keys meanwhile, so an answer may lack them or have them twice: ask again")
+        let moved = parts.filter { source.isRunning && $0.table.haveKeysMoved }
+        for part in moved { printWarning("\(part.table.name) has moved keys meanwhile, so an answer may lack them or have them twice") }
+        let isExact = moved.isEmpty && parts.allSatisfy(\.table.gaps.isEmpty)
+        guard code != 0 || isExact || isPartial else {
+            throw .unavailable("the answer may be incomplete: ask again, ask another node, or accept that with --partial")
         }
         return code
     }

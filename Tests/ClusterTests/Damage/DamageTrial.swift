@@ -32,7 +32,7 @@ struct DamageTrial {
     func run() throws {
         try layOut()
         let verdict = try decree("verify", target)
-        cluster.expect(!isInSearchKey || verdict.output.contains(/DAMAGED|repairable/), "verify misses a hidden row")
+        cluster.expect(!isInSearchKey || verdict.output.contains(/DAMAGED|NEEDS PEER|repairable/), "verify misses a hidden row")
         if folder != "followed" { expectRows(try decree("sql", target, Specimen.query), mayBeOlder: mayGoUnnoticed) }
         let isRestored = try restore()
         cluster.expect(isRestored || !verdict.isDone, "verify passes what restore refuses: \(verdict.output)")

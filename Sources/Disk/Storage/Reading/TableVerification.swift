@@ -5,6 +5,7 @@ import DecreeSQLite
 package enum TableVerification {
     /// A running node may replace its table during the check.
     private static let attemptsMax = 3
+    private static let peerAdvice = "ONLY A PEER CAN REPAIR THAT: verify the other nodes. If none is sound, see decree restore --salvage"
 
     /// Checks the table of a running node as of one moment. If it is damaged, the node gets a `SuspectMark`.
     package static func findings(inRunningReplica directory: String) -> [Finding] {
@@ -23,7 +24,8 @@ package enum TableVerification {
             return Finding(.unchecked, path, "is missing or empty: the node may be making it, so see its log, and run this again")
         }
         try table.checkRows()
-        guard table.appliedUpTo >= replica.compactedUpTo else { return Finding(.repairable, path, "waits for a peer's snapshot") }
+        if let finding = nonMemberFinding(replica) { return finding }
+        guard table.appliedUpTo >= replica.compactedUpTo else { return Finding(.needsPeer, path, "waits for a peer's snapshot") }
         return Finding(.sound, path, "sound: applied up to \(table.appliedUpTo)")
     }
 
@@ -36,16 +38,27 @@ package enum TableVerification {
         do throws(StorageError) { try SuspectMark(ofTable: path, FileSystem()).set("decree verify has found damage") } catch let failure {
             return Finding(.damaged, path, "\(error); the node can't be told (\(failure)): run this as its user")
         }
-        guard replica.isAlone, replica.compactedUpTo > .none else {
-            let remedy = "the node has been told, and begins to make the table again within 5 s"
-            return Finding(.repairable, path, "\(error); \(remedy)\(condition(ofRebuilding: replica))")
-        }
-        return Finding(.damaged, path, "\(error); the node has been told, and stops unless it has a snapshot: see its log")
+        let told = "\(error); the node has been told"
+        if canRebuildTable(of: replica) { return Finding(.repairable, path, "\(told), and begins to make the table again within 5 s") }
+        if replica.isAlone { return Finding(.damaged, path, "\(told), and stops since it can't make the table again: see its log") }
+        return Finding(.needsPeer, path, "\(told), and asks for a snapshot within 5 s. \(peerAdvice)")
     }
 
-    /// One node's files do not show whether its peers are sound.
-    private static func condition(ofRebuilding replica: StoredReplica) -> String {
-        replica.isAlone || replica.compactedUpTo == .none ? "" : ". THAT MAY NEED A SOUND PEER: verify another node too"
+    /// An empty replica that stands in for a lost one has nothing to check, and is no copy of its shard.
+    private static func nonMemberFinding(_ replica: StoredReplica) -> Finding? {
+        guard replica.stage == .notMember, replica.chosenUpTo == .none else { return nil }
+        return Finding(.needsPeer, replica.directory, "is empty, and not a member of its group: see decree status and decree replace")
+    }
+
+    /// Whether `TableRecovery` can make a complete table of the replica's own files.
+    private static func canRebuildTable(of replica: StoredReplica) -> Bool {
+        let snapshots = StoredReplica.snapshots(in: replica.directory).map(\.slot).filter { $0 >= replica.compactedUpTo }
+        let start = snapshots.last { SnapshotVerification.canBecomeTable(at: $0, inReplica: replica.directory) } ?? .none
+        return start >= replica.compactedUpTo && logContinues(start, in: replica)
+    }
+
+    private static func logContinues(_ slot: Slot, in replica: StoredReplica) -> Bool {
+        (try? replica.log.scan(after: slot))?.chosen.isEmpty == true
     }
 
     /// Changes nothing. The replica's node must be stopped and unable to start meanwhile: the caller holds the node's `LOCK`.
@@ -53,29 +66,33 @@ package enum TableVerification {
     package static func findings(inReplica directory: String) -> [Finding] {
         guard let replica = try? StoredReplica(directory: directory) else { return [] }
         let path = replica.tablePath
+        if let finding = nonMemberFinding(replica) { return [finding] }
         if replica.chosenUpTo == .none, !FileLookup.mayExist(path) { return [Finding(.sound, path, "nothing has been applied yet")] }
         var lines: [String] = []
-        var appliedUpTo = Slot.none
+        // Nil unless the table is intact.
+        var appliedUpTo: Slot?
         do throws(StorageError) {
             let log = try Reading.writeAheadLog(of: path)
             if log.losesCommitsOfTable, let frame = log.firstBad {
                 lines.append("its write-ahead log is damaged or torn at frame \(frame): SQLite would drop what stands behind it")
             }
             let table = try replica.table()
-            appliedUpTo = table.appliedUpTo
-            lines += try table.problems()
+            let problems = try table.problems()
+            if problems.isEmpty { appliedUpTo = table.appliedUpTo }
+            lines += problems
         } catch {
             guard error.kind == .damaged else { return [Finding(.damaged, path, error.description, cause: error)] }
             lines.append(error.description)
         }
-        let isContinued = (try? replica.log.scan(after: appliedUpTo))?.chosen.isEmpty == true
-        if replica.isAlone, !lines.isEmpty || !isContinued {
-            do throws(StorageError) { _ = try ReplicaCopy(of: replica) } catch {
-                return [Finding(.damaged, path, StorageError.onlyCopy(error.description, inReplica: directory).description, cause: error)]
-            }
+        guard appliedUpTo.map({ logContinues($0, in: replica) }) ?? canRebuildTable(of: replica) else {
+            if let appliedUpTo { lines.append("it stands at slot \(appliedUpTo), and the log lacks rows of later slots") }
+            guard replica.isAlone else { return lines.map { Finding(.needsPeer, path, "\($0); \(peerAdvice)") } }
+            return [Finding(.damaged, path, StorageError.onlyCopy(lines.joined(separator: ", and "), inReplica: directory).description)]
         }
-        if lines.isEmpty { return [Finding(.sound, path, "sound: applied up to \(appliedUpTo), chosen up to \(replica.chosenUpTo)")] }
+        if let appliedUpTo, lines.isEmpty {
+            return [Finding(.sound, path, "sound: applied up to \(appliedUpTo), chosen up to \(replica.chosenUpTo)")]
+        }
         let remedy = "the node makes the table again once it meets that, or if you move its files away"
-        return lines.map { Finding(.repairable, path, "\($0); \(remedy)\(condition(ofRebuilding: replica))") }
+        return lines.map { Finding(.repairable, path, "\($0); \(remedy)") }
     }
 }

@@ -8,6 +8,8 @@ package struct Finding: Hashable, Sendable, CustomStringConvertible {
         case sound
         /// A problem that the node repairs by itself.
         case repairable
+        /// A problem that only a peer with intact files can repair. One node's files do not show whether there is such a peer.
+        case needsPeer
         /// The file could not be read, for a reason that says nothing about its contents.
         case unchecked
         /// The replica must not vote, or can't be opened.

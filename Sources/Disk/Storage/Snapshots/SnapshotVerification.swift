@@ -22,6 +22,12 @@ package enum SnapshotVerification {
         }
     }
 
+    /// Whether the snapshot is intact, and a quorum has agreed on it. A start deletes the others.
+    static func canBecomeTable(at slot: Slot, inReplica directory: String) -> Bool {
+        let folder = ReplicaDirectory.snapshotsPath(directory)
+        return (try? SnapshotLine(at: slot, in: folder, FileSystem()))?.isAgreed == true && finding(slot, folder).severity == .sound
+    }
+
     private static func finding(_ slot: Slot, _ folder: String) -> Finding {
         let path = "\(folder)/\(slot.rawValue).sqlite"
         do throws(StorageError) {

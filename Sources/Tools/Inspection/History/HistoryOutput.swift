@@ -12,6 +12,8 @@ final class HistoryOutput {
 
     /// Sentences on how far the history reaches, and on what it lacks.
     var notes: [String] = []
+    /// Whether changes are missing that the logs should have. Where the logs begin does not count.
+    private(set) var hasGaps = false
     private var format: any HistoryFormat
     private var buffer: Bytes = []
     /// Further writes of the same entry may follow it.
@@ -35,6 +37,11 @@ final class HistoryOutput {
         joined.appliedAt = line.appliedAt
         joined.value = line.value.map { joined.value?.followed(by: $0) ?? $0 }
         open = joined
+    }
+
+    func note(gaps: [String]) {
+        notes += gaps
+        hasGaps = hasGaps || !gaps.isEmpty
     }
 
     func finish() throws {

@@ -30,6 +30,7 @@ package struct KeyHistory {
                     throw ExitFailure.configuration("\(path) has no log: name the directory of a node, or of decree backup --follow")
                 }
                 try output.finish()
+                if output.hasGaps { throw ExitFailure.unavailable("the history is incomplete: its notes say what is missing") }
             }
         }
     }
@@ -50,7 +51,8 @@ package struct KeyHistory {
                     .list(stretch.log, in: replay, snapshotTime: generation.times.lowerBound, committing: isContinued ? nil : [:])
             }
         }
-        output.notes += logs.warnings + [logs.reach]
+        output.note(gaps: logs.warnings)
+        output.notes.append(logs.reach)
     }
 
     private func list(_ source: SQLSource) throws {
@@ -63,14 +65,21 @@ package struct KeyHistory {
         let tables = try SQLTables(source, scratch: scratch, staysOpen: false).all(only: own, isPartial: true, key: Database.name(of: key))
         for shard in way {
             guard let table = tables.first(where: { $0.table.name == shard })?.table, let replica = table.replica else {
-                output.notes.append("this node lacks \(shard), and so the key's changes there: ask another node, or a continuous backup")
+                let note = "this node lacks \(shard), and so the key's changes there: ask another node, or a continuous backup"
+                // No node keeps the log of a shard that was removed.
+                if source.cluster?.shards.contains(where: { $0.name == shard }) == true {
+                    output.note(gaps: [note])
+                } else {
+                    output.notes.append(note)
+                }
                 continue
             }
             try list(replica, table)
-            output.notes += try table.warnings()
+            output.note(gaps: table.gaps)
+            output.notes += try table.caveats()
         }
         if !tables.contains(where: { $0.table.progress.transfers.serves(key) }) {
-            output.notes.append("THE KEY IS IN ANOTHER SHARD NOW, whose changes are not listed")
+            output.note(gaps: ["THE KEY IS IN ANOTHER SHARD NOW, whose changes are not listed"])
         }
     }
 

@@ -1,0 +1,48 @@
+import DecreePaxos
+import DecreeReplica
+import DecreeStorage
+import DecreeStorageFixtures
+import Foundation
+import Testing
+
+/// A damaged table counts as repairable only if the replica's own files can rebuild it.
+@Suite struct TableVerificationTests {
+    private let replicas = Replicas()
+
+    /// The table has slot 20, and so has a snapshot. Row 7 of the log is lost.
+    private func fill(agreesOnSnapshot: Bool = false) throws {
+        let replica = try replicas.open()
+        replica.ledger.commit(LedgerWrite(number: 1, promise: ballot(3), entries: log(through: 30), chosenUpTo: Slot(30)))
+        replica.table.apply(log(through: 20))
+        replica.snapshots.offer(atLeast: Slot(20), isFresh: true)
+        if agreesOnSnapshot { replica.snapshots.judge(Slot(20), .isRight) }
+        replica.close()
+        _ = try shell(replicas.ledgerPath, "DELETE FROM log_rows WHERE slot = 7")
+    }
+
+    @Test(arguments: [false, true], [false, true]) func onlyAnAgreedSnapshotMakesUpForTheLog(isAgreed: Bool, isRunning: Bool) throws {
+        try fill(agreesOnSnapshot: isAgreed)
+        try flipInIndex("key15", of: replicas.tablePath())
+        let found =
+            isRunning ? TableVerification.findings(inRunningReplica: replicas.path) : TableVerification.findings(inReplica: replicas.path)
+        #expect(Set(found.map(\.severity)) == [isAgreed ? .repairable : .needsPeer], "\(found)")
+    }
+
+    @Test func anIntactTableNeedsOnlyTheLogBehindIt() throws {
+        try fill()
+        #expect(TableVerification.findings(inReplica: replicas.path).map(\.severity) == [.sound])
+        _ = try shell(replicas.ledgerPath, "DELETE FROM log_rows WHERE slot = 25")
+        #expect(TableVerification.findings(inReplica: replicas.path).map(\.severity) == [.needsPeer])
+    }
+
+    @Test func anEmptyReplicaInPlaceOfALostOneIsNoCopyOfItsShard() throws {
+        var directory = try ReplicaDirectory(nodeDirectory: replicas.directory.path, owner: replicas.owner)
+        directory.replacesLost = true
+        let executor = replicas.executor
+        try directory.open(
+            ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
+            handlers: Recorder().handlers, random: { 1 }
+        ).close()
+        #expect(TableVerification.findings(inReplica: replicas.path).map(\.severity) == [.needsPeer])
+    }
+}
