@@ -70,6 +70,33 @@ import Testing
         #expect(fixture[leader].leads == nil)
     }
 
+    @Test func aStarvingLeaderHandsOverAndLeadsAgainOnceItHasRecovered() throws {
+        var fixture = try preferringFirst()
+        try fixture.run(for: 5000)
+        try #require(fixture[n1].leads != nil)
+        fixture.starvation[n1] = 8
+        fixture.propose(["a"], at: n1)
+        try fixture.run(for: 1000)
+        #expect(fixture[n1].leads == nil)
+        let successor = try #require(fixture.groups.first(where: \.isReadable)?.leads)
+        try fixture.run(for: 10_000)
+        #expect(fixture[successor.node].leads == successor)
+        fixture.starvation[n1] = nil
+        try fixture.run(for: 3000)
+        #expect(fixture[n1].leads != nil)
+    }
+
+    /// The followers' last reports are from before the group was quiescent.
+    @Test func nodesThatStarveTogetherKeepTheirLeader() throws {
+        var fixture = try preferringFirst()
+        try fixture.run(for: 10_000)
+        let ballot = try #require(fixture[n1].leads)
+        fixture.starvation = [n1: 8, n2: 2, n3: 2]
+        fixture.propose(["a"], at: n1)
+        try fixture.run(for: 10_000)
+        #expect(fixture[n1].leads == ballot)
+    }
+
     @Test func aFollowerThatHasBackedOffVotesForOneThatHasNot() throws {
         var fixture = try Fixture(leader: n1)
         fixture.pass(fixture.settings.electionTimeout)

@@ -10,6 +10,8 @@ struct Fixture {
     var stalled: Set<NodeID> = []
     /// Replicas whose table does not apply anything.
     var stuck: Set<NodeID> = []
+    /// The factors of the nodes that starve. They have backed off as far.
+    var starvation: [NodeID: Int64] = [:]
     var mail: [Envelope] = []
     var notices: [Notice] = []
     var applied: [[SlottedEntry]] = []
@@ -106,7 +108,7 @@ struct Fixture {
     mutating func step(_ node: NodeID, _ input: Input) -> Output {
         let index = index(node)
         leases[node]?.remove(&groups[index])
-        let output = groups[index].step(input, at: now)
+        let output = groups[index].step(input, at: now, nodeBackoff: starvation[node] ?? 1, nodeStarvation: starvation[node] ?? 1)
         leases[node]?.add(groups[index])
         mail.append(contentsOf: output.messages)
         notices.append(contentsOf: output.notices)

@@ -62,6 +62,23 @@ import Testing
             _ = leases.tick(clock)
         }
         #expect(leases.backoff == (groupCount > 16 ? 8 : 1))
+        #expect(leases.starvation == (groupCount > 16 ? 8 : 1))
+    }
+
+    /// A node that a quota stops for 90 ms at a time starves. One that takes a step every 10 ms is only busy.
+    @Test(arguments: [(10, 1), (90, 8)] as [(Int64, Int64)]) func aLateNodeStarvesOnlyIfItDoesNotRun(gap: Int64, starvation: Int64) throws {
+        let clock = try LoneShard()
+        let leases = SharedLeases(process: 1, fewGroups: 0)
+        _ = leases.ticket(ofShard: 0)
+        for _ in 0..<6 {
+            for _ in 0..<900 / gap {
+                clock.now = clock.now + .milliseconds(gap)
+                leases.absences.noteActivity(at: clock.now)
+            }
+            _ = leases.tick(clock)
+        }
+        #expect(leases.backoff == 8)
+        #expect(leases.starvation == starvation)
     }
 
     @Test func distanceIsNoDelay() {
@@ -74,5 +91,16 @@ import Testing
         let limiter = ElectionLimiter()
         limiter.handsOver(at: at(100))
         #expect(!limiter.mayHandOver(at: at(109)) && limiter.mayHandOver(at: at(110)))
+    }
+
+    @Test func aStarvingNodeBeginsTheHandoversThatItHasMissed() {
+        let limiter = ElectionLimiter()
+        limiter.handsOver(at: at(10_000), backoff: 8)
+        var count = 0
+        while limiter.mayHandOver(at: at(11_600)) {
+            limiter.handsOver(at: at(11_600), backoff: 8, isStarving: true)
+            count += 1
+        }
+        #expect(count == 20)
     }
 }

@@ -54,7 +54,12 @@ package final class ElectionLimiter {
 
     package func mayHandOver(at now: Instant) -> Bool { now >= nextHandoverAt }
 
-    package func handsOver(at now: Instant, backoff: Int64 = 1) { nextHandoverAt = now + Self.handoverInterval * backoff }
+    /// A starving node runs in short bursts. So it may begin the handovers that it has missed in between, as many as a peer has candidates.
+    package func handsOver(at now: Instant, backoff: Int64 = 1, isStarving: Bool = false) {
+        let interval = Self.handoverInterval * backoff
+        let missedMax = isStarving ? interval * Int64(candidatesMax - 1) : .zero
+        nextHandoverAt = max(min(nextHandoverAt, now), now - missedMax) + interval
+    }
 }
 
 /// One replica's use of its node's `ElectionLimiter`.

@@ -589,7 +589,9 @@ final class Replica {
     @discardableResult func step(_ input: Input) -> [Notice] {
         guard !isClosed else { return [] }
         if status.isQuiescent { leases.remove(&group) }
-        let output = group.step(input, at: timing.now, nodeBackoff: leases.backoff)
+        let now = timing.now
+        leases.absences.noteActivity(at: now)
+        let output = group.step(input, at: now, nodeBackoff: leases.backoff, nodeStarvation: leases.starvation)
         if output.status.isQuiescent { leases.add(group) }
         elections.changed(from: status, to: output.status, timing)
         let hasLostBallot = status.leads != nil && status.leads != output.status.leads
@@ -616,7 +618,7 @@ final class Replica {
 
     private func report(_ notice: Notice) {
         switch notice {
-        case .handsOver: elections.limiter.handsOver(at: timing.now, backoff: leases.backoff)
+        case .handsOver: elections.limiter.handsOver(at: timing.now, backoff: leases.backoff, isStarving: leases.starvation > 1)
         case .leads(let ballot), .follows(_, let ballot):
             recentElections.record(ballot, configuration: group.configuration?.number, at: timing.now)
         default: break

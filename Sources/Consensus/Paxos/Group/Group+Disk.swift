@@ -11,7 +11,10 @@ extension Group {
     }
 
     /// A hung disk completes no sync that could be measured.
-    func reportedSyncTime(at now: Instant) -> TimeSpan { max(disk.syncTime, ledgerStall(at: now) == nil ? .zero : settings.stallLimit) }
+    func reportedSyncTime(at now: Instant) -> TimeSpan { max(commitTime, ledgerStall(at: now) == nil ? .zero : settings.stallLimit) }
+
+    /// How long a write waits for this replica: for its disk, or for its starving node to run.
+    private var commitTime: TimeSpan { max(disk.syncTime, settings.starvationDelay) }
 
     mutating func record(syncTime: TimeSpan, _ now: Instant, _ output: inout Output) {
         let wasSlow: Bool = disk.slowTime != nil
@@ -32,8 +35,17 @@ extension Group {
         return other * 3 <= own
     }
 
+    /// Whether this leader's node starves, and the follower's does not (docs/internals/leadership.md, "Starving nodes"). A node reports its
+    /// starvation two stalls before it acts on it, so nodes that are overloaded together keep their leaders.
+    func relievesStarvation(_ follower: Follower, _ now: Instant) -> Bool {
+        guard isStarving, now >= backoff.nextHandoverAt, let other = follower.syncTime else { return false }
+        return other < settings.usualTimeout
+    }
+
+    var isStarving: Bool { settings.starvation >= BackoffFactor.timeouts.maximum }
+
     /// The factor is half of the one in `hasFasterDisk`, so that varying times do not move leadership back and forth.
     func hasSlowerDisk(_ follower: Follower) -> Bool {
-        follower.syncTime.map { $0 >= DiskHealth.slowSync && $0 * 2 > disk.syncTime * 3 } ?? false
+        follower.syncTime.map { $0 >= DiskHealth.slowSync && $0 * 2 > commitTime * 3 } ?? false
     }
 }

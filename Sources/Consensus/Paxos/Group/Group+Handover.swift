@@ -1,7 +1,8 @@
 /// Moves leadership without an outage. The leader takes no new commands, and waits until everything is chosen and the target has
 /// acknowledged it. Then it gives up its lease, and asks the target to become a candidate (Ongaro's thesis, §3.10).
 extension Group {
-    /// Leadership moves to a follower with more reach, else away from a slow disk, else to the preferred leader, else away from a full disk.
+    /// Leadership moves to a follower with more reach, else away from a slow disk or a starving node, else to the preferred leader, else
+    /// away from a full disk.
     mutating func tickHandover(_ now: Instant, _ output: inout Output) {
         guard let current = leadership else { return }
         if let handover = current.handover {
@@ -17,7 +18,10 @@ extension Group {
 
     private func betterLeader(than current: Leadership, _ now: Instant) -> Follower? {
         let preferred: NodeID? = now >= backoff.nextHandoverAt ? preferredLeader : nil
-        let fit: [Follower] = current.followers.filter { (hasFasterDisk($0) || $0.node == preferred) && isFit($0, now) }
+        let fit = current.followers.filter { follower in
+            if relievesStarvation(follower, now) { return isFitForStarvingLeader(follower, now) }
+            return (hasFasterDisk(follower) || follower.node == preferred) && isFit(follower, now)
+        }
         let targets: [Follower] = fit.filter { reachesEnough($0) && !hasSlowerDisk($0) }
         if let target = targets.first(where: { $0.node == preferred }) ?? targets.max(by: { rank($0) < rank($1) }) { return target }
         return hasRoom ? nil : current.followers.first { isFit($0, now) }
@@ -31,8 +35,8 @@ extension Group {
         let timeout: TimeSpan = settings.handoverTimeout + (farRoundTrip(to: target) ?? .zero)
         leadership?.beginHandover(to: target, deadline: now + timeout)
         output.notices.append(.handsOver(to: target))
-        // A slow disk may not finish the open slots before the deadline. The successor recovers them.
-        if slowSyncTime != nil { release(to: target, now, &output) }
+        // A slow disk or a starving node may not finish the open slots before the deadline. The successor recovers them.
+        if slowSyncTime != nil || isStarving { release(to: target, now, &output) }
     }
 
     mutating func completeHandover(to target: NodeID, _ now: Instant, _ output: inout Output) {
@@ -76,6 +80,12 @@ extension Group {
     func canLead(_ follower: Follower) -> Bool { isVoter(follower) && !follower.life.incarnation.isWitness }
     private func isFit(_ follower: Follower, _ now: Instant) -> Bool {
         canLead(follower) && follower.hasRoom && follower.keepsUp(at: now, settings)
+    }
+
+    /// A starving leader reads every reply late, so no follower has replied "just now". But a report from before the group was quiescent
+    /// would hide that the follower starves too.
+    private func isFitForStarvingLeader(_ follower: Follower, _ now: Instant) -> Bool {
+        canLead(follower) && follower.hasRoom && follower.isCurrent && follower.hasReported(within: settings.peerTimeout, at: now)
     }
 
     private func isLiveSuccessor(_ follower: Follower, _ now: Instant) -> Bool {

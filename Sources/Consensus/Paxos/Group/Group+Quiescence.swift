@@ -53,7 +53,8 @@ extension Group {
         return leadership.followers.allSatisfy { follower in
             let isCurrent = follower.acknowledged == leadership.last && follower.appliedUpTo == leadership.last
             let isPreferred: Bool = follower.node == preferredLeader && !hasSlowerDisk(follower) && now >= backoff.nextHandoverAt
-            let mayTakeOver = canLead(follower) && (isPreferred || follower.reachesMoreSince != nil || hasFasterDisk(follower))
+            let isFaster = hasFasterDisk(follower) || relievesStarvation(follower, now)
+            let mayTakeOver = canLead(follower) && (isPreferred || follower.reachesMoreSince != nil || isFaster)
             guard isVoter(follower) else { return false }
             if isSilent(follower, now) { return !follower.holder.holdsLease }
             // The node's heartbeats renew read leases, but neither begin nor end one.

@@ -89,7 +89,9 @@ package struct Group: Hashable, Sendable {
     }
 
     /// - Parameter nodeBackoff: how many times longer than usual all replicas of this node wait, because it is overloaded.
-    package mutating func step(_ input: Input, at now: Instant, nodeBackoff: Int64 = 1) -> Output {
+    /// - Parameter nodeStarvation: see `Settings.starvation`.
+    package mutating func step(_ input: Input, at now: Instant, nodeBackoff: Int64 = 1, nodeStarvation: Int64 = 1) -> Output {
+        settings.starvation = nodeStarvation
         settings.backoff = max(nodeBackoff, backoff.timeoutFactor(at: now))
         var output = Output()
         if quiescence != nil || leadership?.offersQuiescenceSince != nil, input.wakes { wake() }

@@ -44,6 +44,8 @@ package struct NodeLeases: Hashable, Sendable {
         let ticket: GroupTicket
         var contactAt: Instant
         var readLease: HeldLease?
+        /// This replica is the preferred leader, and has reported that its node starves. Only a group that is awake can take that back.
+        let awaitsRecovery: Bool
         var grantedUntil = Instant.zero
         var answeredProbe: Instant?
     }
@@ -84,7 +86,8 @@ package struct NodeLeases: Hashable, Sendable {
             led[number] = Led(since: since, grantsNeeded: configuration.quorum - (group.isVoter ? 1 : 0), followers: followers)
         case .follows(let leader, let ticket):
             followed[number] = Followed(
-                leader: leader, ticket: ticket, contactAt: group.election.contactAt, readLease: group.acceptor.lease)
+                leader: leader, ticket: ticket, contactAt: group.election.contactAt, readLease: group.acceptor.lease,
+                awaitsRecovery: group.preferredLeader == group.identity.node && group.settings.starvation > 1)
         }
     }
 
@@ -115,8 +118,8 @@ package struct NodeLeases: Hashable, Sendable {
 
     // MARK: Time
 
-    /// Due once in each heartbeat interval. `backoff` is that of the whole node.
-    package mutating func tick(at now: Instant, backoff: Int64 = 1) -> Output {
+    /// Due once in each heartbeat interval. `backoff` and `starvation` are those of the whole node.
+    package mutating func tick(at now: Instant, backoff: Int64 = 1, starvation: Int64 = 1) -> Output {
         settings.backoff = backoff
         guard now >= trustsLeasesFrom else { return Output(wake: (Array(led.keys) + followed.keys).sorted()) }
         var output = Output()
@@ -137,8 +140,9 @@ package struct NodeLeases: Hashable, Sendable {
         // The next tick would be too late for the election.
         let nextTick: Instant = now + settings.heartbeatInterval
         let contactNeededSince: Instant = nextTick - settings.electionTimeout
-        for (number, entry) in followed where entry.contactAt < contactNeededSince && entry.grantedUntil < nextTick {
-            output.wake.append(number)
+        for (number, entry) in followed {
+            let isElectionDue = entry.contactAt < contactNeededSince && entry.grantedUntil < nextTick
+            if isElectionDue || entry.awaitsRecovery && starvation == 1 { output.wake.append(number) }
         }
         output.wake.sort()
         let grants: [NodeID: NodeReadGrants] = renewReadLeases(in: withHolders)

@@ -87,6 +87,8 @@ package struct Settings: Hashable, Sendable {
     package var backsOff = true
     /// How many times longer than usual a replica waits for its peers at present. It lengthens no lease.
     var backoff: Int64 = 1
+    /// How often this replica's node has lately not run for longer than an election timeout, as a factor of `BackoffFactor.timeouts`.
+    var starvation: Int64 = 1
 
     package init() {}
 
@@ -128,6 +130,9 @@ package struct Settings: Hashable, Sendable {
     /// What the back-off adds to each timeout. The lease of a quiescent group may be over for as long: on an overloaded node, the heartbeats
     /// of awake groups are what delays it.
     var addedTime: TimeSpan { usualTimeout * (backoff - 1) }
+
+    /// The delay that a starving node reports to its leaders, like that of a slow disk. It is zero on any other node.
+    var starvationDelay: TimeSpan { usualTimeout * (starvation - 1) }
 
     /// An event loop copies such an entry several times, and sends no heartbeat meanwhile.
     package static let longEntryBytes: Int = 8 << 20

@@ -2,7 +2,7 @@
 ///
 /// The first failure is free, and each further one doubles the factor. Each `calmTime` without a failure takes one back.
 package struct BackoffFactor: Hashable, Sendable {
-    private let maximum: Int64
+    let maximum: Int64
     private let calmTime: TimeSpan
     private var failureCount = 0
     private var failedAt = Instant.zero

@@ -59,6 +59,9 @@ struct Follower: Hashable, Sendable {
 
     func hasReplied(within span: TimeSpan, at now: Instant) -> Bool { repliedAt.map { now - $0 <= span } ?? false }
 
+    /// Like `hasReplied`, but only the group's own heartbeats count. The node's heartbeats report nothing of the follower.
+    func hasReported(within span: TimeSpan, at now: Instant) -> Bool { now - markedAt <= span }
+
     /// Whether the follower has replied under this ballot, and then stopped.
     func hasGoneSilent(at now: Instant, _ settings: Settings) -> Bool {
         repliedAt != nil && !hasReplied(within: settings.peerTimeout, at: now)
