@@ -109,11 +109,39 @@ extension ClusterTests {
             cluster.expect(try RESPClient.ask(first.client, ["GET", "k"]).errorCode == "NOAUTH", "the running node is open")
 
             cluster.kill(cluster.nodes)
+            for command in ["check", "serve"] {
+                let words = [command, "--config", cluster.configuration, "--node", "dc1", "--data", cluster.data(of: first)]
+                cluster.expect(try cluster.decree(words, endsWith: 78).contains("have lost their users"), "\(command) gives no reason")
+            }
+            try FileManager.default.removeItem(atPath: cluster.data(of: first) + "/cluster.map/had-users")
             try cluster.start(first)
             cluster.insist("PING")
             try cluster.start(second, with: join)
             _ = cluster.insist(password: "sesame", "GET", "k", at: 1)
             cluster.expect(try RESPClient.ask(second.client, ["GET", "k"]).errorCode == "NOAUTH", "the joining node is open")
+        }
+    }
+
+    @Test(.timeLimit(.minutes(3))) func aStartDropsTLSOnlyOnPurpose() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: oneShard, settings: "tls: { certificates: ., clients: certified }")) {
+            cluster in
+            let node = cluster.nodes[0]
+            try cluster.succeed("certificates", "--config", cluster.configuration, "--out", cluster.directory)
+            try cluster.start(node)
+            try #require(Deadline(60).wait { cluster.logText(of: node).contains("serving clients") })
+            cluster.kill([node])
+            for (settings, loss) in [("", "lost tls:"), ("tls: .", "lost 'clients: certified'")] {
+                try cluster.writeConfiguration(shards: oneShard, settings: settings)
+                let said = try cluster.decree(
+                    ["serve", "--config", cluster.configuration, "--node", "dc1", "--data", cluster.data(of: node)], endsWith: 78)
+                cluster.expect(said.contains(loss), said)
+            }
+            for settings in ["tls: { certificates: ., plain: accept }", ""] {
+                cluster.kill([node])
+                try cluster.writeConfiguration(shards: oneShard, settings: settings)
+                try cluster.start(node)
+                cluster.insist("PING")
+            }
         }
     }
 }

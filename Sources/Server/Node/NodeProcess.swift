@@ -8,7 +8,7 @@ package enum NodeProcess {
     /// its parent process.
     package static func run(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int?, stopsWhenInputEnds: Bool,
-        logSettings: LogSettings, needsPassword: Bool, restore: NodeRecovery.Restore
+        logSettings: LogSettings, login: LoginRule, restore: NodeRecovery.Restore
     ) async throws(ExitFailure) {
         ProcessSetup.ignoreSignals()
         let log = NodeLog.make(node: nodeName, logSettings)
@@ -22,7 +22,7 @@ package enum NodeProcess {
             }
             let node = try await RunningNode(
                 configurationPath: configurationPath, nodeName: nodeName, directory: directory, eventLoops: eventLoops, manager: manager,
-                log: log, control: ProcessControl(request: requests.add, recovery: recovery), needsPassword: needsPassword)
+                log: log, control: ProcessControl(request: requests.add, recovery: recovery), login: login)
             if manager?.notifyReady() == false { log.warning("NOTIFY_SOCKET: nobody there takes the message that this node is ready") }
             switch await requests.next() {
             case .stop(let reason):

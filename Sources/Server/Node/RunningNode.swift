@@ -26,7 +26,7 @@ package final class RunningNode: Sendable {
     /// removal. `eventLoops` defaults to a number that depends on the cores.
     package init(
         configurationPath: String, nodeName: String, directory: String, eventLoops: Int? = nil, manager: ServiceManager? = nil, log: Logger,
-        control: ProcessControl? = nil, needsPassword: Bool = false
+        control: ProcessControl? = nil, login: LoginRule = .followsFiles
     ) async throws(ExitFailure) {
         let loopCount = eventLoops ?? LoopPlacement.defaultCount()
         try Self.check(loopCount: loopCount)
@@ -41,6 +41,9 @@ package final class RunningNode: Sendable {
         let isNew = knownChanges == nil || NodeUsers.isNew(directory, hasMap: hasMap)
         let userChanges = knownChanges ?? UserChanges()
         let users: Users = userChanges.applied(to: filedUsers)
+        let protections = Protections(directory: directory)
+        if login != .mayBeOpen { try protections.checkUsers(files: filedUsers, users: users) }
+        try protections.checkEncryption(cluster.encryption, users: users)
         let groups = NodeGroups(cluster, LoopPlacement(count: loopCount, cluster, node: node.id))
         let mailboxes = (0..<loopCount).map { _ in StorageMailbox() }
         try StartCheck.requirePorts(of: node, in: cluster, directory: directory)
@@ -48,6 +51,10 @@ package final class RunningNode: Sendable {
         log.notice("decree \(Version.text): node \(node.name) (\(node.datacenter)) of cluster \(cluster.name), data in \(directory)")
         storage.describe(cluster, to: log)
         for problem in SecretFiles.protectAll(in: directory) { log.warning("\(problem)") }
+        do throws(ExitFailure) {
+            try protections.record(files: filedUsers)
+            try protections.record(cluster.encryption)
+        } catch { log.error("\(Protections.unrecordedText): \(error)") }
         let usualMax = GatewayLimits().clientsMax
         let clientsMax = openFiles.clientsMax(cluster, node, directory: directory, loops: loopCount, atMost: usualMax)
         if clientsMax < usualMax {
@@ -80,7 +87,7 @@ package final class RunningNode: Sendable {
         self.log = log
         let nodeUsers: NodeUsers = NodeUsers(
             files: filedUsers, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, directory: directory,
-            passwordGuard: PasswordGuard(cluster, needsPassword: needsPassword), runtime, log: log)
+            passwordGuard: PasswordGuard(cluster, needsPassword: login == .keepsPassword), runtime, log: log)
         watching = Self.watch(access, nodeUsers, requests, log)
         self.requests = requests
         let follower = MapFollower(configuration, parts, runtime, users: nodeUsers, leftovers: leftovers, control: control)

@@ -55,10 +55,10 @@ struct Serve: AsyncParsableCommand {
                 }
         }
         if !isSingle { local.warnOfUnusedPassword() }
-        let needsPassword: Bool = try isSingle && single.settings().login != .open
+        let rule: LoginRule = try !isSingle ? .followsFiles : single.settings().login == .open ? .mayBeOpen : .keepsPassword
         try await NodeProcess.run(
             configurationPath: local.configurationPath, nodeName: local.name, directory: local.directory, eventLoops: loopCount,
-            stopsWhenInputEnds: untilInputEnds, logSettings: logSettings, needsPassword: needsPassword, restore: NodeRestore.recover)
+            stopsWhenInputEnds: untilInputEnds, logSettings: logSettings, login: rule, restore: NodeRestore.recover)
     }
 
     /// The variables of a single node are no error here, since an image sets some for all its containers.

@@ -76,6 +76,9 @@ package struct Users: Sendable {
 
     package var needsLogin: Bool { unnamed == nil }
 
+    /// False only without any users, or if the one user is `default` with all rights and no password.
+    package var restrictsAnybody: Bool { byName.count > 1 || needsLogin || unnamed?.isUnrestricted != true }
+
     /// The user of a client that has not authenticated. Nil if authentication is required.
     var unnamed: User? { byName["default"].flatMap { $0.isOn && $0.hasNoPassword ? $0 : nil } }
 }

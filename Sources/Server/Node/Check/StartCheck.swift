@@ -26,7 +26,7 @@ package struct StartCheck {
                 if let own { (cluster: own.cluster, node: own.node) } else {
                     try ClusterFile.clusterAndNode(at: configurationPath, named: nodeName)
                 }
-            let access = try Self.access(configurationPath, cluster, node)
+            let access = try Self.access(configurationPath, cluster, node, directory: directory)
             let directoryFindings = directory.map { DirectoryFindings(of: $0, cluster: cluster, node: node) }
             let ports = directoryFindings?.isInUse == true ? [] : Self.ports(of: node, cluster.settings) + Self.socket(of: node)
             // The order is that of a node's start, so the first problem is the one that would end the node.
@@ -60,9 +60,15 @@ package struct StartCheck {
 
     /// Checks the node's certificates and users.
     private static func access(
-        _ configurationPath: String, _ cluster: ClusterDescription, _ node: NodeDescription
+        _ configurationPath: String, _ cluster: ClusterDescription, _ node: NodeDescription, directory: String?
     ) throws(ExitFailure) -> CheckFinding {
         let (files, users) = try AccessFiles.read(configurationPath, cluster, node)
+        if let directory {
+            let effective = (try NodeUsers.copy(in: directory) ?? UserChanges()).applied(to: users)
+            let protections = Protections(directory: directory)
+            try protections.checkUsers(files: users, users: effective)
+            try protections.checkEncryption(cluster.encryption, users: effective)
+        }
         let encryption = files.encryption == nil ? "connections are not encrypted" : "connections are encrypted"
         return users.isOpen ? .note("\(encryption), and \(AccessFiles.openText(node))") : .sound("\(encryption), and clients need a user")
     }

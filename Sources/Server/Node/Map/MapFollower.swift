@@ -121,7 +121,7 @@ actor MapFollower {
 
     /// Throws unless the node can read the certificates and the users of `next`, and may take them up.
     func checkAccess(of next: NodeConfiguration) async throws(ExitFailure) {
-        try await users.check(files: try AccessFiles.read(next.path, next.cluster, next.node).users)
+        try await users.check(files: try AccessFiles.read(next.path, next.cluster, next.node).users, encryption: next.cluster.encryption)
     }
 
     /// A restart within the process reads the files again, without the checks of the command line.

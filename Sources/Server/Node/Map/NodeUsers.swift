@@ -17,6 +17,7 @@ actor NodeUsers {
     private let path: String
     private let runtime: NodeRuntimeHandle
     private var passwordGuard: PasswordGuard
+    private let protections: Protections
     private let log: Logger
     private var files: Users
     private var changes: UserChanges
@@ -36,6 +37,7 @@ actor NodeUsers {
         self.files = files
         self.changes = changes
         path = Self.path(directory)
+        protections = Protections(directory: directory)
         lacksCopy = !FileLookup.mayExist(path)
         self.runtime = runtime
         self.passwordGuard = passwordGuard
@@ -102,12 +104,19 @@ actor NodeUsers {
     func check(files next: Users) throws(ExitFailure) {
         let users = changes.applied(to: next)
         if let refusal = passwordGuard.refusal(ofChangeTo: users, from: changes.applied(to: files)) { throw .configuration(refusal) }
-        if next.isOpen, !files.isOpen, let refusal = passwordGuard.refusal(ofDroppingUsersFor: users) { throw .configuration(refusal) }
+        try protections.checkUsers(files: next, users: users, hasHadUsers: files.restrictsAnybody)
+    }
+
+    /// Throws if the node must not start again with these files.
+    func check(files next: Users, encryption: EncryptionSettings?) throws(ExitFailure) {
+        try check(files: next)
+        try protections.checkEncryption(encryption, users: changes.applied(to: next))
     }
 
     func use(files: Users) async throws(ExitFailure) {
         try check(files: files)
         self.files = files
+        do { try protections.record(files: files) } catch { log.error("\(Protections.unrecordedText): \(error)") }
         await useCurrent()
         log.notice("the users have been read again")
         guard !changes.names.isEmpty else { return }

@@ -31,13 +31,6 @@ package struct PasswordGuard: Sendable {
             + "'user default on password-env=DECREE_PASSWORD ~* &* +@all' to each cluster file, or start the node with --no-password"
     }
 
-    /// Why the node does not take up files that have lost all their users, which would leave it with `next`. Nil if it does.
-    func refusal(ofDroppingUsersFor next: Users) -> String? {
-        guard !next.needsLogin else { return nil }
-        return "the node's files have lost their users, so everybody could read and write: put them back. To let everybody in, "
-            + "write 'user default on nopass ~* &* +@all', or restart the node"
-    }
-
     private func opens(_ next: Users, over current: Users) -> Bool {
         needsPassword && current.needsLogin && !next.needsLogin && !cluster.needsClientCertificates
     }

@@ -39,7 +39,7 @@ package struct JoinedCluster {
         }
         let file: ParsedFile = try checked(text)
         if file.cluster.users == nil, try hasUsers(at: path) {
-            return output("the cluster file of \(access.endpoint) has no users: going on with \(path). Delete that to let everybody in")
+            return output("the cluster file of \(access.endpoint) has no users: going on with \(path)")
         }
         // The node would not start without its users' passwords.
         _ = try LoginPreview(file.cluster, configurationPath: path, directory: directory)

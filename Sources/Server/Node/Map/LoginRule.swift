@@ -1,0 +1,9 @@
+/// What the command line says about a node's password.
+package enum LoginRule: Sendable {
+    /// The node has a cluster file of its operator, which decides.
+    case followsFiles
+    /// A single node without `--no-password`.
+    case keepsPassword
+    /// A single node with `--no-password`.
+    case mayBeOpen
+}
