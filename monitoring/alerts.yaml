@@ -20,6 +20,14 @@ groups:
           summary: "{{ $labels.shard }} has no leader: its commands wait"
           action: "More than half of its nodes have to run and to reach each other."
 
+      - alert: DecreeKeysUnserved
+        expr: max by (shard) (decree_shard_keys_unserved) == 1
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "No shard serves the keys that {{ $labels.shard }} should get by a split or a merge"
+          action: "decree status says whether the move is stuck, or the shard has lost its replicas."
+
       - alert: DecreeNodeDown
         expr: up{job="decree"} == 0
         for: 1m
@@ -182,7 +190,8 @@ groups:
           action: "Its log names the file. Check the disk: the node has made the table again."
 
       - alert: DecreeBackupOld
-        expr: min(decree_backup_age_seconds) > 26 * 3600 or absent(decree_backup_age_seconds)
+        # The median, since a node whose clock is behind takes the backup for younger.
+        expr: quantile(0.5, decree_backup_age_seconds) > 26 * 3600 or absent(decree_backup_age_seconds)
         for: 10m
         labels: { severity: ticket }
         annotations:

@@ -50,3 +50,26 @@ tests:
         exp_samples:
           - { labels: '{alertname="DecreeDiskHangs"}', value: 2 }
           - { labels: '{alertname="DecreeDisksStopShard"}', value: 1 }
+
+  - name: a split shard has a leader, and no keys
+    interval: 1m
+    input_series:
+      - { series: 'up{job="decree", instance="a"}', values: 1 1 1 1 1 }
+      - { series: 'decree_shard_leader{instance="a", shard="s"}', values: 1 1 1 1 1 }
+      - { series: 'decree_shard_keys_unserved{instance="a", shard="s"}', values: 0 1 1 1 1 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{ labels: '{alertname="DecreeKeysUnserved"}', value: 1 }]
+
+  - name: the backup is old, and one clock is behind
+    interval: 5m
+    input_series:
+      - { series: 'up{job="decree", instance="a"}', values: 1 1 1 1 }
+      - { series: 'decree_backup_age_seconds{instance="a"}', values: 200000+300x3 }
+      - { series: 'decree_backup_age_seconds{instance="b"}', values: 200000+300x3 }
+      - { series: 'decree_backup_age_seconds{instance="c"}', values: 100+300x3 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{ labels: '{alertname="DecreeBackupOld"}', value: 1 }]

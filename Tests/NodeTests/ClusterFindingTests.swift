@@ -61,6 +61,34 @@ import Testing
         #expect(found.map { $0.contains("replaces it by itself") } == [isAutomatic && slot == 0])
     }
 
+    /// The source's leader reports the move. One shard stands for both here.
+    @Test(arguments: [("handingOver", "the move is stuck"), ("finished", "replicas were lost"), ("copying", "neither serves nor sends")])
+    func aLeaderWithoutItsKeysIsAFailure(stage: String, cause: String) throws {
+        let more = #""awaitsKeysFrom": "shard1", "keyMoves": [{ "shard": "shard1", "stage": "\#(stage)", "copiedCount": 1 }],"#
+        let found = try findings([
+            status("dc1", role: "leader", more: more), status("dc2", role: "follower"), status("dc3", role: "follower"),
+        ])
+        #expect(found.map { $0.hasPrefix("failure: shard1") } == [true])
+        #expect(found.map { $0.contains(cause) } == [true])
+    }
+
+    @Test func aBackupFromTheFutureHasNoAge() {
+        let now: UInt64 = 1_800_000_000_000
+        #expect([now - 5000, now + 5000, now + 86_400_000].map { BackupAge(until: $0, now: now)?.milliseconds } == [5000, 0, nil])
+    }
+
+    @Test func oneWrongClockNeitherDatesNorAgesABackup() throws {
+        let answers = try [("dc1", 9000, 1), ("dc2", 1000, 500), ("dc3", 1001, 501)].map { node, clock, age in
+            let fields = #""clockMilliseconds": \#(clock), "backupAgeSeconds": \#(age), "clients""#
+            let report = Data(status(node, role: "follower").replacing(#""clients""#, with: fields).utf8)
+            let document = Result<_, any Error>.success(try JSONDecoder().decode(StatusDocument.self, from: report))
+            return ClusterStatus.Answer(name: node, datacenter: "D", client: "h:1", document)
+        }
+        let cluster = ClusterStatus(cluster: "demo", nodes: answers)
+        #expect(cluster.nodesThatDateBackups.map(\.name) == ["dc3", "dc2"])
+        #expect(cluster.backupAgeSeconds == 500)
+    }
+
     @Test func aShardWithoutAnyTableNeedsASalvage() throws {
         let fetching = #""fetching": { "slot": 0, "storedBytes": 0, "byteCount": 0 },"#
         let found = try findings((1...3).map { status("dc\($0)", role: "follower", leader: nil, more: fetching) }, withAdvice: true)

@@ -2,6 +2,7 @@ import DecreeCommands
 import DecreePaxos
 import DecreeReplica
 import DecreeShardState
+import DecreeSharding
 
 extension KeyRoutes {
     /// Sends a read along each route that may lead to one of these shards. `completion` gets those of the shards whose routes gave no answer in time.
@@ -29,6 +30,20 @@ extension KeyRoutes {
         if let arriving = route.arriving, !arriving.hasArrived { return arriving.locate(completion: completion) }
         guard let owner = route.holders.last else { return completion(.keysElsewhere) }
         // A read without keys waits for no lock.
-        known(owner).execute(.query(.read(CountExisting(keys: []))), isLocal: false, completion: completion)
+        guard route.arriving != nil else {
+            return known(owner).execute(.query(.read(CountExisting(keys: []))), isLocal: false, completion: completion)
+        }
+        // The owner may have lost all its replicas since the keys arrived, and wait for them again.
+        known(owner).execute(.query(.transfers), isLocal: false) {
+            completion($0.transfers?.serves(route.keys.lower) == false ? .keysElsewhere : $0)
+        }
+    }
+
+    /// The shards that this node has not seen to serve all their keys yet, and the shard from which each gets them.
+    var awaitedSources: [ShardID: ShardID] {
+        routes.reduce(into: [:]) { sources, route in
+            guard route.arriving?.hasArrived == false, let owner = route.holders.last else { return }
+            sources[owner] = route.holders.dropLast().last
+        }
     }
 }

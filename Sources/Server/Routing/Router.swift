@@ -119,6 +119,13 @@ package final class Router: CommandService {
         routes.probe(Set(shards.map(\.id)), within: timeout, clock) { ids in completion(shards.filter { ids.contains($0.id) }.map(\.name)) }
     }
 
+    /// `KeyRoutes.awaitedSources` by the shards' names. A leader does not show that such a shard's keys are served: only a probe does.
+    package var awaitedSources: [String: String] {
+        routes.awaitedSources.reduce(into: [:]) { names, pair in
+            if let owner = cluster.history[pair.key] { names[owner.name] = cluster.history[pair.value]?.name }
+        }
+    }
+
     /// Reaches the shard directly, even if its source still serves its keys.
     package func plainShard(_ id: ShardID) -> (any CommandExecutor)? { routes.shards[id] }
 

@@ -21,6 +21,8 @@ package struct ClusterDiagnosis {
         case fetching(node: Int, isLed: Bool)
         case checkingTable(node: Int, progress: String?, stopsShard: Bool)
         case noTable
+        /// `stage` is what the source's leader says of the move.
+        case unservedKeys(source: String, stage: String?)
     }
 
     private let status: ClusterStatus
@@ -120,6 +122,10 @@ package struct ClusterDiagnosis {
                 note(.lost(node: index))
             }
         }
+        if let source = leader?.awaitsKeysFrom {
+            let moves = status.leader(of: source).flatMap { status.replica(of: source, on: $0)?.keyMoves }
+            note(.unservedKeys(source: source, stage: moves?.first { $0.shard == name }?.stage))
+        }
         if leader?.hasRoom == false { note(.noRoom) }
         if let dispute = row.dispute(in: name) { note(.dispute(nodes: dispute.tables.map(\.node))) }
         for (node, replica) in all {
@@ -192,6 +198,24 @@ package struct ClusterDiagnosis {
                     .failure, "\(names) \(has) no sound table: each replica waits for a snapshot from another.",
                     "Restore a backup, or stop all nodes and run decree restore --salvage with a --from for each node's directory, "
                         + "--config and --out. The damaged tables are still there."
+                )
+            case .unservedKeys(let source, "handingOver"):
+                (
+                    .failure,
+                    "\(names) \(verb("do")) not serve the keys that \(source) has handed over: the move is stuck, and their commands fail.",
+                    "The leaders of both need to reach each other, and free disk space. The move then goes on by itself."
+                )
+            case .unservedKeys(let source, "handedOver"), .unservedKeys(let source, StatusDocument.KeyMove.finished):
+                (
+                    .failure,
+                    "\(names) \(verb("wait")) for keys that \(source) gave away earlier, and will not send again: \(its) replicas were lost.",
+                    "If a lost directory still exists, start its node with it. Otherwise restore a backup."
+                )
+            case .unservedKeys(let source, _):
+                (
+                    .failure, "\(names) \(verb("wait")) for keys that \(source) neither serves nor sends, so their commands fail.",
+                    "Bring \(source) back if it is down. If either has lost all its replicas, start their nodes with the lost directories, "
+                        + "or restore a backup."
                 )
             case .noLeader:
                 (

@@ -24,7 +24,7 @@ extension ClusterStatus {
         let sizes: [ShardSize] = shardNames.enumerated().compactMap { row($0).size(of: $1) }
         guard !sizes.isEmpty else { return [] }
         let sum: ShardSize = ShardSize(keyCount: sizes.reduce(0) { $0 &+ $1.keyCount }, byteCount: sizes.reduce(0) { $0 &+ $1.byteCount })
-        let age: String? = nodes.compactMap { $0.status?.backupAgeSeconds }.min().map { seconds in
+        let age: String? = backupAgeSeconds.map { seconds in
             seconds < 120
                 ? "\(seconds) s"
                 : seconds < 7200 ? "\(seconds / 60) min" : seconds < 172_800 ? "\(seconds / 3600) h" : "\(seconds / 86_400) days"

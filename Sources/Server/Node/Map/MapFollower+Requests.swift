@@ -17,7 +17,7 @@ extension MapFollower {
             case .middle(let shard): return .bytes(try middle(of: shard))
             case .users(let request): return await users.reply(to: request)
             case .noteBackup(let age):
-                try await table.noteBackup(until: WallClock.microseconds() / 1000 - UInt64(age))
+                try await table.noteBackup(millisecondsAgo: UInt64(age))
                 return .done
             case .recover:
                 guard control != nil else {

@@ -5,6 +5,7 @@ import DecreeRESP
 import DecreeReplica
 import DecreeRows
 import DecreeShardState
+import DecreeStatus
 import DecreeStorage
 
 /// Reads and writes the rows of the map's group, from any node.
@@ -30,13 +31,15 @@ struct MapTable: Sendable {
         try MapRows.isReplaced(await runtime.execute(.map(MapRows.replacement(of: former, with: next), isLocal: false)))
     }
 
-    /// `time` is in milliseconds since 1970. The other nodes find it with their next look at the map.
-    func noteBackup(until time: UInt64) async throws(ExitFailure) {
-        guard time > runtime.facts.backupTime ?? 0 else { return }
-        runtime.facts.noteBackup(until: time)
+    /// Replaces an older backup, or one that a wrong clock has dated. The other nodes find it with their next look at the map.
+    func noteBackup(millisecondsAgo age: UInt64) async throws(ExitFailure) {
+        guard age < runtime.facts.backupAge?.milliseconds ?? .max else { return }
+        let now = WallClock.microseconds() / 1000
+        let time = now - min(age, now)
         let write: SetString = SetString(key: Array(MapRows.backupKey.utf8), value: Array(String(time).utf8))
         let reply: ServiceReply = await runtime.execute(.map(.mutation(.write(write)), isLocal: false))
         if case .failed = reply { throw MapRows.failure(reply) }
+        runtime.facts.noteBackup(until: time)
     }
 
     func users(isLocal: Bool) async throws(ExitFailure) -> String? {

@@ -158,6 +158,9 @@ struct NodeMetrics {
             "decree_shard_staleness_seconds", "How old the replica's table may be; missing where nothing bounds it.",
             each { $0.stalenessMilliseconds.map { Double($0) / 1000 } })
         metrics.gauge("decree_shard_keys", "The keys in this replica's table.", each { $0.keyCount.map { Double($0) } })
+        metrics.gauge(
+            "decree_shard_keys_unserved", "1 at the leader while no shard serves keys that this one should get by a split or a merge.",
+            each { $0.awaitsKeysFrom == nil ? 0 : 1 })
         metrics.gauge("decree_shard_long_reader", "1 while a query makes a write-ahead log grow.", each { $0.longReader == nil ? 0 : 1 })
         metrics.gauge("decree_shard_stalled", "1 while another program keeps the replica from writing.", each { $0.stall == nil ? 0 : 1 })
         metrics.gauge("decree_shard_disk_slow", "1 while the ledger's syncs are slow, or hang.", each { $0.hasSlowDisk ? 1 : 0 })

@@ -27,6 +27,7 @@ final class StatusSource: NodeDescriber {
         let shards: [ShardState]
         let peers: [PeerStatus]
         let transport: TransportCounters?
+        let unservedSources: [String: String]
 
         init(_ own: NodeShards) {
             shards = own.owners.indices.filter(own.owns).map {
@@ -36,6 +37,7 @@ final class StatusSource: NodeDescriber {
             }
             peers = own.transport?.status() ?? []
             transport = own.transport?.counters
+            unservedSources = own.gaps?.unservedSources ?? [:]
         }
     }
 
@@ -111,7 +113,11 @@ final class StatusSource: NodeDescriber {
             let first = loops[LoopPlacement.first]
             guard let counters = first.transport else { return invariant(false, "the first loop has the transport") }
             let states = Dictionary(uniqueKeysWithValues: loops.flatMap(\.shards).map { ($0.id, $0) })
-            completion(document(states, first.peers, counters), cluster.shards.map { states[$0.id]?.load ?? ShardLoad.none })
+            var document = document(states, first.peers, counters)
+            for index in document.shards.indices {
+                document.shards[index].awaitsKeysFrom = first.unservedSources[document.shards[index].name]
+            }
+            completion(document, cluster.shards.map { states[$0.id]?.load ?? ShardLoad.none })
         }
     }
 
@@ -135,9 +141,7 @@ final class StatusSource: NodeDescriber {
             document.shards[index].checkProgress = parts.storage.checks.progress(of: shards.groups.ordinal(shard.id))?.description
         }
         document.tableFailures = parts.storage.tableFailureCount
-        document.backupAgeSeconds = parts.facts.backupTime.map {
-            max(0, Int64(WallClock.microseconds() / 1000) - Int64(clamping: $0)) / 1000
-        }
+        document.backupAgeSeconds = parts.facts.backupAge.map { Int64($0.milliseconds / 1000) }
         document.certificate = parts.encryption.map { StatusDocument.Certificate($0.expiry) }
         document.processID = getpid()
         document.clockMilliseconds = WallClock.microseconds() / 1000

@@ -1,4 +1,5 @@
 import DecreeGateway
+import DecreeStatus
 import Synchronization
 
 /// What some parts of a node learn, and its status and its HTTP port need. May be used on any thread.
@@ -10,10 +11,11 @@ final class NodeFacts: Sendable {
 
     init(users: Users) { currentUsers = Mutex(users) }
 
-    /// Until when the newest backup has all writes, in milliseconds since 1970.
-    var backupTime: UInt64? { newestBackup.withLock { $0 } }
+    /// Nil if no backup is known, or if this node's clock contradicts its time.
+    var backupAge: BackupAge? { newestBackup.withLock { $0 }.flatMap { BackupAge(until: $0, now: WallClock.microseconds() / 1000) } }
 
-    func noteBackup(until time: UInt64) { newestBackup.withLock { $0 = max($0 ?? 0, time) } }
+    /// `time` is what the map says: until when the newest backup has all writes, in milliseconds since 1970.
+    func noteBackup(until time: UInt64) { newestBackup.withLock { $0 = time } }
 
     var users: Users {
         get { currentUsers.withLock { $0 } }

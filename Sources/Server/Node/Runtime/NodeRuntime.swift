@@ -37,7 +37,9 @@ final class NodeRuntime {
         let shards = NodeShards(parts, loop: loop, members: allShards)
         let transport = isFirst ? Self.makeTransport(parts, shards) : nil
         roleStatus = isFirst ? parts.manager.map { RoleStatus($0, shards, eventLoop: eventLoop) } : nil
-        sentinel = isFirst ? SentinelWatch(node: node.id, shards: shards, log: log) : nil
+        let gaps = isFirst ? ShardGaps(node: node.id, shards: shards) : nil
+        shards.gaps = gaps
+        sentinel = gaps.map { SentinelWatch(node: node.id, shards: shards, gaps: $0, log: log) }
         shards.transport = transport
         shards.roleStatus = roleStatus
         replicas = LoopReplicas(parts, shards: shards)
@@ -110,9 +112,12 @@ final class NodeRuntime {
         return (1..<level.rawValue).contains(mapLevel) || shards.transport?.hasPeer(below: level) == true
     }
 
-    /// Reads from the shards of `Readiness.doubts`. `completion` gets nil if the node stops.
+    /// Reads from the shards of `Readiness.doubts`, and from those whose keys may not have arrived. `completion` gets nil if the node stops.
     func checkReadiness(doubts: [String: String], completion: @escaping (Readiness.Gaps?) -> Void) {
         guard let router = shards.router else { return completion(nil) }
+        let doubts = doubts.merging(
+            router.awaitedSources.mapValues { "no shard serves the keys that it gets from \($0): see decree status" }
+        ) { own, _ in own }
         router.probe(shards: Set(doubts.keys), within: Readiness.readTimeout) { [gateway] names in
             completion(Readiness.Gaps(shards: names.map { ($0, doubts[$0] ?? "") }, awaitsUsers: gateway.awaitsUsers))
         }

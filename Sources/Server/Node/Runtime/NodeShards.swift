@@ -17,6 +17,7 @@ final class NodeShards: LoopMember {
     /// Only the first loop has these.
     unowned var transport: PeerTransport?
     weak var roleStatus: RoleStatus?
+    weak var gaps: ShardGaps?
     var heartbeats: NodeHeartbeats?
     /// For the replicas of this loop.
     var sharedReads: [Int: SharedReads] = [:]

@@ -16,11 +16,11 @@ final class SentinelWatch {
     private var serves: Bool = false
     private var timer: Scheduled<Void>?
 
-    init(node: NodeID, shards: NodeShards, log: Logger) {
+    init(node: NodeID, shards: NodeShards, gaps: ShardGaps, log: Logger) {
         self.node = node
         self.shards = shards
         self.log = log
-        gaps = ShardGaps(node: node, shards: shards)
+        self.gaps = gaps
     }
 
     func start() {
@@ -42,8 +42,8 @@ final class SentinelWatch {
         // The connection to a killed process closes long before its silence counts.
         let reached: Set<NodeID> = heard.intersection(shards.transport?.status().filter(\.isConnected).map(\.node) ?? [])
         let isReady: Bool = !gateway.awaitsUsers && hasMajority(heard.union([node]), of: cluster)
-        if isReady, !isStopping, !reached.isEmpty {
-            gaps.checkIfDue(reaching: heard, hasPeerWithGaps: gateway.sentinelClients.hasPeerWithGaps)
+        if !gateway.awaitsUsers, !isStopping {
+            gaps.checkIfDue(reaching: isReady && !reached.isEmpty ? heard : nil, hasPeerWithGaps: gateway.sentinelClients.hasPeerWithGaps)
         }
         gateway.sentinelClients.observe(
             SentinelObservation(

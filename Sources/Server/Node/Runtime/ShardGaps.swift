@@ -5,15 +5,24 @@ import DecreeRouting
 import DecreeSharding
 import NIOCore
 
-/// Counts the shards that do not answer this node. As for `Readiness`, a read decides, and only where there is a doubt: reads would keep idle shards awake.
+/// Finds the shards that do not answer this node, for the Sentinel and the status. As for `Readiness`, a read decides, and only where there is
+/// a doubt: reads would keep idle shards awake.
 /// Confined to the transport's event loop.
 final class ShardGaps {
     private static let interval: TimeAmount = .seconds(1)
+
+    private struct LoopState {
+        let doubted: [String]
+        /// Of the shards whose keys may not have arrived.
+        let led: [String]
+    }
 
     private(set) var count: Int = 0
     private let node: NodeID
     private let shards: NodeShards
     private var doubted: Set<String> = []
+    /// The shards that this node leads, and how many probes in a row have not found their keys.
+    private var failedProbes: [String: Int] = [:]
     private var nextCheck: NIODeadline = .distantPast
 
     init(node: NodeID, shards: NodeShards) {
@@ -21,23 +30,34 @@ final class ShardGaps {
         self.shards = shards
     }
 
-    func checkIfDue(reaching peers: Set<NodeID>, hasPeerWithGaps: Bool) {
+    /// The shards that this node leads, and whose keys no shard serves, each with the shard that it expects them from. One failed probe may
+    /// have met a hand-over that has ended since.
+    var unservedSources: [String: String] { shards.router?.awaitedSources.filter { failedProbes[$0.key] ?? 0 > 1 } ?? [:] }
+
+    /// - Parameter peers: nil if the node reaches too few of them to compare itself. It then only looks for keys that move.
+    func checkIfDue(reaching peers: Set<NodeID>?, hasPeerWithGaps: Bool) {
         guard shards.loop.eventLoop.now >= nextCheck else { return }
         nextCheck = .distantFuture
-        let reached: Set<NodeID> = peers.union([node])
-        shards.gather {
-            Self.doubts(of: $0, reached: reached, hasPeerWithGaps: hasPeerWithGaps)
-        } completion: { [self] (loops: [[String]]) in
+        let reached = peers?.union([node])
+        let awaited = Set((shards.router?.awaitedSources ?? [:]).keys)
+        shards.gather { own in
+            let moving = own.owners.indices.filter { own.owns($0) && awaited.contains(own.groups.all[$0].name) }
+            return LoopState(
+                doubted: reached.map { Self.doubts(of: own, reached: $0, hasPeerWithGaps: hasPeerWithGaps) } ?? [],
+                led: moving.filter { own.server($0)?.report.role == .leader }.map { own.groups.all[$0].name })
+        } completion: { [self] (loops: [LoopState]) in
+            let current = Set(loops.flatMap(\.doubted)).union(awaited)
             // An election is over by the next check. A peer with gaps has waited for that already.
-            let lasting: Set<String> = hasPeerWithGaps ? Set(loops.joined()) : doubted.intersection(loops.joined())
-            doubted = Set(loops.joined())
-            guard !lasting.isEmpty, let router = shards.router else { return found(0) }
-            router.probe(shards: lasting, within: Readiness.readTimeout) { self.found($0.count) }
+            let lasting = hasPeerWithGaps ? current : doubted.intersection(current)
+            doubted = current
+            guard !lasting.isEmpty, let router = shards.router else { return found([], led: []) }
+            router.probe(shards: lasting, within: Readiness.readTimeout) { self.found($0, led: Set(loops.flatMap(\.led))) }
         }
     }
 
-    private func found(_ count: Int) {
-        self.count = count
+    private func found(_ silent: [String], led: Set<String>) {
+        count = silent.count
+        failedProbes = Dictionary(uniqueKeysWithValues: silent.filter(led.contains).map { ($0, failedProbes[$0, default: 0] + 1) })
         nextCheck = shards.loop.eventLoop.now + Self.interval
     }
 

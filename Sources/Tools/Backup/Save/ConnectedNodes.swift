@@ -1,6 +1,5 @@
 import DecreeClient
 import DecreeClusterFile
-import DecreePaxos
 import DecreeRESP
 import DecreeSharding
 import DecreeStatus
@@ -108,8 +107,10 @@ final class ConnectedNodes: BackupSource {
 
     /// Tells the cluster until when a backup has all writes. That is only for its status, so a failure does not count.
     func noteBackup(until time: UInt64, in status: ClusterStatus) {
-        guard let node = status.nodes.first(where: { $0.status?.supportedFeatureLevel ?? 0 >= FeatureLevel.v3.rawValue }) else { return }
-        _ = try? ask(node.client, ["SNAPSHOT", "SAVED", String(max(wallMilliseconds, time) - time)], seconds: 2, meanwhile: {})
+        for node in status.nodesThatDateBackups.prefix(2) {
+            let words = ["SNAPSHOT", "SAVED", String(max(wallMilliseconds, time) - time)]
+            if case .success? = try? ask(node.client, words, seconds: 2, meanwhile: {}) { return }
+        }
     }
 
     func pause() { usleep(100_000) }
