@@ -44,6 +44,23 @@ struct ReportTests {
         #expect(!report.html.contains("<script>"))
     }
 
+    @Test("A sign of markup is escaped beside a mark that joins it")
+    func escapingBesideMarks() {
+        var report = emptyReport()
+        report.add(Measurement([]), "leader", "\u{600}<script>\u{301}")
+        #expect(!Array(report.html.utf8).contains(Array("<script".utf8)))
+    }
+
+    @Test("A page says that its benchmark has failed, and why")
+    func failedPage() {
+        var report = emptyReport()
+        #expect(!report.html.contains("FAILED"))
+        report.add(Measurement([Figure("lost", 2, .count, allowed: 0...0)]), "leader", "A")
+        #expect(report.html.contains("<title>FAILED"))
+        #expect(report.html.contains("leader, A: lost 2"))
+        #expect(FindingReport(failure: "no server starts").html.contains("<li>no server starts</li>"))
+    }
+
     @Test("Notes stand in the text, the JSON and the page")
     func notes() {
         let report: FindingReport = FindingReport(title: "t", subtitle: "s", sections: [], notes: ["A: no failover"])

@@ -41,17 +41,20 @@ struct BenchRun: ParsableCommand {
             let relays = encryption.tls == nil ? [] : try settings.endpoints.map { try TLSRelay(encryption.access(endpoint: "\($0)")) }
             defer { withExtendedLifetime(relays) {} }
             for (index, relay) in relays.enumerated() { settings.endpoints[index].relayPath = relay.path }
-            try Server.check(settings.endpoints)
-            if fill {
-                printProgress(
-                    "filled \(counted(settings.keys.count, "key")) in \(Text.seconds(try settings.filling().run().result.seconds))")
-            }
-            let outcome = try LoadLoop(settings) { printProgress(LoadReport.progressLine($0)) }.run()
+            let outcome = try output.reportingFailure { try measure(settings) }
             let report = LoadReport(title: "decree bench", settings: settings, result: outcome.result)
             StandardOutput.write(lines: report.text)
             try output.write(json: report.json, html: report.html)
-            if outcome.result.count == 0 { throw BenchFailure("no operation succeeded") }
+            if let failure = report.failure { throw BenchFailure(failure) }
         }
+    }
+
+    private func measure(_ settings: LoadSettings) throws -> LoadOutcome {
+        try Server.check(settings.endpoints)
+        if fill {
+            printProgress("filled \(counted(settings.keys.count, "key")) in \(Text.seconds(try settings.filling().run().result.seconds))")
+        }
+        return try LoadLoop(settings) { printProgress(LoadReport.progressLine($0)) }.run()
     }
 }
 

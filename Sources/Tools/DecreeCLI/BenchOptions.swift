@@ -94,6 +94,17 @@ struct ReportOptions: ParsableArguments {
         }
     }
 
+    /// If `measure` fails, the files say why. Otherwise they would be missing, or show an earlier run's success.
+    func reportingFailure<Value>(of measure: () throws -> Value) throws -> Value {
+        do { return try measure() } catch {
+            if (error as? BenchFailure)?.isUsage != true {
+                let report = FindingReport(failure: "\(error)")
+                try? write(json: report.json, html: report.html)
+            }
+            throw error
+        }
+    }
+
     func write(json jsonText: @autoclosure () throws -> String, html htmlText: @autoclosure () -> String) throws {
         if let json { try OutputFile.write(jsonText(), to: json) }
         if let html { try OutputFile.write(htmlText(), to: html) }

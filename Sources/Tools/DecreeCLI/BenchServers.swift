@@ -97,7 +97,8 @@ struct TestbedOptions: ParsableArguments {
             let program = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath().path
             let delay: SyncDelay? = try SyncDelay(microseconds: syncDelay)
             let folder: String = URL(fileURLWithPath: directory).path
-            let report = try Testbed(program: program, directory: folder, syncDelay: delay, say: printProgress).run(benchmark)
+            let testbed = Testbed(program: program, directory: folder, syncDelay: delay, say: printProgress)
+            let report = try output.reportingFailure { try testbed.run(benchmark) }
             StandardOutput.write(lines: report.text)
             try output.write(json: report.json, html: report.html)
             return report.failures

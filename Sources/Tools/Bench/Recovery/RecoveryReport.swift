@@ -75,7 +75,8 @@ struct RecoveryReport {
 
     /// The word as a shell needs it.
     private static func quoted(_ word: String) -> String {
-        word.wholeMatch(of: /[\w.,:=\/-]+/) != nil ? word : "'" + word.replacing("'", with: #"'\''"#) + "'"
+        word.wholeMatch(of: /[\w.,:=\/-]+/) != nil
+            ? word : "'" + word.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
     }
 
     private static func harm(in figures: [Figure]) -> String {

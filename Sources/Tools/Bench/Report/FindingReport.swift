@@ -21,7 +21,7 @@ package struct FindingReport: Encodable {
     /// The findings of all rounds for one system and variant. There is at least one.
     private typealias Row = [Finding]
 
-    private enum CodingKeys: CodingKey { case title, subtitle, heading, origin, findings, notes }
+    private enum CodingKeys: CodingKey { case title, subtitle, heading, origin, findings, notes, breakdown }
 
     private let title: String
     let subtitle: String
@@ -35,6 +35,8 @@ package struct FindingReport: Encodable {
     var chart: BarChart?
     /// The versions, the machine, the date and the command line.
     var origin: [String] = []
+    /// Why the benchmark has ended without figures.
+    private var breakdown: String?
 
     package init(title: String, subtitle: String, sections: [Section], notes: [String] = []) {
         self.title = title
@@ -67,11 +69,18 @@ package struct FindingReport: Encodable {
         notes.append("\(part): \(command)")
     }
 
-    /// The figures that fail a check.
+    /// The report of a benchmark that has ended without figures. It replaces that of an earlier run.
+    package init(failure: String) {
+        self.init(title: "decree bench", subtitle: "It has ended without figures.", sections: [])
+        breakdown = failure
+    }
+
+    /// Why the benchmark has ended early, and the figures that fail a check.
     package var failures: [String] {
-        findings.flatMap { row in
-            row.figures.filter { !$0.isAllowed }.map { "\(row.scenario), \(row.system): \($0.name) \($0.unit.text($0.value))" }
-        }
+        [breakdown].compactMap(\.self)
+            + findings.flatMap { row in
+                row.figures.filter { !$0.isAllowed }.map { "\(row.scenario), \(row.system): \($0.name) \($0.unit.text($0.value))" }
+            }
     }
 
     package var text: String {
@@ -87,7 +96,8 @@ package struct FindingReport: Encodable {
         let parts = [heading.isEmpty ? nil : HTML.list(heading), chart?.svg, origin.isEmpty ? nil : HTML.list(origin)].compactMap(\.self)
         let summary = parts.isEmpty ? [] : [HTML.section("Summary", parts)]
         return HTML.page(
-            title: title, subtitle: subtitle, summary + tables + (notes.isEmpty ? [] : [HTML.section("Notes", [HTML.list(notes)])]))
+            title: title, subtitle: subtitle, failures: failures,
+            summary + tables + (notes.isEmpty ? [] : [HTML.section("Notes", [HTML.list(notes)])]))
     }
 
     // Tables

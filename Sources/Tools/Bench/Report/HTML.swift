@@ -1,19 +1,23 @@
 /// A self-contained page: it loads no other files.
 enum HTML {
-    static func escaped(_ text: String) -> String {
-        text.replacing("&", with: "&amp;").replacing("<", with: "&lt;").replacing(">", with: "&gt;").replacing("\"", with: "&quot;")
-    }
+    private static let entities: [Unicode.Scalar: String] = ["&": "&amp;", "<": "&lt;", ">": "&gt;", "\"": "&quot;"]
 
-    static func page(title: String, subtitle: String, _ sections: [String]) -> String {
-        """
-        <!doctype html><html lang=en><meta charset=utf-8><meta name=viewport content="width=device-width, initial-scale=1">
-        <title>\(escaped(title))</title><style>\(style)</style>
-        <header><h1>\(escaped(title))</h1><p>\(escaped(subtitle))</p></header>
-        <main>
-        \(sections.joined(separator: "\n"))
-        </main></html>
+    /// Goes by scalars, as a browser does. Beside a combining mark, `<` is part of another `Character`.
+    static func escaped(_ text: String) -> String { text.unicodeScalars.map { entities[$0] ?? String($0) }.joined() }
 
-        """
+    /// `failures` are the reasons why the benchmark fails. They stand above all figures.
+    static func page(title: String, subtitle: String, failures: [String], _ sections: [String]) -> String {
+        let title = failures.isEmpty ? title : "FAILED: \(title)"
+        let verdict = failures.isEmpty ? "" : "<section class=failed><h2>The benchmark has failed</h2>\n\(list(failures))</section>\n"
+        return """
+            <!doctype html><html lang=en><meta charset=utf-8><meta name=viewport content="width=device-width, initial-scale=1">
+            <title>\(escaped(title))</title><style>\(style)</style>
+            <header><h1>\(escaped(title))</h1><p>\(escaped(subtitle))</p></header>
+            <main>
+            \(verdict)\(sections.joined(separator: "\n"))
+            </main></html>
+
+            """
     }
 
     static func section(_ title: String, note: String = "", _ parts: [String]) -> String {
@@ -50,6 +54,7 @@ enum HTML {
         header,main{max-width:1240px;margin:0 auto;padding:0 24px}header{padding-top:36px}h1{margin:0;font-size:28px;letter-spacing:-.01em}
         header p{margin:4px 0 0;color:var(--soft)}h2{font-size:18px;margin:0 0 12px}h3{font-size:14px;margin:18px 0 0;color:var(--soft)}section p{color:var(--soft);margin:-6px 0 12px;max-width:80ch}
         section{background:var(--paper);border:1px solid var(--line);border-radius:12px;padding:20px 22px;margin:20px 0}
+        .failed{border:2px solid var(--c1)}.failed h2{color:var(--c1)}
         .cards{display:grid;grid-template-columns:repeat(auto-fit,minmax(150px,1fr));gap:14px}.cards b{display:block;font-size:24px;letter-spacing:-.02em}
         .cards span{color:var(--soft);font-size:13px}.plots{display:grid;grid-template-columns:repeat(auto-fit,minmax(460px,1fr));gap:18px;margin-top:10px}
         figure{margin:0;max-width:760px}figcaption{font-weight:600;font-size:14px;display:flex;justify-content:space-between;flex-wrap:wrap;gap:4px 16px}

@@ -19,6 +19,9 @@ package struct LoadReport {
             + "   longest \(Text.duration(point.max))\(errors)"
     }
 
+    /// Errors beside successes are a measurement. Without a success there is none.
+    package var failure: String? { result.count == 0 ? "no operation succeeded" : nil }
+
     // As text
 
     package var text: String {
@@ -89,7 +92,7 @@ package struct LoadReport {
             (Text.duration(result.latency(\.max)), "longest"), (Text.number(result.errorCount), "errors"),
         ]
         return HTML.page(
-            title: title, subtitle: subtitle,
+            title: title, subtitle: subtitle, failures: [failure].compactMap(\.self),
             [
                 HTML.section("In short", [HTML.cards(cards), HTML.table(rows)] + (result.errors.isEmpty ? [] : [HTML.table(errorRows)])),
                 HTML.section("Over time", [HTML.grid(Self.plotsOverTime(result.timeline))]),

@@ -218,6 +218,7 @@ final class Cluster {
             costs.append(Figure("syncs per operation", delayed / count, .ratio))
             costs.append(Figure("mean sync delay", Double(syncs.nanoseconds - syncsBefore.nanoseconds) / 1000 / delayed, .microseconds))
         }
+        if outcome.completed == 0 { costs.append(Figure("loads without a success", 1, allowed: 0...0)) }
         return Measurement([Figure("throughput", result.perSecond, .perSecond)] + result.latencyFigures + costs, errors: result.errors)
     }
 }
