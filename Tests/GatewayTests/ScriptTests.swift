@@ -31,12 +31,13 @@ private final class JobsView: RowsView {
 /// Rows in memory, for procedures.
 private final class RowsInMemory: ProcedureRows {
     let table: [[UInt8]: FoundRow]
-    let featureLevel: UInt16 = FeatureLevel.newest.rawValue
+    let featureLevel: UInt16
     let tripsBeforeView: Int
     let overtime: ScriptOvertime? = ScriptOvertime(limit: .milliseconds(350))
 
-    init(_ table: [[UInt8]: FoundRow], tripsBeforeView: Int) {
+    init(_ table: [[UInt8]: FoundRow], tripsBeforeView: Int, level: FeatureLevel = .newest) {
         self.table = table
+        featureLevel = level.rawValue
         self.tripsBeforeView = tripsBeforeView
     }
 
@@ -97,6 +98,7 @@ struct ScriptShard {
     let shard: ShardDescription
     let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
     var tripsBeforeView = Int.max
+    var level = FeatureLevel.newest
 
     init(requestTimeout: TimeSpanInMilliseconds = 5000, thread: (any ScriptThread)? = nil) throws {
         shard = ShardDescription(id: ShardID(name: "s"), name: "s", keys: try KeyRange(text: "a..z"), preferredLeader: nil)
@@ -112,12 +114,12 @@ struct ScriptShard {
     func run(_ procedure: Procedure) throws -> ProcedureResult {
         let (engine, shard, eventLoop) = (engine, shard, eventLoop)
         let promise = eventLoop.makePromise(of: ProcedureResult?.self)
-        eventLoop.execute { [tripsBeforeView] in
+        eventLoop.execute { [tripsBeforeView, level] in
             let table = [
                 Array("a".utf8): FoundRow(content: .string(Array("5".utf8)), expiresAt: nil),
                 Array("text".utf8): FoundRow(content: .string(Array("words".utf8)), expiresAt: 3_000),
             ]
-            let rows = RowsInMemory(table, tripsBeforeView: tripsBeforeView)
+            let rows = RowsInMemory(table, tripsBeforeView: tripsBeforeView, level: level)
             engine.port(for: [shard.keys], on: eventLoop).run(procedure, at: 1_000, rows: rows) { promise.succeed($0) }
         }
         return try #require(try promise.futureResult.wait())
@@ -205,6 +207,30 @@ struct ScriptShard {
                 keys: [other.stored(Array("a".utf8))]))
         #expect(try ScriptShard().reply(result) == "*2\r\n$1\r\na\r\n$1\r\n5\r\n")
         #expect(result.written.map(\.key) == [other.stored(Array("a".utf8))])
+    }
+
+    /// docs/commands.md, "Errors of scripts".
+    @Test(arguments: [
+        ("redis.call('LPUSH', 'text', 'x')", "-WRONGTYPE", true), ("redis.call('SET', 'b')", "-ERR Wrong number", true),
+        ("redis.call('GET', string.rep('k', 5000))", "-ERR", true), ("return nothing", "-ERR user_script", true),
+        ("error('mine')", "mine", true), ("return redis.error_reply('MINE no')", "-MINE no", true),
+        ("while true do end", "nothing was written", false), ("return string.rep('x', 2^27)", "nothing was written", false),
+        ("return (", "-ERR Error compiling", false),
+    ])
+    func anErrorKeepsEarlierWritesUnlessTheScriptWasStopped(ending: String, error: String, keepsWrite: Bool) throws {
+        let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1)))
+        let (reply, result) = try shard.evaluate("redis.call('INCR', 'a') " + ending)
+        #expect(reply.contains(error))
+        #expect(result.effects.commands.count == (keepsWrite ? 1 : 0))
+    }
+
+    @Test(arguments: [("", "-UNAVAILABLE"), ("redis.call('INCR', 'a')", "-ERR"), ("redis.call('PUBLISH', 'c', 'm')", "-ERR")])
+    func onlyAScriptWithoutEffectsIsToldToRetryAfterTheUpgrade(beginning: String, code: String) throws {
+        var shard = try ScriptShard()
+        shard.level = .v2
+        #expect(
+            try shard.evaluate(beginning + " redis.call('MSETEX', 1, 'b', 'x', 'EX', 9)").reply.contains(
+                code + " this command can be used once"))
     }
 
     @Test func anErrorNamesTheScriptAndTheLine() throws {

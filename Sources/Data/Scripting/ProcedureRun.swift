@@ -240,7 +240,7 @@ final class ProcedureRun {
         if let computed = write.operation.computed { return try outcome(ofEffects: computed) }
         // Across shards, the log gets only the rows that the write has made.
         guard keys == nil || write.code.level <= source.featureLevel else {
-            throw RequestError(ServiceFailure.below(FeatureLevel(rawValue: write.code.level)).errorText)
+            throw refusal(below: FeatureLevel(rawValue: write.code.level))
         }
         let byteCount: Int = command.byteCount
         try checkMemory(effectByteCount + byteCount)
@@ -266,6 +266,13 @@ final class ProcedureRun {
         writes.append(command)
         effectByteCount += byteCount
         return outcome
+    }
+
+    /// `UNAVAILABLE` tells a client to send the script again. That would repeat the effects which it keeps.
+    private func refusal(below level: FeatureLevel) -> RequestError {
+        let failure = ServiceFailure.below(level)
+        let hasEffects = !writes.isEmpty || !answer.publications.isEmpty
+        return RequestError(hasEffects ? "ERR \(failure.parts.text)" : failure.errorText)
     }
 
     /// A leader runs further scripts on the staged rows, and those would still find the keys. Across shards, locks keep them waiting.
