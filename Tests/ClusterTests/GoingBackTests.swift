@@ -87,6 +87,7 @@ extension ClusterTests {
             cluster.insist("FLUSHALL")
             let (source, former) = (cluster.nodes[0], cluster.directory + "/former")
             let flush = cluster.loggedFlush(of: "shard1")
+            _ = cluster.loggedFlush(of: "shard2")
             cluster.kill(cluster.nodes)
             try FileManager.default.moveItem(atPath: cluster.data(of: source), toPath: former)
             try cluster.writeConfiguration(shards: #"  narrow: { keys: "a*" }"#)

@@ -6,6 +6,8 @@ package struct KeyFilter {
     package let database: Database?
     private let globs: [Glob]
 
+    package static var all: KeyFilter { KeyFilter(patterns: [], database: nil) }
+
     /// Without patterns, all names match.
     package init(patterns: [Bytes], database: Database?) {
         self.patterns = patterns
@@ -15,6 +17,14 @@ package struct KeyFilter {
 
     /// Whether each pattern is the name of one key.
     package var isLiteral: Bool { !globs.isEmpty && globs.map(\.literalPrefix) == patterns }
+
+    /// False only if no key of this range matches. A key of another database begins with its name too.
+    package func mayMatch(from lower: Key, before upper: Key?) -> Bool {
+        globs.isEmpty
+            || globs.map(\.literalPrefix).contains { prefix in
+                lower.starts(with: prefix) || lower.precedes(prefix) && upper.map(prefix.precedes) ?? true
+            }
+    }
 
     package func matches(_ key: Key) -> Bool {
         guard database == nil || database == Database(of: key) else { return false }

@@ -6,8 +6,11 @@ struct Export: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         abstract: "Convert a backup to an RDB file, which Redis and Valkey load.")
 
-    @Option(help: "What decree backup made, - for its stream on standard input, or the directory of a stopped node.", completion: .file())
-    var from: String
+    @Option(
+        help:
+            "What decree backup made, - for its stream on standard input, or the directory of a stopped node. Repeat it for several nodes.",
+        completion: .file())
+    var from: [String]
 
     @Option(help: ArgumentHelp("A new file, or - for standard output.", valueName: "dump.rdb"))
     var out: String
@@ -23,12 +26,15 @@ struct Export: ParsableCommand {
 
     @OptionGroup var selection: KeyOptions
     @OptionGroup var instant: InstantOptions
+    @OptionGroup var completeness: CompletenessOptions
     @OptionGroup var log: LogOptions
+
+    func validate() throws { try from.checkAsSources() }
 
     func run() throws {
         try log.use()
         try BackupExport(selection.filter, dialect: dialect, includesLibraries: !withoutFunctions).run(
-            from: from, at: instant.point, to: out)
+            from: from, at: instant.point, requiring: completeness.required(selection.filter), to: out)
     }
 }
 

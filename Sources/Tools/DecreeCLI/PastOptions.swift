@@ -42,6 +42,14 @@ struct InstantOptions: ParsableArguments {
     }
 }
 
+struct CompletenessOptions: ParsableArguments {
+    @Flag(help: "With --until or --before: go on although the source may end before that instant, so that keys may be older.")
+    var allowMissingWrites = false
+
+    /// The keys for which the source has to reach the instant.
+    func required(_ keys: KeyFilter) -> KeyFilter? { allowMissingWrites ? nil : keys }
+}
+
 struct KeyOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp("Only the keys that match this pattern of KEYS, such as 'user:*'. It may be repeated.", valueName: "pattern"))
@@ -55,6 +63,13 @@ struct KeyOptions: ParsableArguments {
     }
 
     var filter: KeyFilter { KeyFilter(patterns: keys.map { Bytes($0.utf8) }, database: database) }
+}
+
+extension [String] {
+    /// For the values of `--from`.
+    func checkAsSources() throws {
+        guard count == 1 || !contains(StandardStream.path) else { throw ValidationError("--from - does not go with another --from") }
+    }
 }
 
 extension String {

@@ -21,6 +21,7 @@ struct Restore: ParsableCommand {
     var from: [String]
 
     @OptionGroup var instant: InstantOptions
+    @OptionGroup var completeness: CompletenessOptions
 
     @Option(help: "The new cluster's file. By default that of the backup, which the directory then gets.", completion: .file())
     var config: String?
@@ -53,9 +54,7 @@ struct Restore: ParsableCommand {
     @OptionGroup var log: LogOptions
 
     mutating func validate() throws {
-        guard from.count == 1 || !from.contains(StandardStream.path) else {
-            throw ValidationError("--from - does not go with another --from")
-        }
+        try from.checkAsSources()
         guard selection.keys.isEmpty else {
             if [out, node, data, config].allSatisfy({ $0 == nil }), !salvage { return }
             throw ValidationError(
@@ -78,7 +77,7 @@ struct Restore: ParsableCommand {
         let time = instant.absoluteTime(of: point)
         if let time, yes { printNow("if this is interrupted, run it again with --until \(time)") }
         let restore = try KeyRestore(selection.filter, isOnlyMissing: onlyMissing, into: connection.access)
-        try PastKeys.with(from, at: point) { saved in
+        try PastKeys.with(from, at: point, requiring: completeness.required(selection.filter)) { saved in
             let plan = try restore.plan(from: saved)
             plan.lines.forEach(printNow)
             guard !plan.isEmpty else { return }
@@ -92,10 +91,11 @@ struct Restore: ParsableCommand {
         let point = try instant.point
         guard selection.keys.isEmpty else { return try restoreKeys(at: point) }
         guard let data else {
-            return try RestoreSource.writeBackup(of: from, point: point, salvages: salvage, to: out ?? "", configurationPath: config)
+            return try RestoreSource.writeBackup(
+                of: from, point: point, salvages: salvage, requiring: completeness.required(.all), to: out ?? "", configurationPath: config)
         }
         func prepare(_ paths: [String]) throws -> NodeRestore {
-            let source: RestoreSource = try RestoreSource(paths, point: point, salvages: salvage)
+            let source: RestoreSource = try RestoreSource(paths, point: point, salvages: salvage, requiring: completeness.required(.all))
             let restore: NodeRestore = try NodeRestore(source, configurationPath: config, nodeName: node, directory: data)
             if restore.hasOtherNodes, let until = instant.until, let time = instant.absoluteTime(of: point) {
                 throw ExitFailure.usage("'\(until)' would be another instant for each node: give them all --until \(time)")

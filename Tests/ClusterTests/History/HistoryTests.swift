@@ -192,6 +192,29 @@ extension ClusterTests {
             }
         }
 
+        @Test(.timeLimit(.minutes(3))) func aNodeThatIsBehindRestoresNoLaterInstant() async throws {
+            try await withCluster(try Cluster(shards: "  all: { keys: '*', leader: dc1 }")) { cluster in
+                let behind = cluster.nodes[2]
+                try cluster.startServing()
+                cluster.insist("SET", "account", "100")
+                cluster.insist("SET", "other", "100", at: 2)
+                try #require(Deadline(60).wait { cluster.status(behind)?.map?.epoch == 1 })
+                _ = cluster.terminate(behind)
+                try FileManager.default.createDirectory(atPath: cluster.directory + "/scratch", withIntermediateDirectories: false)
+                cluster.insist("SET", "account", "250")
+                let source = "--from dc3 --until \(Int(Date().timeIntervalSince1970) + 1)"
+                let keys = "decree restore \(source) --keys 'acc*' --endpoint \(cluster.nodes[0].client) --yes"
+                for command in [
+                    keys, "decree restore \(source) --config \(cluster.configuration) --out saved", "decree export \(source) --out x.rdb",
+                ] {
+                    try cluster.script(command, endsWith: 78, says: "not known to reach that instant in all")
+                }
+                cluster.expect(cluster.insist("GET", "account").text == "250", "a refused restore has written")
+                try cluster.script("decree export \(source) --from dc2 --keys account --out x.rdb", says: "has 1 key")
+                try cluster.script(keys + " --allow-missing-writes", says: "has put back 1 key")
+            }
+        }
+
         @Test(.timeLimit(.minutes(5))) func goingBackGivesTheValueAboveUnlessALineHasWaited() async throws {
             try await withCluster(try Cluster(nodeCount: 1, shards: "  low: { keys: \"..n\" }\n  high: { keys: \"n..\" }")) { cluster in
                 try cluster.startAll()

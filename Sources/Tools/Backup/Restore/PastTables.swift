@@ -28,12 +28,15 @@ package struct PastKeys: SavedKeys {
     private let scratch: String
 
     /// `paths` are what `--from` has named. The files that it takes lie in `parent`, or else in a temporary directory, until `body` returns.
-    package static func with(_ paths: [String], at point: RestorePoint, in parent: String? = nil, _ body: (PastKeys) throws -> Void)
+    package static func with(
+        _ paths: [String], at point: RestorePoint, requiring requiredKeys: KeyFilter?, in parent: String? = nil,
+        _ body: (PastKeys) throws -> Void
+    )
         throws(ExitFailure)
     {
         try failing {
             try ScratchDirectory.withBackup(at: paths[0]) { first in
-                let source = try RestoreSource([first] + paths.dropFirst(), point: point)
+                let source = try RestoreSource([first] + paths.dropFirst(), point: point, requiring: requiredKeys)
                 try ScratchDirectory.with(in: parent) { try body(try PastKeys(source.tables(in: $0, report: printNow), scratch: $0)) }
             }
         }

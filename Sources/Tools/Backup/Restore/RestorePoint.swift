@@ -78,6 +78,22 @@ package enum RestorePoint: Hashable, Sendable {
         }
     }
 
+    /// Whether the shard's log has the named entry right after `end`, or its own part of the named flush.
+    func namesEntry(after end: Slot?, in shard: LoggedShard) throws(StorageError) -> Bool {
+        guard case .before(let name, _) = self, let end, let entry = try shard.log.entry(at: end.next) else { return false }
+        return name == nil || name == shard.name || entry.flush != nil
+    }
+
+    /// The shards of a continuous backup whose logs may end before the named entry. The backup goes on with the other shards while it can't
+    /// reach one, and has all writes only up to `followedUntil`.
+    func shardsEndingEarlier(among shards: [LoggedShard], followedUntil: UInt64, ends: [String: Slot]) throws(StorageError) -> [String] {
+        guard case .before(let name, let slot) = self, let named = shards.first(where: { name == nil || $0.name == name }),
+            let entry = try named.log.entry(at: slot),
+            named.times.of(SlottedEntry(slot: slot, entry: entry)) > followedUntil + EntryTimes.skewMillisecondsMax
+        else { return [] }
+        return shards.filter { ends[$0.name] == $0.log.last }.map(\.name)
+    }
+
     /// A line for the operator if the named entry holds several commands, of which they may have meant only one.
     func sharedEntryWarning(in shards: [LoggedShard]) throws(StorageError) -> String? {
         guard case .before(let name, let slot) = self, let shard = shards.first(where: { name == nil || $0.name == name }),

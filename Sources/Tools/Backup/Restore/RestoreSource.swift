@@ -1,9 +1,10 @@
-import DecreeClient
+package import DecreeClient
 package import DecreeClusterFile
 import DecreeInvariants
 import DecreeNodeDirectory
 import DecreePaxos
 import DecreeSQLite
+import DecreeShardState
 package import DecreeSharding
 import DecreeStatus
 import DecreeStorage
@@ -21,12 +22,17 @@ package struct RestoreSource {
     private let point: RestorePoint
     /// Whether damaged files are read as far as they go.
     let salvages: Bool
+    /// The keys for which the logs have to reach the point. Nil if logs that end before it only get a warning.
+    private let requiredKeys: KeyFilter?
 
     /// A flush that came less than this before the instant is probably the one that should be left out.
     private static let flushWarningMilliseconds: UInt64 = 60_000
 
-    package init(_ paths: [String], point: RestorePoint, salvages: Bool = false) throws(ExitFailure) {
+    package init(_ paths: [String], point: RestorePoint, salvages: Bool = false, requiring requiredKeys: KeyFilter? = nil)
+        throws(ExitFailure)
+    {
         self.salvages = salvages
+        self.requiredKeys = salvages ? nil : requiredKeys
         self.point = point
         let all = try paths.map { (path) throws(ExitFailure) in try DataPath(path) }
         for case (let path, .replica(let folder)) in zip(paths, all) {
@@ -106,12 +112,16 @@ package struct RestoreSource {
     }
 
     /// `decree restore --out`.
-    package static func writeBackup(of paths: [String], point: RestorePoint, salvages: Bool, to out: String, configurationPath: String?)
+    package static func writeBackup(
+        of paths: [String], point: RestorePoint, salvages: Bool, requiring requiredKeys: KeyFilter?, to out: String,
+        configurationPath: String?
+    )
         throws
     {
         try BackupOutput.write(to: out) { directory in
             try ScratchDirectory.withBackup(at: paths[0], in: directory, salvages: salvages) { first in
-                let source: RestoreSource = try RestoreSource([first] + paths.dropFirst(), point: point, salvages: salvages)
+                let source: RestoreSource = try RestoreSource(
+                    [first] + paths.dropFirst(), point: point, salvages: salvages, requiring: requiredKeys)
                 let file: ParsedFile = try source.clusterFile(configurationPath).file
                 try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
                 try source.write(to: directory, for: file.cluster, report: printNow)
@@ -168,7 +178,10 @@ package struct RestoreSource {
         throws -> PastTables
     {
         var found = SalvageReport()
-        func rewind(_ shards: [LoggedShard], of former: ClusterDescription, named name: String, nodes: StoppedNodes? = nil) throws
+        func rewind(
+            _ shards: [LoggedShard], of former: ClusterDescription, named name: String, nodes: StoppedNodes? = nil,
+            followedUntil: UInt64? = nil
+        ) throws
             -> PastTables
         {
             let rewind: Rewind = try Rewind(shards, of: former, to: point, logsMayLag: nodes != nil, allowsGaps: salvages)
@@ -176,13 +189,18 @@ package struct RestoreSource {
             try point.sharedEntryWarning(in: shards).map(report)
             let used: [LoggedShard] = shards.filter { rewind.cut[$0.name] != nil }
             for shard in used { try describe(shard, at: Slot(rewind.cut[shard.name] ?? 0), report) }
-            let incomplete: Set<String> = try nodes.map { try Self.describeLosses(of: used, in: $0, rewind, report) } ?? []
+            var incomplete: Set<String> = try nodes.map { try describeLosses(of: used, in: $0, rewind, report) } ?? []
+            for name in try followedUntil.map({ try point.shardsEndingEarlier(among: used, followedUntil: $0, ends: rewind.ends) }) ?? [] {
+                report("\(name): WRITES MAY BE MISSING: the backup has not had all logs since before that entry")
+                incomplete.insert(name)
+            }
             for shard in rewind.keys.lagging.sorted() {
                 report("\(shard): its log ends before keys have left it, so the keys that are taken from it lack their later writes")
             }
             if !rewind.isWhole {
                 report("a transaction across shards is only in some of its shards: the log of another one ends before it")
             }
+            try requirePoint(rewind, incomplete: incomplete, isOfNodes: nodes != nil)
             let paths = Dictionary(shards.map { ($0.name, $0.table.path) }) { $1 }
             try found.lines(for: paths).forEach(report)
             return PastTables(
@@ -208,7 +226,7 @@ package struct RestoreSource {
             let shards =
                 try salvages
                 ? generation.salvagedShards(found: &found, path: path) : generation.shards(medium: .operatingSystem(), path: path)
-            return try rewind(shards, of: former, named: generation.manifest.cluster)
+            return try rewind(shards, of: former, named: generation.manifest.cluster, followedUntil: generation.manifest.until)
         case .nodes(let paths):
             let nodes: StoppedNodes = try StoppedNodes(paths, given: cluster(), salvages: salvages)
             defer { withExtendedLifetime(nodes) {} }
@@ -222,11 +240,29 @@ package struct RestoreSource {
         }
     }
 
+    /// Throws if a required key may have been written between the end of its log and the point. It would get a value that was outdated by then.
+    private func requirePoint(_ rewind: Rewind, incomplete: Set<String>, isOfNodes: Bool) throws(ExitFailure) {
+        guard point != .end, let requiredKeys else { return }
+        // A log that ends early also holds back the shards that it shares a transaction or a move of keys with.
+        let heldBack = incomplete.isEmpty ? [] : rewind.ends.filter { Slot(rewind.cut[$0.key] ?? 0) < $0.value }.map(\.key)
+        let short = incomplete.union(heldBack).union(rewind.keys.lagging).sorted().filter { name in
+            (rewind.keys.ranges[name] ?? [.all]).contains { requiredKeys.mayMatch(from: $0.lower, before: $0.upper) }
+        }
+        guard !short.isEmpty else { return }
+        let advice = isOfNodes ? "give a majority of the nodes as --from" : "wait for the backup"
+        throw .configuration(
+            "nothing has changed: the source is not known to reach that instant in \(NameList.text(short)), so keys may be older than they "
+                + "were then: \(advice), or accept that with --allow-missing-writes")
+    }
+
     /// Returns the shards that may lack acknowledged writes.
-    private static func describeLosses(of shards: [LoggedShard], in nodes: StoppedNodes, _ rewind: Rewind, _ report: (String) -> Void)
+    private func describeLosses(of shards: [LoggedShard], in nodes: StoppedNodes, _ rewind: Rewind, _ report: (String) -> Void)
         throws -> Set<String>
     {
-        let minorities: [String] = try nodes.withoutMajority(upTo: rewind.ends)
+        var openEnds = rewind.ends
+        // The entry that `--before` names has taken effect, although a node that was killed may not have recorded that it is chosen.
+        for shard in shards where try point.namesEntry(after: rewind.ends[shard.name], in: shard) { openEnds[shard.name] = nil }
+        let minorities: [String] = try nodes.withoutMajority(upTo: openEnds)
         let lost = nodes.salvages ? nodes.cluster.owners.map(\.name).filter { rewind.cut[$0] == nil } : []
         var incomplete: Set<String> = Set(minorities + rewind.absent + nodes.salvaged + lost)
         for name in lost { report("\(name): ITS KEYS ARE LOST, unless a former shard still has them: no directory has a table of it") }

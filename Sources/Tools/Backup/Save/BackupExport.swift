@@ -20,14 +20,16 @@ package struct BackupExport {
     }
 
     /// Both paths may be `-`.
-    package func run(from backup: String, at point: RestorePoint, to out: String) throws {
+    package func run(from backup: [String], at point: RestorePoint, requiring requiredKeys: KeyFilter?, to out: String) throws {
         func export(to path: String) throws {
             guard !FileManager.default.fileExists(atPath: path) else {
                 throw ExitFailure.configuration("\(path) is there already: name a new file")
             }
             let folder = URL(fileURLWithPath: path).deletingLastPathComponent().path
             guard access(folder, W_OK) == 0 else { throw OutputFile.failure("write", path) }
-            try PastKeys.with([backup], at: point, in: folder) { try write($0, to: path, named: BackupOutput.name(of: out)) }
+            try PastKeys.with(backup, at: point, requiring: requiredKeys, in: folder) {
+                try write($0, to: path, named: BackupOutput.name(of: out))
+            }
         }
         guard out == StandardStream.path else { return try export(to: out) }
         let stream: StandardStream = try StandardStream.takeOutput()
