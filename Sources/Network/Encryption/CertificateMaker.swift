@@ -46,6 +46,12 @@ package struct CertificateMaker {
         self.now = now
     }
 
+    /// For about how many days the authority stays valid. No certificate of it lasts longer.
+    package var remainingDays: Int { Int((certificate.notValidAfter.timeIntervalSince(now) / 86_400).rounded()) }
+
+    /// False if the key is that of another authority. Nobody would accept what it signs.
+    package var hasOwnKey: Bool { certificate.publicKey == Certificate.PublicKey(key.publicKey) }
+
     package func authority() throws -> Pair {
         Pair(certificate: try certificate.serializeAsPEM().pemString + "\n", key: key.pemRepresentation + "\n")
     }

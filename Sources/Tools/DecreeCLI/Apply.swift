@@ -38,6 +38,6 @@ struct Apply: ParsableCommand {
             waitSeconds: wait)
         let hasWork: Bool = try change.showPlan()
         guard !plan else { return }
-        if hasWork { try change.run() } else { change.deleteRemovedShards() }
+        if hasWork { try change.run() } else { try change.deleteRemovedShards() }
     }
 }

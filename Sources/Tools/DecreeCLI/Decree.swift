@@ -1,4 +1,5 @@
 import ArgumentParser
+import DecreeClient
 import DecreeClusterFile
 import DecreeNode
 import DecreeStatus
@@ -34,6 +35,8 @@ struct Decree: AsyncParsableCommand {
             } else {
                 try command.run()
             }
+            // What a server prints is a log, and not its result.
+            if let failure = StandardOutput.failure, !(command is Serve || command is Demo) { throw failure }
         } catch let failure as ExitFailure {
             end(with: failure)
         } catch {

@@ -27,6 +27,7 @@ package struct CertificateFolder {
         try OutputFile.makeDirectories(path)
         do {
             let maker = try authority(cluster.name)
+            let days = try validDays(by: maker)
             if let client {
                 try write(try maker.make(name: client, hosts: [], days: days), client)
                 return printNow("\(path)/\(client).pem and .key: for a client, valid for \(counted(days, "day"))")
@@ -43,6 +44,17 @@ package struct CertificateFolder {
             throw .inputOutput("the certificates can't be made: \(error)")
         }
         printNow("give each node \(path)/authority.pem and its own two files, and keep authority.key where no node is")
+    }
+
+    /// Throws if the authority can't make a certificate that anybody accepts.
+    private func validDays(by maker: CertificateMaker) throws(ExitFailure) -> Int {
+        guard maker.hasOwnKey else {
+            throw .configuration("\(path)/authority.key is not the key of the first certificate in authority.pem")
+        }
+        let advice = "see \"A new authority\" in docs/security.md"
+        guard maker.remainingDays > 0 else { throw .configuration("\(path)/authority.pem has expired, or does so today: \(advice)") }
+        if maker.remainingDays < days { printWarning("the authority expires in \(counted(maker.remainingDays, "day")): \(advice)") }
+        return min(days, maker.remainingDays)
     }
 
     private func authority(_ cluster: String) throws -> CertificateMaker {

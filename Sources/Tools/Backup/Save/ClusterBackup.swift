@@ -35,10 +35,10 @@ package struct ClusterBackup {
             let directory: String = out.lastIndex(of: "/").map { String(out[...$0]) } ?? "."
             guard Glibc.access(directory, W_OK | X_OK) == 0 else { throw OutputFile.failure("write into", directory) }
             _ = try copy(status, in: directory) { [out] _ in out }
-            return finish(status, began: began)
+            return try finish(status, began: began)
         }
         try BackupOutput.write(to: out) { try fill($0, status) }
-        finish(status, began: began)
+        try finish(status, began: began)
     }
 
     /// A backup that needs leaders has asked them for the logs that it fetches. Otherwise it takes what the nodes that answer have.
@@ -46,13 +46,14 @@ package struct ClusterBackup {
         status.shardNames.filter { status.leader(of: $0) == nil && !(needsLeaders && status.backupNeedsLog(of: $0)) }
     }
 
-    private func finish(_ status: ClusterStatus, began: UInt64) {
+    private func finish(_ status: ClusterStatus, began: UInt64) throws(ExitFailure) {
         let out: String = BackupOutput.name(of: out)
         let incomplete: [String] = incomplete(status)
         guard incomplete.isEmpty else {
-            return printNow(
+            let text =
                 "\(out) is written from \(status.title(access)), and may lack the last acknowledged writes: \(NameList.text(incomplete)) had no leader"
-            )
+            guard !needsLeaders else { throw .unavailable("\(text); --without-majority accepts that") }
+            return printNow(text)
         }
         source.noteBackup(until: began, in: status)
         printNow(

@@ -1,3 +1,4 @@
+package import DecreeClusterFile
 import DecreeSharding
 import DecreeStatus
 import Foundation
@@ -8,6 +9,10 @@ import Synchronization
 /// Writes are unbuffered. `print` would buffer output to a file or a pipe, and flushing all streams would wait for the thread that reads standard input.
 package enum StandardOutput {
     private static let isReserved: Atomic<Bool> = Atomic(false)
+    private static let firstFailure = Mutex<ExitFailure?>(nil)
+
+    /// Why some output is missing. A command finishes its work all the same, and fails afterwards.
+    package static var failure: ExitFailure? { firstFailure.withLock { $0 } }
 
     /// Begins each line of `printNow`, where several threads report on work of the same kind.
     @TaskLocal package static var prefix: String = ""
@@ -22,8 +27,22 @@ package enum StandardOutput {
     }
 
     fileprivate static func put(_ text: String) {
-        let stream: FileHandle = isReserved.load(ordering: .relaxed) ? .standardError : .standardOutput
-        try? stream.write(contentsOf: Data(text.utf8))
+        guard !isReserved.load(ordering: .relaxed) else {
+            try? FileHandle.standardError.write(contentsOf: Data(text.utf8))
+            return
+        }
+        var rest = Array(text.utf8)[...]
+        while !rest.isEmpty {
+            let count = rest.withUnsafeBytes { Glibc.write(STDOUT_FILENO, $0.baseAddress, $0.count) }
+            if count < 0, errno == EINTR { continue }
+            guard count >= 0 else {
+                // A reader such as `head` has all that it wants.
+                guard errno != EPIPE else { return }
+                let failure = OutputFile.failure("write", "standard output")
+                return firstFailure.withLock { $0 = $0 ?? failure }
+            }
+            rest = rest.dropFirst(count)
+        }
     }
 }
 

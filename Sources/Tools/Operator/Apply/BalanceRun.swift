@@ -15,6 +15,8 @@ package struct BalanceRun {
     private let draining: [String]
     /// When this process has last split each shard. Its files shrink only some minutes later.
     private var splitAt: [String: Int] = [:]
+    /// Why a split of the advice was left out. The rest is carried out first.
+    private var failedSplit: ExitFailure?
 
     private static let secondsBetweenSplits: Int = 3600
 
@@ -32,18 +34,33 @@ package struct BalanceRun {
 
     /// Only a file that the cluster runs with is edited. Any other has changes of an operator, or would take such changes back.
     package mutating func apply(waitSeconds: Int) throws(ExitFailure) {
+        failedSplit = nil
+        try carryOutAdvice(waitSeconds: waitSeconds)
+        if let failedSplit { throw failedSplit }
+    }
+
+    private mutating func carryOutAdvice(waitSeconds: Int) throws(ExitFailure) {
         let (file, status): (ParsedFile, ClusterStatus) = try present()
         var change: ClusterChange = try ClusterChange(file, path: path, access: access, epoch: nil, waitSeconds: waitSeconds)
         guard change.map.next == change.map.former else {
             throw .configuration("the cluster does not run with \(path): see the difference with decree apply --plan, and apply it first")
         }
-        if change.map.former.change == nil {
-            let next: ParsedFile = try file.with(try edited(file, status), name: path)
-            guard next.rows != file.rows else { return }
-            change = try ClusterChange(next, path: path, access: access, epoch: change.map.former.epoch, waitSeconds: waitSeconds)
-            guard try change.showPlan() else { return }
-            if isWritable { try next.store(at: path) } else { try printMissingLines(of: next) }
+        if let unfinished = change.map.former.change {
+            try change.run()
+            // Files shrink only minutes after a split, so the advice right after one would be to split again.
+            let isOfShards = unfinished.contains("shards/")
+            if !draining.isEmpty || splitting.isEmpty && !isOfShards { return try carryOutAdvice(waitSeconds: waitSeconds) }
+            // The change may have been that of this same command, which must not split its shards once more.
+            let changed = unfinished.split { $0 == "," || $0 == " " }
+            let left = splitting.filter { !changed.contains("shards/\($0)") }
+            guard !left.isEmpty else { return }
+            throw .unavailable("this has only finished an earlier change: run it again to split \(NameList.text(left)), unless that did")
         }
+        let next: ParsedFile = try file.with(try edited(file, status), name: path)
+        guard next.rows != file.rows else { return }
+        change = try ClusterChange(next, path: path, access: access, epoch: change.map.former.epoch, waitSeconds: waitSeconds)
+        guard try change.showPlan() else { return }
+        if isWritable { try next.store(at: path) } else { try printMissingLines(of: next) }
         try change.run()
     }
 
@@ -129,7 +146,10 @@ package struct BalanceRun {
                 rows.change(shard: shard, dropping: ["replicas"], adding: ["nodes: [\(nodes.joined(separator: ", "))]"])
             case .leader(let shard, let node): rows.change(shard: shard, adding: ["leader: \(node)"])
             case .split(let shard, _) where time(nil) >= (splitAt[shard] ?? 0) + Self.secondsBetweenSplits:
-                do { try split(shard, of: file.cluster, in: &rows, status) } catch { printNow("\(error)") }
+                do { try split(shard, of: file.cluster, in: &rows, status) } catch {
+                    printNow("\(error)")
+                    failedSplit = failedSplit ?? error
+                }
             case .split: break
             }
         }

@@ -88,11 +88,13 @@ package struct ClusterChange {
     }
 
     /// A node that was away may still have their files. Its status does not show that.
-    package mutating func deleteRemovedShards() {
+    package mutating func deleteRemovedShards() throws(ExitFailure) {
         guard !cluster.removedShards.isEmpty else { return }
-        let status: ClusterStatus = map.status()
-        for shard in changes.deleteRemovedShards(status, commands(status)) {
-            printNow("\(shard): a node still has its files: run this again")
+        let map = map
+        try map.wait {
+            let status = map.status()
+            let left = changes.deleteRemovedShards(status, commands(status))
+            return left.isEmpty ? nil : "a node still has the files of \(NameList.text(left)): run this again"
         }
     }
 

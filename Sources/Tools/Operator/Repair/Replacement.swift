@@ -89,7 +89,8 @@ package struct Replacement {
     private func shards(of status: ClusterStatus) -> [String] {
         status.shardNames.filter { shard in
             guard status.leader(of: shard) == nil else { return status.isMember(node, shard) }
-            return status.replica(of: shard, on: node)?.hasReplica == true || status.voters(of: shard)?.contains(node) == true
+            let voters = status.voters(of: shard) ?? status.newestShards.first { $0.name == shard }?.nodes
+            return status.replica(of: shard, on: node)?.hasReplica == true || voters?.contains(node) == true
         }
     }
 

@@ -1,5 +1,6 @@
 package import DecreeClient
 package import DecreeClusterFile
+import DecreeSharding
 import DecreeStatus
 
 /// `decree trust`: declares which replica's table is correct, when the tables differ and no majority agrees.
@@ -14,10 +15,10 @@ package enum TableTrust {
         guard status.nodes.contains(where: { $0.name == node }) else {
             throw .configuration("there is no node '\(node)': the nodes are \(status.nodes.map(\.name).joined(separator: ", "))")
         }
-        let disputed = status.shardNames.filter { name in
-            (shard == nil || shard == name) && status.dispute(in: name).map { $0.tables.contains { $0.node == node } } ?? false
-        }
-        guard !disputed.isEmpty else {
+        let all = status.shardNames.filter { (shard == nil || shard == $0) && status.dispute(in: $0) != nil }
+        let disputed = all.filter { status.dispute(in: $0)?.tables.contains { $0.node == node } == true }
+        guard !all.isEmpty else {
+            guard status.answers(node) else { throw .unavailable("\(node) does not answer, so its tables can't be compared: start it") }
             return printNow("no table of \(node) differs from others without a majority: there is nothing to decide")
         }
         for name in disputed {
@@ -26,6 +27,11 @@ package enum TableTrust {
                 throw .unavailable("\(name): \(error); check decree status, and run this again")
             }
             printNow("\(name) of \(status.title(access)): the table of \(node) counts as correct, and those that differ are rebuilt")
+        }
+        let left = all.filter { !disputed.contains($0) }
+        guard left.isEmpty else {
+            throw .configuration(
+                "the tables of \(NameList.text(left)) still differ, and \(node) has none of them: decree status names their nodes")
         }
     }
 }
