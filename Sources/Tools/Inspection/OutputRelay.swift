@@ -10,10 +10,7 @@ struct OutputRelay {
 
     /// Nil unless standard output is a file or a device. The shell has to see a terminal itself, and a pipe has a reader that reports.
     static func ifNeeded() throws(ExitFailure) -> OutputRelay? {
-        var status = stat()
-        guard isatty(STDOUT_FILENO) == 0, fstat(STDOUT_FILENO, &status) == 0, [S_IFREG, S_IFCHR].contains(status.st_mode & S_IFMT) else {
-            return nil
-        }
+        guard isatty(STDOUT_FILENO) == 0, lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0 else { return nil }
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0, ends.allSatisfy({ fcntl($0, F_SETFD, FD_CLOEXEC) == 0 }) else {
             throw OutputFile.failure("make", "a pipe for sqlite3")
