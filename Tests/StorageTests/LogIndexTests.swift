@@ -71,6 +71,20 @@ import Testing
         #expect(try holder.text("PRAGMA integrity_check") == "ok")
     }
 
+    @Test func anotherProgramsCheckpointThroughADamagedIndexLosesNothing() throws {
+        let other = try Connection(path: path, access: .readWrite, busyTimeout: 0)
+        do {
+            let writer = try connect()
+            try fill(writer)
+            try other.execute("SELECT 1 FROM other")
+            try writer.execute("UPDATE rows SET version = 2")
+            try editFile(path + "-shm") { Damage.allCopied.apply(to: &$0, older: (Data(), Data())) }
+            _ = try other.checkpoint(.truncate)
+        }
+        let versions = try connect().text(Self.versions)
+        withKnownIssue("Other programs trust a damaged -shm") { #expect(versions == "2 in 40") }
+    }
+
     @Test func aWriterCommitsNothingAfterItHasMissedItsOwnFrames() throws {
         do {
             let writer = try connect()

@@ -83,6 +83,12 @@ private func keys(_ a: Copied, _ b: Copied) throws -> [String] {
         #expect(try RestorePoint.before(shard: "a", Slot(2)).ends(of: copies.map(\.logged)) == [Slot(1), Slot(2)])
     }
 
+    @Test func beforeACommandLeavesOutTheRestOfItsPipelineInOtherShards() throws {
+        let copies = [try Copied("a", log: [.request("DEL a")]), try Copied("b", log: [.request("DEL b")])]
+        let ends = try? RestorePoint.before(shard: "a", Slot(2)).ends(of: copies.map(\.logged))
+        withKnownIssue("--before is exact only in the shard that it names") { #expect(ends == nil || ends == [Slot(1), Slot(1)]) }
+    }
+
     @Test func whatAllHavePreparedIsCommitted() throws {
         let a = try Copied("a", snapshot: [prepare(1, "INCR a"), .twoPhase(.stall(id(1)))])
         #expect(try keys(a, Copied("b", log: [prepare(1, "INCR b")])) == ["a=1", "b=1"])
