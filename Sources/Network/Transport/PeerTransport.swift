@@ -156,6 +156,11 @@ package final class PeerTransport: NetworkPort {
         links.compactMap { $0?.peer }.map { codec.supportedLevel(of: $0) }.contains { $0 > .v1 && $0 < level }
     }
 
+    /// The highest epoch of the map that a connected peer runs with, or 0.
+    package var newestMapEpochOfPeers: UInt64 {
+        links.compactMap { $0?.hasStreams(at: .now()) == true ? $0?.peer : nil }.map(codec.mapEpoch).max() ?? 0
+    }
+
     // MARK: Sending
 
     package func send(_ envelope: Envelope, shard: ShardID) {

@@ -31,6 +31,7 @@ package final class FrameCodec {
         var hasSaidHello = false
         /// What the peer's program supported when it last said hello. Its next program may be another.
         var supportedLevel = FeatureLevel.v1
+        var mapEpoch: UInt64 = 0
     }
 
     /// Lower numbers than the newest simulate an older program.
@@ -76,7 +77,7 @@ package final class FrameCodec {
         guard hello.name == names[place] else { throw .misnamedSender(peer) }
         peers[place] = Peer(
             version: min(newestVersion, max(WireVersion.first, hello.newestVersion)), isVersionKnown: true, hasSaidHello: true,
-            supportedLevel: hello.supportedLevel)
+            supportedLevel: hello.supportedLevel, mapEpoch: hello.mapEpoch)
     }
 
     /// Goes back to version 3 until the peer says hello again, since it may run another program by now. What it sends is accepted as before.
@@ -92,6 +93,9 @@ package final class FrameCodec {
 
     /// What the peer's program can do, as far as it has said so to this process.
     package func supportedLevel(of peer: NodeID) -> FeatureLevel { peers[Int(peer.rawValue)].supportedLevel }
+
+    /// That of the peer's last hello.
+    package func mapEpoch(of peer: NodeID) -> UInt64 { peers[Int(peer.rawValue)].mapEpoch }
 
     /// Whether the peer's running process is known to read Pub/Sub packets.
     package func takesPubSubPackets(_ peer: NodeID) -> Bool { version(for: peer) > WireVersion.first && supportedLevel(of: peer) >= .v4 }

@@ -86,7 +86,10 @@ actor MapFollower {
         case .ignore: break
         }
         if map.epoch == epoch { failure = nil }
-        if !exchange(&knowsMap, with: true) { await runtime.mapIsKnown() }
+        if !knowsMap, await runtime.newestMapEpochOfPeers() <= epoch {
+            knowsMap = true
+            await runtime.mapIsKnown()
+        }
         await users.shardsAreKnown()
     }
 

@@ -27,17 +27,22 @@ package struct MapPoller {
     /// A local replica answers without a network message, so later polls ask it first.
     package mutating func poll() -> Step { query(MapRead(known: known, isLocal: known != nil)) }
 
-    /// `noteBackup` gets the time of the last backup, in milliseconds since 1970, if the reply has it.
-    package mutating func received(_ reply: ServiceReply, noteBackup: (UInt64) -> Void) -> Step {
-        guard var current = exchange(&read, with: nil) else { return end((try? MapRows.isReplaced(reply)) == true ? first : nil) }
+    /// `noteBackup` gets the time of the last backup, in milliseconds since 1970, if the reply has it. `peerEpoch` is the highest that a
+    /// peer runs with.
+    package mutating func received(_ reply: ServiceReply, peerEpoch: Int, noteBackup: (UInt64) -> Void) -> Step {
+        guard var current = exchange(&read, with: nil) else { return end((try? MapRows.isReplaced(reply)) == true ? newest : nil) }
         switch try? current.received(reply, noteBackup: noteBackup) {
         case .needsQuery?: return query(current)
         case .done(let map?)?: return end(map)
         case _ where current.isLocal: return query(MapRead(known: known, isLocal: false))
-        case .done(nil)?: return .execute(MapRows.replacement(of: nil, with: first), isLocal: false)
+        // A group that has begun again is empty too. The node with the newest copy has to fill it, or the cluster would forget its splits.
+        case .done(nil)? where peerEpoch > newest.epoch: return end(nil)
+        case .done(nil)?: return .execute(MapRows.replacement(of: nil, with: newest), isLocal: false)
         case nil: return end(nil)
         }
     }
+
+    private var newest: ClusterMap { if let known, known.epoch > first.epoch { known } else { first } }
 
     private mutating func query(_ next: MapRead) -> Step {
         read = next

@@ -67,7 +67,7 @@ struct MapTable: Sendable {
             switch step {
             case .execute(let command, let isLocal):
                 let reply: ServiceReply = await runtime.execute(.map(command, isLocal: isLocal))
-                step = poller.received(reply, noteBackup: runtime.facts.noteBackup)
+                step = poller.received(reply, peerEpoch: await runtime.newestMapEpochOfPeers(), noteBackup: runtime.facts.noteBackup)
             case .pause(let span, let map):
                 if let map { found(map) }
                 do { try await Task.sleep(for: .nanoseconds(span.nanoseconds)) } catch { return }

@@ -128,6 +128,8 @@ final class NodeRuntime {
         ports?.peers.useRemoved(removed, epoch: UInt64(map.epoch))
     }
 
+    var newestMapEpochOfPeers: Int { Int(clamping: shards.transport?.newestMapEpochOfPeers ?? 0) }
+
     func tellPeers(_ notice: NodeNotice) { shards.broadcast(notice.broadcast()) }
 
     /// The first phase of a configuration change. No command is routed to the new shards yet.

@@ -169,6 +169,12 @@ final class NodeRuntimeHandle: Sendable {
 
     func tellPeers(_ notice: NodeNotice) async { try? await first.eventLoop.submit { [first] in first.value.tellPeers(notice) }.get() }
 
+    func newestMapEpochOfPeers() async -> Int {
+        // Under the lock, so that nothing comes to an event loop that has ended.
+        let epoch = groups.withLock { $0 == nil ? nil : first.eventLoop.submit { [first] in first.value.newestMapEpochOfPeers } }
+        return (try? await epoch?.get()) ?? 0
+    }
+
     /// Whether some node is known to run a release below this level.
     func hasNode(below level: FeatureLevel) async -> Bool {
         (try? await first.eventLoop.submit { [first] in first.value.hasNode(below: level) }.get()) ?? false

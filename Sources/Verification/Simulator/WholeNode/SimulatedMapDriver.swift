@@ -52,7 +52,7 @@ final class SimulatedMapDriver {
         switch step {
         case .execute(let command, let isLocal):
             life.anyRouter?.map?.execute(command, isLocal: isLocal) { [weak self] reply in
-                self?.after(.zero) { driver in driver.carryOut(driver.poller.received(reply, noteBackup: { _ in })) }
+                self?.after(.zero) { driver in driver.carryOut(driver.poller.received(reply, peerEpoch: 0, noteBackup: { _ in })) }
             }
         case .pause(let span, let map):
             if let map { found(map) }
