@@ -1,6 +1,7 @@
 package import DecreeClient
 import DecreeClusterFile
 import DecreeNodeDirectory
+import DecreeProcesses
 import DecreeSQLite
 import DecreeSharding
 import DecreeStatus
@@ -11,6 +12,8 @@ import Glibc
 /// `decree backup`: makes a plain SQLite file of each shard, and saves the cluster file. The nodes keep serving.
 package struct ClusterBackup {
     private typealias Copies = (shards: [ShardCopies.Copy], users: SavedUsers?)
+
+    private static let electionSeconds = 10.0
 
     private let access: NodeAccess
     private let out: String
@@ -24,7 +27,7 @@ package struct ClusterBackup {
     }
 
     package func run() throws {
-        let status: ClusterStatus = try source.status()
+        let status = try statusWithLeaders()
         let shardCount: Int = status.newestShards.count
         let began: UInt64 = source.wallMilliseconds
         if out.hasSuffix(".sqlite") {
@@ -35,10 +38,25 @@ package struct ClusterBackup {
             let directory: String = out.lastIndex(of: "/").map { String(out[...$0]) } ?? "."
             guard Glibc.access(directory, W_OK | X_OK) == 0 else { throw OutputFile.failure("write into", directory) }
             _ = try copy(status, in: directory) { [out] _ in out }
-            return try finish(status, began: began)
+            return finish(status, began: began)
         }
         try BackupOutput.write(to: out) { try fill($0, status) }
-        try finish(status, began: began)
+        finish(status, began: began)
+    }
+
+    /// Waits for an election. It throws before anything is written, so that the same command can be run again.
+    private func statusWithLeaders() throws -> ClusterStatus {
+        let deadline = Deadline(Self.electionSeconds)
+        while true {
+            let status = try source.status()
+            let leaderless = incomplete(status)
+            if !needsLeaders || leaderless.isEmpty { return status }
+            guard deadline.pause(milliseconds: 100) else {
+                throw ExitFailure.unavailable(
+                    "\(NameList.text(leaderless)) has no leader, so a backup may lack the last acknowledged writes: "
+                        + "--without-majority accepts that")
+            }
+        }
     }
 
     /// A backup that needs leaders has asked them for the logs that it fetches. Otherwise it takes what the nodes that answer have.
@@ -46,14 +64,13 @@ package struct ClusterBackup {
         status.shardNames.filter { status.leader(of: $0) == nil && !(needsLeaders && status.backupNeedsLog(of: $0)) }
     }
 
-    private func finish(_ status: ClusterStatus, began: UInt64) throws(ExitFailure) {
+    private func finish(_ status: ClusterStatus, began: UInt64) {
         let out: String = BackupOutput.name(of: out)
         let incomplete: [String] = incomplete(status)
         guard incomplete.isEmpty else {
-            let text =
+            return printNow(
                 "\(out) is written from \(status.title(access)), and may lack the last acknowledged writes: \(NameList.text(incomplete)) had no leader"
-            guard !needsLeaders else { throw .unavailable("\(text); --without-majority accepts that") }
-            return printNow(text)
+            )
         }
         source.noteBackup(until: began, in: status)
         printNow(
