@@ -67,6 +67,8 @@ package struct ShardReport: Hashable, Sendable {
     package let ledgerStall: TimeSpan?
     /// How long the table has owed an entry or a read without progress, if it stalls.
     package let tableStall: TimeSpan?
+    /// Set while a group that has begun empty does not know its keys: how long its leader has waited.
+    package let rangeWait: TimeSpan?
     /// Nil if the replica awaits no snapshot.
     package let fetching: SnapshotFetch.Progress?
     /// The last snapshot that was made or offered here since the process started.
@@ -88,9 +90,10 @@ package struct ShardReport: Hashable, Sendable {
 
     init(
         _ replica: Replica, _ snapshots: SnapshotExchange, _ hashes: TableHashExchange, _ keyMoves: [KeyMoveProgress],
-        _ transactions: [OverdueTransaction], forwardedReadCount: Int, at now: Instant
+        _ transactions: [OverdueTransaction], forwardedReadCount: Int, rangeWait: TimeSpan?, at now: Instant
     ) {
         self.forwardedReadCount = forwardedReadCount
+        self.rangeWait = rangeWait
         self.keyMoves = keyMoves
         self.transactions = transactions
         replica.updateLease()

@@ -466,7 +466,7 @@ package final class ShardServer: CommandExecutor {
     package var report: ShardReport {
         ShardReport(
             replica, snapshots, hashes, senders.progress, transactions.overdue, forwardedReadCount: clients.forwardedReadCount,
-            at: timing.now)
+            rangeWait: claim?.wait, at: timing.now)
     }
 
     package var waits: [Wait] { replica.proposals.waiting.waits + clients.waits }

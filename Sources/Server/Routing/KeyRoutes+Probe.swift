@@ -29,19 +29,22 @@ extension KeyRoutes {
     private func read(along route: Route, completion: @escaping (ServiceReply) -> Void) {
         if let arriving = route.arriving, !arriving.hasArrived { return arriving.locate(completion: completion) }
         guard let owner = route.holders.last else { return completion(.keysElsewhere) }
+        let inherited: [Inheritance] = unconfirmed.filter { route.keys.contains($0.firstKey) }
         // A read without keys waits for no lock.
-        guard route.arriving != nil else {
+        guard route.arriving != nil || !inherited.isEmpty else {
             return known(owner).execute(.query(.read(CountExisting(keys: []))), isLocal: false, completion: completion)
         }
         // The owner may have lost all its replicas since the keys arrived, and wait for them again.
-        known(owner).execute(.query(.transfers), isLocal: false) {
-            completion($0.transfers?.serves(route.keys.lower) == false ? .keysElsewhere : $0)
+        known(owner).execute(.query(.transfers), isLocal: false) { [self] reply in
+            guard let transfers = reply.transfers else { return completion(reply) }
+            unconfirmed.removeAll { inherited.contains($0) && transfers.serves($0.firstKey) }
+            completion(([route.keys.lower] + inherited.map(\.firstKey)).allSatisfy(transfers.serves) ? reply : .keysElsewhere)
         }
     }
 
     /// The shards that this node has not seen to serve all their keys yet, and the shard from which each gets them.
     var awaitedSources: [ShardID: ShardID] {
-        routes.reduce(into: [:]) { sources, route in
+        routes.reduce(into: Dictionary(unconfirmed.map { ($0.owner, $0.source) }) { $1 }) { sources, route in
             guard route.arriving?.hasArrived == false, let owner = route.holders.last else { return }
             sources[owner] = route.holders.dropLast().last
         }

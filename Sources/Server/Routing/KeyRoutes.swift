@@ -18,6 +18,15 @@ final class KeyRoutes {
         fileprivate var lane: Int = 0
     }
 
+    /// Keys that have come from a shard which has been removed since. Their route names only the owner.
+    struct Inheritance: Hashable {
+        let firstKey: Key
+        let source: ShardID
+        let owner: ShardID
+    }
+
+    /// Those that no probe has found served. The owner may have lost all its replicas since the keys arrived.
+    var unconfirmed: [Inheritance] = []
     /// Ascending.
     private(set) var routes: [Route] = []
     private(set) var lanes: [any CommandExecutor] = []
@@ -40,6 +49,7 @@ final class KeyRoutes {
             earlier = earlier.drop { $0.keys.ends(before: stretch.keys.lower) }
             return route(stretch, after: earlier.prefix { $0.keys.overlaps(stretch.keys) }, cluster, timeMax)
         }
+        unconfirmed = cluster.removedShards.isEmpty ? [] : Self.inheritances(in: cluster.history)
         lanes = cluster.shards.map { known($0.id) }
         mergedRoutes = lanes.map { _ in [] }
         let byOwner: [ShardID?: [Int]] = Dictionary(grouping: routes.indices) { routes[$0].holders.last }
@@ -54,6 +64,14 @@ final class KeyRoutes {
             if own.count > 1 { mergedRoutes[ordinal] = routes[own[0]...last] }
         }
         hasMergedRoutes = lanes.count > cluster.shards.count
+    }
+
+    private static func inheritances(in history: ShardHistory) -> [Inheritance] {
+        history.stretches.compactMap { stretch in
+            guard let owner = stretch.holders.last, let source = stretch.holders.dropLast().last, history[source]?.isRemoved == true
+            else { return nil }
+            return Inheritance(firstKey: stretch.keys.lower, source: source, owner: owner)
+        }
     }
 
     private func route(

@@ -21,6 +21,7 @@ package struct ClusterDiagnosis {
         case fetching(node: Int, isLed: Bool)
         case checkingTable(node: Int, progress: String?, stopsShard: Bool)
         case noTable
+        case unknownRange
         /// `stage` is what the source's leader says of the move.
         case unservedKeys(source: String, stage: String?)
     }
@@ -37,6 +38,8 @@ package struct ClusterDiagnosis {
     private var hasTwoHistories: Bool = false
 
     private static let waitingShardsMax: Int = 3
+    /// Every new shard waits for the map, and up to a second for other shards.
+    private static let usualRangeWaitMilliseconds: Int = 3000
 
     package init(_ status: ClusterStatus) {
         self.status = status
@@ -122,7 +125,9 @@ package struct ClusterDiagnosis {
                 note(.lost(node: index))
             }
         }
-        if let source = leader?.awaitsKeysFrom {
+        if leader?.rangeWaitMilliseconds ?? 0 > Self.usualRangeWaitMilliseconds {
+            note(.unknownRange)
+        } else if let source = leader?.awaitsKeysFrom {
             let moves = status.leader(of: source).flatMap { status.replica(of: source, on: $0)?.keyMoves }
             note(.unservedKeys(source: source, stage: moves?.first { $0.shard == name }?.stage))
         }
@@ -216,6 +221,12 @@ package struct ClusterDiagnosis {
                     .failure, "\(names) \(verb("wait")) for keys that \(source) neither serves nor sends, so their commands fail.",
                     "Bring \(source) back if it is down. If either has lost all its replicas, start their nodes with the lost directories, "
                         + "or restore a backup."
+                )
+            case .unknownRange:
+                (
+                    .failure, "\(names) \(has) begun empty, and \(verb("do")) not know yet which keys have left: \(its) commands wait.",
+                    "The map needs a leader, and so does each shard to which \(its) keys have moved. "
+                        + "The cluster file of \(its) leader needs every split and merge."
                 )
             case .noLeader:
                 (

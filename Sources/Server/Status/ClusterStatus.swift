@@ -48,6 +48,13 @@ package struct ClusterStatus: Codable, Hashable, Sendable {
         nodes.first { $0.name == node }?.status?.shards.first { $0.name == shard }
     }
 
+    /// Names a shard that should have got keys by a split or a merge, if no shard serves them.
+    package var unservedKeys: String? {
+        nodes.flatMap { $0.status?.shards ?? [] }.lazy.compactMap { shard in
+            shard.awaitsKeysFrom.map { "no shard serves the keys that \(shard.name) gets from \($0)" }
+        }.first
+    }
+
     package func dispute(in shard: String) -> StatusDocument.Dispute? {
         nodes.lazy.compactMap { $0.status?.shards.first { $0.name == shard }?.dispute }.first
     }

@@ -97,7 +97,7 @@ package struct StatusComposer {
             bootstrapObstacle: report.bootstrapObstacle.map { NoticeText.of($0, name: name) }, recentElections: report.recentElections,
             timeoutFactor: report.timeoutFactor > 1 ? Int(report.timeoutFactor) : nil,
             handoverDelaySeconds: report.handoverDelay.map { Int(($0.milliseconds / 1000).rounded(.up)) },
-            slowsWritesFor: report.slowsWritesFor.map(name))
+            slowsWritesFor: report.slowsWritesFor.map(name), rangeWaitMilliseconds: report.rangeWait.map { Int($0.milliseconds) })
     }
 
     private static let transactionsMax: Int = 16

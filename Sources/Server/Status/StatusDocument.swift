@@ -177,6 +177,8 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var handoverDelaySeconds: Int?
         /// Set while this leader slows writes down: the follower that has to catch up.
         package var slowsWritesFor: String?
+        /// Set while a shard that has begun empty does not know its keys: how long its leader has waited. 0 at a follower.
+        package var rangeWaitMilliseconds: Int?
         /// Set by the leader while no shard serves keys that this one should get by a split or a merge: the shard that had them.
         package var awaitsKeysFrom: String?
     }

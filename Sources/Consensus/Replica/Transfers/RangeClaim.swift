@@ -20,6 +20,7 @@ final class RangeClaim {
     private var knowsMap = false
     private var inquiry: DepartureInquiry?
     private var ballot: Ballot?
+    private var ballotSince: Instant = .zero
     /// The log has the range. That does not change while this process runs.
     private var isRecorded: Bool = false
     /// The log has this range or an earlier one, so the table refuses the keys that have not arrived.
@@ -42,6 +43,12 @@ final class RangeClaim {
     /// The leader is about to know more. A script that strayed now would be taken for one across shards from then on.
     var holdsScripts: Bool { hidesMergedKeys && replica.status.level >= .v3 }
 
+    /// Nil unless the replica awaits its range. Only a leader counts the time.
+    var wait: TimeSpan? {
+        guard replica.hasTable, replica.awaitsRange else { return nil }
+        return ballot == nil ? .zero : replica.timing.now - ballotSince
+    }
+
     func use(_ next: ShardServer.Settings) {
         settings = next
         hidesMergedKeys = !hasSomeRange && next.shard.keys.lower.lexicographicallyPrecedes(range.lower)
@@ -61,6 +68,7 @@ final class RangeClaim {
         let current: Ballot? = replica.status.level >= .v3 ? replica.status.leads ?? ofHolder : nil
         if current != ballot {
             ballot = current
+            ballotSince = replica.timing.now
             deadline = current == nil ? .distantFuture : replica.timing.now
         }
         guard replica.timing.now >= deadline else { return }

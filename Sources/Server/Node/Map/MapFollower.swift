@@ -85,8 +85,10 @@ actor MapFollower {
             try keep(copy)
         case .ignore: break
         }
-        if map.epoch == epoch { failure = nil }
-        if !knowsMap, await runtime.newestMapEpochOfPeers() <= epoch {
+        let lack: String? = knowsMap ? nil : configuration.missingMove(of: map)
+        if let lack, lack != failure { parts.log.error("\(lack)") }
+        if map.epoch == epoch { failure = lack }
+        if !knowsMap, lack == nil, await runtime.newestMapEpochOfPeers() <= epoch {
             knowsMap = true
             await runtime.mapIsKnown()
         }

@@ -49,6 +49,20 @@ struct NodeConfiguration: Sendable {
             "\(shard.name) has a replica here, and may have keys: take its removed: out of this node's file, and let decree apply write it")
     }
 
+    /// Says which split or merge of the map this node does not run with. The first map changes no node, and a restored cluster has that one.
+    func missingMove(of map: ClusterMap) -> String? {
+        guard rows != map.rows, let agreed = try? map.rows.cluster(source: "the map") else { return nil }
+        let own = Dictionary((cluster.shards + cluster.removedShards).map { ($0.id, $0) }) { $1 }
+        let missing = (agreed.shards + agreed.removedShards).first { shard in
+            guard let line = own[shard.id] else { return !shard.isCalledOff && (shard.source != nil || shard.target != nil) }
+            return shard.target != nil && (line.target == nil || shard.isRemoved && !line.isRemoved)
+        }
+        return missing.map {
+            "\(path) lacks a split or a merge of \($0.name), so no shard can begin here: "
+                + "copy the shards that DECREE CONFIG shows at another node into it, and start this node again"
+        }
+    }
+
     /// For `DECREE CONFIG`.
     var text: String { file.publicText(with: rows) }
 

@@ -53,12 +53,13 @@ package final class ShardCopies {
             var copies: [Copy] = try status.newestShards.map(copySnapshot)
             let ends: [RollForward.Shard] = try fetchLogs(needsLeaders: needsLeaders)
             // The status comes before the long part: a later change can't be in the files.
-            try check(source.status(), movedBefore: moved)
+            let last: ClusterStatus = try source.status()
+            try check(last, movedBefore: moved)
             try rollForward(&copies, ends, needsWhole: needsLeaders)
             // Only leaders report splits, and a shard may have no leader right now. So the files are checked too.
             var transfers: [ShardID: KeyTransfers] = [:]
             for name in status.shardNames { transfers[ShardID(name: name)] = try table(name).transfers() }
-            guard CopiedSplits(transfers).fitTogether else { throw ClusterStatus.keysAreMoving }
+            if !CopiedSplits(transfers).fitTogether { try excuseLostKeys(last, needsLeaders: needsLeaders) }
             return copies
         } catch {
             delete([""])
@@ -135,6 +136,15 @@ package final class ShardCopies {
         guard status.shardNames.count > 1, let shard = status.shardNames.first(where: { logs[$0] == nil && last.takesTransactions($0) })
         else { return }
         throw .unavailable("\(shard) was upgraded during the backup, which may lack parts of its transactions: run this again")
+    }
+
+    /// The files of a cluster that has lost keys never fit together. Throws unless that explains it.
+    private func excuseLostKeys(_ last: ClusterStatus, needsLeaders: Bool) throws(ExitFailure) {
+        guard let keys = status.unservedKeys, keys == last.unservedKeys, try status.endedKeyMoves() == last.endedKeyMoves() else {
+            throw ClusterStatus.keysAreMoving
+        }
+        if needsLeaders { throw .unavailable("\(keys): see decree status, or save what is left with --without-majority") }
+        source.report("\(keys): the backup lacks them")
     }
 
     private func rollForward(_ copies: inout [Copy], _ shards: [RollForward.Shard], needsWhole: Bool) throws {

@@ -49,6 +49,7 @@ package struct ClusterChange {
             map.plan + removals.plan + changes.keyMoves(status).map(\.description) + moves.map(\.description) + leaders + warnings(status)
         printNow("using \(status.title(access))")
         for line in lines + ClusterFindings.risks(of: cluster).map({ "warning: \($0)" }) { printNow(line) }
+        if lines.isEmpty, let keys = status.unservedKeys { throw .unavailable("\(keys), and no step can change that: see decree status") }
         if lines.isEmpty { printNow("every shard is where \(path) wants it: there is nothing to do") }
         return !lines.isEmpty
     }
