@@ -89,27 +89,6 @@ extension ClusterTests {
             }
         }
 
-        @Test(.timeLimit(.minutes(3))) func aSplitShardThatHasLostItsOnlyReplicaFailsEveryCheck() async throws {
-            try await withCluster(try Cluster(shards: "  low: { keys: '*', nodes: [dc1] }")) { cluster in
-                let (first, lost) = (cluster.nodes[0], cluster.nodes[1])
-                try cluster.startAll()
-                cluster.insist("SET", "visits", "1")
-                try cluster.apply(shards: "  low: { keys: ..m, nodes: [dc1] }\n  high: { keys: m.., from: low, nodes: [dc2] }")
-                cluster.insist("GET", "visits")
-                cluster.kill([lost])
-                try FileManager.default.removeItem(atPath: cluster.data(of: lost))
-                try cluster.start(lost)
-                let namesCause = Deadline(40).wait {
-                    let run = try? Program.run([DecreeExecutable.path, "status", "--check", "--endpoint", "\(first.client)"])
-                    return run?.ending == .exited(2) && run?.output.contains("high waits for keys that low gave away") == true
-                }
-                cluster.expect(namesCause, "decree status --check does not name the cause")
-                for node in [first, lost] { Self.expectReadiness(503, of: node, cluster, "without the keys of high") }
-                let metrics = HTTPClient.get("/metrics", from: lost.http)?.body ?? ""
-                cluster.expect(metrics.contains(#"decree_shard_keys_unserved{shard="high"} 1"#), "no alert would fire")
-            }
-        }
-
         @Test(.timeLimit(.minutes(3))) func alertsAndDashboardUseMetricsThatNodesHave() async throws {
             let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../monitoring").path
             try await withCluster(try Cluster(settings: "tls: { certificates: ., plain: accept }")) { cluster in

@@ -170,7 +170,7 @@ extension ClusterTests {
             var isInSubcommands = false
             for line in help.split(separator: "\n", omittingEmptySubsequences: false) {
                 if line.hasPrefix("SUBCOMMANDS") { isInSubcommands = true }
-                for word in line.split(whereSeparator: { " ,[]".contains($0) }) where word.hasPrefix("--") && word.count > 2 {
+                for word in line.split(whereSeparator: { " ,.[]".contains($0) }) where word.hasPrefix("--") && word.count > 2 {
                     offers.insert(String(word))
                 }
                 if isInSubcommands, line.hasPrefix("  "), !line.hasPrefix("   "), let word = line.split(separator: " ").first {

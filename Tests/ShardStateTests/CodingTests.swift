@@ -57,7 +57,8 @@ import Testing
                     .string(key: [], value: [], expiresAt: 1, modifiedSlot: 300),
                     .elements(key: bytes("a"), [.init(subkey: [1], value: nil), .init(subkey: [2], value: [])]), .removed(key: bytes("a")),
                 ])),
-        .transfer(.establish(.all, departures: [KeyTransfer(.split(to: 2), keys: .all, attempt: 9, stage: .handingOver)])),
+        .transfer(
+            .establish(KeyTransfers(first: .all, departures: [KeyTransfer(.split(to: 2), keys: .all, attempt: 9, stage: .handingOver)]))),
         .transfer(.claim(.all, isAwaited: false)), .transfer(.claim(KeyBounds(lower: [1], upper: [2]), isAwaited: true)),
         .transfer(.libraries(attempt: 1, .delete(name: [1]))), .transfer(.put(attempt: 1, [], ignoresExpiry: false)),
         .transfer(.open(attempt: 1, time: 2, slotsBefore: .max)), .write(Flush(database: .first)),

@@ -12,7 +12,7 @@ package struct ShardHistory: Hashable, Sendable {
     }
 
     /// In their order, with those that are removed after a merge.
-    let shards: [ShardDescription]
+    package let shards: [ShardDescription]
     private let ordinals: [ShardID: Int]
     /// For each shard into which others are merged: where its own keys have begun.
     private let firstKeys: [ShardID: [UInt8]]

@@ -38,9 +38,9 @@ enum MutationText {
         case .prepare(_, let keys): "get the keys from \(KeyText.quoted(keys.lower)) on from another shard"
         case .claim(let keys, let isAwaited):
             "\(isAwaited ? "wait for" : "serve") the keys from \(KeyText.quoted(keys.lower)) \(keys.upper.map { "to \(KeyText.quoted($0))" } ?? "on")"
-        case .establish(let keys, let departures):
-            text(.claim(keys, isAwaited: false))
-                + (departures.isEmpty ? "" : ", except those of \(counted(departures.count, "other shard"))")
+        case .establish(let transfers):
+            text(.claim(transfers.incoming?.keys ?? .all, isAwaited: false))
+                + (transfers.all.count == 1 ? "" : ", except those of \(counted(transfers.all.count(where: \.hasLeft), "other shard"))")
         case .libraries: "copy function libraries from another shard"
         case .absentKeys: "copy the versions of watched keys from another shard"
         case .put(_, let rows, _): "copy \(counted(rows.count, "row")) of keys from another shard"

@@ -50,7 +50,8 @@ package struct SQLShell {
         let code: Int32 = try shell.run(on: file ?? ":memory:", after: script, arguments)
         let moved = parts.filter { source.isRunning && $0.table.haveKeysMoved }
         for part in moved { printWarning("\(part.table.name) has moved keys meanwhile, so an answer may lack them or have them twice") }
-        let isExact = moved.isEmpty && parts.allSatisfy(\.table.gaps.isEmpty)
+        let short: [String] = source.past?.incomplete ?? []
+        let isExact = moved.isEmpty && parts.allSatisfy { $0.table.gaps.isEmpty && !short.contains($0.table.name) }
         guard code != 0 || isExact || isPartial else {
             throw .unavailable("the answer may be incomplete: ask again, ask another node, or accept that with --partial")
         }

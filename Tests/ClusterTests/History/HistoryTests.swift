@@ -105,7 +105,7 @@ extension ClusterTests {
                 for (time, keys) in instants {
                     let rows = try cluster.succeed("sql", "--until", time, cluster.followed, KeyState.query)
                     cluster.expect(KeyState.all(inRows: rows) == keys, "sql --until \(time) has other keys")
-                    let own = try cluster.succeed("sql", "--until", time, cluster.data(of: cluster.nodes[0]), KeyState.query)
+                    let own = try cluster.succeed("sql", "--partial", "--until", time, cluster.data(of: cluster.nodes[0]), KeyState.query)
                     cluster.expect(KeyState.all(inRows: own) == keys, "the running node has other keys at \(time): \(own.prefix(300))")
                     let before = try past.read()
                     try cluster.restoreKeys("*", "--until", time)
@@ -209,6 +209,8 @@ extension ClusterTests {
                 ] {
                     try cluster.script(command, endsWith: 78, says: "not known to reach that instant in all")
                 }
+                let query = source.replacing("--from dc3 ", with: "") + " dc3 'SELECT value FROM strings'"
+                try cluster.script("decree sql \(query)", endsWith: 69, says: "may be incomplete")
                 cluster.expect(cluster.insist("GET", "account").text == "250", "a refused restore has written")
                 try cluster.script("decree export \(source) --from dc2 --keys account --out x.rdb", says: "has 1 key")
                 try cluster.script(keys + " --allow-missing-writes", says: "has put back 1 key")

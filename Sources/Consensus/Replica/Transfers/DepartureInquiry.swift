@@ -12,11 +12,16 @@ final class DepartureInquiry {
         /// Nil for a split.
         let mergedShard: ShardID?
 
-        /// Whether a receiver with these transfers serves the keys, or has been prepared to get them.
-        func isKnown(to transfers: KeyTransfers) -> Bool {
-            if let mergedShard { return transfers[.mergeFrom(mergedShard.rawValue)] != nil }
-            return transfers.incoming.map { !$0.isFirstRange || $0.hasArrived } ?? false
+        func progress(at receiver: KeyTransfers) -> Progress {
+            guard let own = receiver[mergedShard.map { .mergeFrom($0.rawValue) } ?? .first] else { return .untouched }
+            return own.hasArrived ? .arrived : own.link == .first && own.isFirstRange ? .untouched : .prepared
         }
+    }
+
+    private enum Progress {
+        case untouched
+        case prepared
+        case arrived
     }
 
     private struct Departure {
@@ -33,12 +38,14 @@ final class DepartureInquiry {
     private let endsAt: Instant
     private let departures: [Departure]
     /// Lacks the moves whose receivers have not answered.
-    private var hasBegun: [Move: Bool] = [:]
+    private var progress: [Move: Progress] = [:]
     private var asked: Set<Move> = []
 
     init(of shard: ShardDescription, in history: ShardHistory, at now: Instant) {
         self.history = history
-        endsAt = now + Self.timeMax
+        // A shard that has got keys serves none of them again. So it may as well wait to learn whether it has passed all on.
+        let mayBeEmptied = shard.target != nil && (shard.source != nil || history.isTarget(shard))
+        endsAt = mayBeEmptied ? .distantFuture : now + Self.timeMax
         let splits = history.receivers(of: shard) + history.removedReceivers(of: shard)
         var firstMoves = splits.map { (Move(receiver: $0.id, mergedShard: nil), $0.keys) }
         if let target = history.target(of: shard) { firstMoves.append((Move(receiver: target.id, mergedShard: shard.id), target.keys)) }
@@ -58,13 +65,13 @@ final class DepartureInquiry {
 
     /// Asks the receivers whose answers are missing, and calls `onAnswer` for each that comes.
     func ask(_ shard: (ShardID) -> (any CommandExecutor)?, onAnswer: @escaping () -> Void) {
-        for move in departures.flatMap({ [$0.move] + $0.laterMoves }) where hasBegun[move] == nil && !asked.contains(move) {
+        for move in departures.flatMap({ [$0.move] + $0.laterMoves }) where progress[move] == nil && !asked.contains(move) {
             guard !isRemoved(move), let receiver = shard(move.receiver) else { continue }
             asked.insert(move)
             receiver.execute(.query(.transfers), isLocal: false) { [weak self] reply in
                 self?.asked.remove(move)
                 guard let transfers = reply.transfers else { return }
-                self?.hasBegun[move] = move.isKnown(to: transfers)
+                self?.progress[move] = move.progress(at: transfers)
                 onAnswer()
             }
         }
@@ -73,15 +80,24 @@ final class DepartureInquiry {
     /// A shard is removed only after it has got its keys, and passed them on.
     private func isRemoved(_ move: Move) -> Bool { history[move.receiver]?.isRemoved == true }
 
+    private func hasPassedOn(_ departure: Departure) -> Bool {
+        isRemoved(departure.move) || departure.laterMoves.contains { isRemoved($0) || progress[$0] ?? .untouched != .untouched }
+    }
+
+    /// The shard is merged, and all its keys have arrived elsewhere. So the lost group had got them all, and had none left.
+    var isEmptied: Bool {
+        departures.last?.move.mergedShard != nil && departures.allSatisfy { hasPassedOn($0) || progress[$0.move] == .arrived }
+    }
+
     /// What the group has to record. Nil while it has to wait for answers.
     func transfers(numbered attempt: UInt64, at now: Instant) -> [KeyTransfer]? {
         var transfers: [KeyTransfer] = []
         for departure in departures {
             let move = departure.move
-            let hasLeft = isRemoved(move) || departure.laterMoves.contains { isRemoved($0) || hasBegun[$0] == true }
+            let hasLeft = hasPassedOn(departure)
             if !hasLeft {
-                guard departure.laterMoves.allSatisfy({ hasBegun[$0] != nil }), hasBegun[move] != nil || now >= endsAt else { return nil }
-                if hasBegun[move] == false { continue }
+                guard departure.laterMoves.allSatisfy({ progress[$0] != nil }), progress[move] != nil || now >= endsAt else { return nil }
+                if progress[move] == .untouched { continue }
             }
             // From `handingOver`, a `KeySender` takes the keys back unless the receiver serves them.
             let link: KeyTransfer.Link = move.mergedShard == nil ? .split(to: move.receiver.rawValue) : .mergeInto(move.receiver.rawValue)

@@ -83,18 +83,22 @@ final class RangeClaim {
     private func establish() -> Bool {
         // An outdated cluster file may lack shards to which a lost group of this shard has given keys.
         guard knowsMap, replica.status.leads != nil else { return false }
-        guard let departures = isAwaited ? [] : findDepartures() else { return false }
-        replica.proposeOwn(.transfer(isAwaited ? .claim(keys, isAwaited: true) : .establish(keys, departures: departures)))
+        guard let command = firstCommand() else { return false }
+        replica.proposeOwn(.transfer(command))
         return true
     }
 
-    private func findDepartures() -> [KeyTransfer]? {
-        guard let history = settings.history else { return [] }
+    private func firstCommand() -> TransferCommand? {
+        func command(_ departures: [KeyTransfer]) -> TransferCommand {
+            isAwaited ? .claim(keys, isAwaited: true) : .establish(KeyTransfers(first: keys, departures: departures))
+        }
+        guard let history = settings.history, !isAwaited || settings.shard.target != nil else { return command([]) }
         let now = replica.timing.now
         if inquiry?.history != history { inquiry = DepartureInquiry(of: settings.shard, in: history, at: now) }
         inquiry?.ask(shard) { [weak self] in self?.wake() }
         // No group has used as many slots as there have been milliseconds. So the receivers take this group's attempts for later ones.
-        return inquiry?.transfers(numbered: replica.timing.stamp.rawValue, at: now)
+        guard let departures = inquiry?.transfers(numbered: replica.timing.stamp.rawValue, at: now) else { return nil }
+        return inquiry?.isEmptied == true ? .establish(KeyTransfers(finished: settings.shard, in: history)) : command(departures)
     }
 
     private func compare(_ transfers: KeyTransfers?) {
@@ -122,6 +126,21 @@ extension KeyBounds {
 }
 
 extension KeyTransfers {
+    /// What the table of a shard says once all its splits and merges are finished.
+    package init(finished shard: ShardDescription, in history: ShardHistory) {
+        func transfer(_ link: KeyTransfer.Link, _ keys: KeyRange, _ stage: KeyTransfer.Stage, attempt: UInt64 = 1) -> KeyTransfer {
+            KeyTransfer(link, keys: KeyBounds(keys), attempt: attempt, stage: stage)
+        }
+        let first = history.firstRange(of: shard)
+        var all = [shard.source == nil ? transfer(.first, first, .finished, attempt: 0) : transfer(.first, first, .handedOver)]
+        for other in history.shards {
+            if other.source == shard.id { all.append(transfer(.split(to: other.id.rawValue), history.firstRange(of: other), .finished)) }
+            if other.target == shard.id { all.append(transfer(.mergeFrom(other.id.rawValue), other.keys, .handedOver)) }
+        }
+        if let target = shard.target { all.append(transfer(.mergeInto(target.rawValue), shard.keys, .finished)) }
+        self.init(all)
+    }
+
     /// Keys that the shard has handed over, and that this description still gives it.
     package func handedOverPart(of shard: ShardDescription) -> KeyBounds? {
         all.first { $0.hasLeft && shard.keys.contains($0.keys.lower) && $0.link != shard.target.map { .mergeInto($0.rawValue) } }?.keys

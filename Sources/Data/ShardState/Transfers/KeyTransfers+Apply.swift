@@ -13,9 +13,8 @@ extension KeyTransfers {
             let mayClaim = isAwaited ? incoming == nil && rows.count == 0 : incoming?.isFirstRange ?? true
             if mayClaim { self[.first] = KeyTransfer(.first, keys: keys, attempt: 0, stage: isAwaited ? .copying : .finished) }
             return .done
-        case .establish(let keys, let departures):
-            guard all.isEmpty, rows.count == 0 else { return .done }
-            self = KeyTransfers([KeyTransfer(.first, keys: keys, attempt: 0, stage: .finished)] + departures)
+        case .establish(let transfers):
+            if all.isEmpty, rows.count == 0 { self = transfers }
             return .done
         case .begin(_, let keys): return begin(link, keys, slot: slot)
         case .callOff:

@@ -16,6 +16,11 @@ package struct KeyTransfers: Hashable, Sendable {
         servesAll = all.allSatisfy { $0.hasArrived && $0.keys == .all }
     }
 
+    /// The transfers of a shard that has had `keys` from the beginning.
+    package init(first keys: KeyBounds, departures: [KeyTransfer]) {
+        self.init([KeyTransfer(.first, keys: keys, attempt: 0, stage: .finished)] + departures)
+    }
+
     /// The shard's first keys come from another shard, which still serves them.
     var isArriving: Bool { incoming.map { $0.stage < .handedOver } ?? false }
 

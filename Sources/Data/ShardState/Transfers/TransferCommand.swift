@@ -4,9 +4,9 @@ package import DecreeRows
 package enum TransferCommand: Hashable, Sendable {
     /// Records the shard's first range: it serves these keys and no others. If they are awaited, it serves none before a split has brought them.
     case claim(KeyBounds, isAwaited: Bool)
-    /// Records the first range of an empty shard, and the keys in it that the map gives to other shards. Those count as handed over: an
-    /// earlier group of this shard may have given them away, and then have been lost.
-    case establish(KeyBounds, departures: [KeyTransfer])
+    /// Records the first range of an empty shard, and the keys that may have left it: an earlier group of this shard may have given them
+    /// away, and then have been lost.
+    case establish(KeyTransfers)
 
     // To the shard that has the keys.
 
@@ -104,7 +104,7 @@ extension TransferCommand {
     var byteCount: Int {
         switch self {
         case .claim(let keys, _), .begin(_, let keys), .prepare(_, let keys): keys.lower.count + (keys.upper?.count ?? 0) + 16
-        case .establish(let keys, let departures): departures.reduce(keys.lower.count + (keys.upper?.count ?? 0) + 16) { $0 + $1.byteCount }
+        case .establish(let transfers): transfers.all.reduce(16) { $0 + $1.byteCount }
         case .callOff, .takeBack, .handOver, .remove, .clear, .open: 25
         case .merge(_, let step): step.byteCount + 5
         case .put(_, let parts, _): parts.reduce(14) { $0 + $1.byteCount }
@@ -145,9 +145,9 @@ extension TransferCommand {
         case .merge(let source, let step):
             write(15, source)
             step.write(to: &writer)
-        case .establish(let keys, let departures):
-            write(16, keys: keys)
-            writer.write(list: departures) { $1.write(to: &$0) }
+        case .establish(let transfers):
+            write(16)
+            writer.write(list: transfers.all) { $1.write(to: &$0) }
         }
     }
 
@@ -175,12 +175,10 @@ extension TransferCommand {
         case 13: self = .callOff(receiver: try reader.read())
         case 14: self = .clear(attempt: try reader.read(), after: try reader.read())
         case 16:
-            let keys = try KeyBounds(from: &reader)
-            let departures = try reader.readList(KeyTransfer.init(from:))
-            guard departures.allSatisfy(\.hasLeft), Set(departures.map(\.link)).count == departures.count else {
-                throw .malformed("the keys that may have left a shard")
-            }
-            self = .establish(keys, departures: departures)
+            let all = try reader.readList(KeyTransfer.init(from:))
+            let isOrdered = all.first?.link == .first && zip(all, all.dropFirst()).allSatisfy { $0.link < $1.link }
+            guard isOrdered, all.allSatisfy({ $0.hasArrived || $0.hasLeft }) else { throw .malformed("the keys of an empty shard") }
+            self = .establish(KeyTransfers(all))
         default: throw .malformed("a transfer of keys")
         }
     }

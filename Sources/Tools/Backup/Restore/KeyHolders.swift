@@ -89,7 +89,7 @@ package struct KeyHolders {
         }
         let names: Set<String> = Set(cluster.shards.map(\.name))
         return ranges.allSatisfy { names.contains($0.key) || $0.value.isEmpty } && agreeOnRemovedShards(with: cluster)
-            && cluster.shards.allSatisfy { transfers[$0.name].map(outline) == outline(Self.finishedTransfers(of: $0, in: cluster)) }
+            && cluster.shards.allSatisfy { transfers[$0.name].map(outline) == outline(KeyTransfers(finished: $0, in: cluster.history)) }
     }
 
     /// A table remembers each shard with which it has exchanged keys. If the file did not, a new shard could take that name, and get no keys.
@@ -103,24 +103,6 @@ package struct KeyHolders {
                 }
             }
         }
-        return cluster.shards.allSatisfy { transfers[$0.name].map(links) == links(Self.finishedTransfers(of: $0, in: cluster)) }
-    }
-
-    /// What the table of a shard says once all splits and merges of the cluster file are finished.
-    static func finishedTransfers(of shard: ShardDescription, in cluster: ClusterDescription) -> KeyTransfers {
-        let history: ShardHistory = cluster.history
-        func transfer(_ link: KeyTransfer.Link, _ keys: KeyRange, _ stage: KeyTransfer.Stage, attempt: UInt64 = 1) -> KeyTransfer {
-            KeyTransfer(link, keys: KeyBounds(keys), attempt: attempt, stage: stage)
-        }
-        let first: KeyRange = history.firstRange(of: shard)
-        var all: [KeyTransfer] = [
-            shard.source == nil ? transfer(.first, first, .finished, attempt: 0) : transfer(.first, first, .handedOver)
-        ]
-        for other in cluster.shards + cluster.removedShards where !other.isCalledOff {
-            if other.source == shard.id { all.append(transfer(.split(to: other.id.rawValue), history.firstRange(of: other), .finished)) }
-            if other.target == shard.id { all.append(transfer(.mergeFrom(other.id.rawValue), other.keys, .handedOver)) }
-        }
-        if let target = shard.target { all.append(transfer(.mergeInto(target.rawValue), shard.keys, .finished)) }
-        return KeyTransfers(all)
+        return cluster.shards.allSatisfy { transfers[$0.name].map(links) == links(KeyTransfers(finished: $0, in: cluster.history)) }
     }
 }

@@ -13,7 +13,7 @@ package struct PastTables {
     /// Nil for a plain backup: its tables are not ours to move.
     package let keys: KeyHolders?
     /// The shards that may lack acknowledged writes.
-    let incomplete: [String]
+    package let incomplete: [String]
     /// Nil without logs.
     package var rewind: Rewind?
     var salvagedUsers: SavedUsers?

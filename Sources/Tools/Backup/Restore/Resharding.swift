@@ -2,6 +2,7 @@ import DecreeClient
 import DecreeClusterFile
 import DecreeInvariants
 import DecreePaxos
+import DecreeReplica
 import DecreeRows
 import DecreeSQLite
 import DecreeShardState
@@ -45,7 +46,7 @@ enum Resharding {
         for (shard, feed) in zip(cluster.shards, feeds) {
             let owner: ReplicaOwner = ReplicaOwner(
                 cluster: cluster.name, nodeName: "", node: NodeID(rawValue: 1), shardName: shard.name, shard: shard.id)
-            try feed.finish(owner, libraries: libraries ?? [], time: time, KeyHolders.finishedTransfers(of: shard, in: cluster))
+            try feed.finish(owner, libraries: libraries ?? [], time: time, KeyTransfers(finished: shard, in: cluster.history))
         }
     }
 

@@ -49,6 +49,11 @@ package struct MajorityRecovery {
         guard survivor.supportedFeatureLevel ?? 0 >= FeatureLevel.v4.rawValue else {
             throw .configuration("\(survivor.node) runs decree \(survivor.version), which can't recover: start it with this release first")
         }
+        let checked: [String] = survivor.shards.filter { $0.isCheckingTable == true }.map(\.name)
+        guard checked.isEmpty else {
+            throw .unavailable(
+                "\(survivor.node) checks its replica of \(NameList.text(checked)): run this again when decree status shows that it is done")
+        }
         // Whether these have keys shows only in the tables.
         let cluster: ClusterDescription? = try? MapChange.cluster(of: survivor.node, status, access)
         let moving: [String] = (cluster?.shards ?? []).filter { $0.source != nil || $0.target != nil }.map(\.name)

@@ -1,0 +1,108 @@
+import DecreeProcesses
+import DecreeRESP
+import Foundation
+import Testing
+
+extension ClusterTests {
+    @Suite("loses the only replica of a shard", .serialized)
+    struct LostShard {
+        private static let whole = "  low: { keys: '*', nodes: [dc1] }"
+        private static let split = "  low: { keys: ..m, nodes: [dc1] }\n  high: { keys: m.., from: low, nodes: [dc2] }"
+
+        @Test(.timeLimit(.minutes(4)), arguments: [false, true])
+        func aShardWithoutTheKeysThatItHadGotFailsEveryCheck(isSourceRemoved: Bool) async throws {
+            try await withCluster(try Cluster(shards: Self.whole)) { cluster in
+                let (first, lost) = (cluster.nodes[0], cluster.nodes[1])
+                try cluster.startAll()
+                cluster.insist("SET", "visits", "1")
+                try cluster.apply(shards: Self.split)
+                for removal in isSourceRemoved ? ["", ", removed: true"] : [] {
+                    try cluster.apply(
+                        shards: "  low: { keys: ..m, nodes: [dc1], into: high\(removal) }\n  high: { keys: '*', from: low, nodes: [dc2] }")
+                }
+                try cluster.loseDisk(of: lost)
+                cluster.expectFailure(naming: "high waits for keys that low")
+                for node in isSourceRemoved ? [lost] : [first, lost] { cluster.expectNotReady(node) }
+                let metrics = HTTPClient.get("/metrics", from: lost.http)?.body ?? ""
+                cluster.expect(metrics.contains(#"decree_shard_keys_unserved{shard="high"} 1"#), "no alert would fire")
+                guard !isSourceRemoved else { return }
+
+                let backup = ["backup", "--endpoint", "\(first.client)", "--out", cluster.directory + "/backup"]
+                let refusal = try cluster.decree(backup, endsWith: 69)
+                cluster.expect(refusal.contains("--without-majority"), refusal)
+                try cluster.decree(backup + ["--without-majority"])
+            }
+        }
+
+        /// A restored cluster has the first map, which does not replace a node's file.
+        @Test(.timeLimit(.minutes(4))) func aFileFromBeforeASplitBeginsNoShardInARestoredCluster() async throws {
+            try await withCluster(try Cluster(shards: Self.whole)) { cluster in
+                let (lost, backup, oldFile) = (cluster.nodes[0], cluster.directory + "/backup", cluster.directory + "/old.yaml")
+                try cluster.writeConfiguration(shards: Self.whole, to: oldFile)
+                try cluster.startAll()
+                cluster.insist("SET", "visits", "1000")
+                try cluster.apply(shards: Self.split)
+                try cluster.succeed("backup", "--endpoint", "\(lost.client)", "--out", backup)
+                cluster.kill(cluster.nodes)
+                for node in cluster.nodes {
+                    try FileManager.default.removeItem(atPath: cluster.data(of: node))
+                    try cluster.succeed("restore", "--from", backup, "--node", node.name, "--data", cluster.data(of: node))
+                }
+                try cluster.writeConfiguration(shards: Self.split)
+                try cluster.startAll()
+                cluster.expect(Deadline(60).wait { cluster.nodes.allSatisfy { cluster.status($0)?.map?.epoch == 1 } }, "no map")
+
+                try cluster.loseDisk(of: lost, configuration: oldFile)
+                cluster.expectFailure(naming: "lacks a split or a merge of high")
+                cluster.expectFailure(naming: "low has begun empty")
+                cluster.expectNotReady(lost)
+                let reply = try? RESPClient.ask(lost.client, ["INCR", "visits"], seconds: 30)
+                cluster.expect(reply?.isRefusal == true, "INCR answers \(String(describing: reply))")
+
+                cluster.kill([lost])
+                try cluster.start(lost)
+                cluster.expect(cluster.insist("INCR", "visits") == .integer(1001), "the key has lost its value")
+                cluster.insist("SET", "a", "served")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(4))) func aShardThatHasPassedAllItsKeysOnIsNoLoss() async throws {
+            let first = "  low: { keys: ..g }\n"
+            let merged = "  middle: { keys: g..p, from: low, nodes: [dc2], into: high }\n  high: { keys: g.. }"
+            try await withCluster(try Cluster(shards: "  low: { keys: ..p }\n  high: { keys: p.. }")) { cluster in
+                let endpoint = "\(cluster.nodes[0].client)"
+                try cluster.startAll()
+                cluster.insist("SET", "h", "kept")
+                try cluster.apply(shards: first + "  middle: { keys: g..p, from: low, nodes: [dc2] }\n  high: { keys: p.. }")
+                try cluster.apply(shards: first + merged)
+                try cluster.loseDisk(of: cluster.nodes[1])
+                try cluster.succeed("replace", "--endpoint", endpoint, "--node", "dc2")
+                try cluster.apply(shards: first + merged)
+                try cluster.succeed("backup", "--endpoint", endpoint, "--out", cluster.directory + "/backup")
+                try cluster.apply(shards: first + merged.replacing("into: high", with: "into: high, removed: true"))
+                cluster.expect(cluster.insist("STRLEN", "h") == .integer(4), "the key has lost its value")
+            }
+        }
+    }
+}
+
+extension Cluster {
+    fileprivate func loseDisk(of node: Node, configuration: String? = nil) throws {
+        kill([node])
+        try FileManager.default.removeItem(atPath: data(of: node))
+        try start(node, with: command(node, configuration: configuration))
+    }
+
+    fileprivate func expectFailure(naming cause: String) {
+        var run: (ending: ChildProcess.Ending, output: String)?
+        let namesCause = Deadline(60).wait {
+            run = try? Program.run([DecreeExecutable.path, "status", "--check", "--endpoint", "\(nodes[2].client)"])
+            return run?.ending == .exited(2) && run?.output.contains(cause) == true
+        }
+        expect(namesCause, "decree status --check does not say '\(cause)': \(run?.output ?? "")")
+    }
+
+    fileprivate func expectNotReady(_ node: Node) {
+        expect(Deadline(30).wait { HTTPClient.get("/ready", from: node.http)?.status == 503 }, "\(node.name) is ready")
+    }
+}
