@@ -1,5 +1,6 @@
 import DecreeProcesses
 import DecreeRESP
+import DecreeSQLite
 import Foundation
 import Testing
 
@@ -19,6 +20,25 @@ extension ClusterTests {
             }
             try cluster.start(absent)
             cluster.waitUntilServing(seconds: 60)
+        }
+    }
+
+    @Test(.timeLimit(.minutes(2))) func anOutdatedIndexThatAReaderHasKeptOverACrashHidesNoCommit() async throws {
+        try await withCluster(try Cluster(nodeCount: 1, shards: "  all: { keys: '*' }")) { cluster in
+            let node = cluster.nodes[0]
+            let (ledger, copy) = (cluster.data(of: node) + "/all/ledger.sqlite", cluster.directory + "/index")
+            try cluster.startAll()
+            cluster.insist("SET", "count", "1")
+            let reader = try Connection(path: ledger, access: .readOnly, busyTimeout: 10_000)
+            try reader.execute("SELECT 1 FROM sqlite_schema")
+            // This process would lose the reader's lock if it closed the file itself.
+            _ = try Program.run(["cp", ledger + "-shm", copy])
+            for _ in 1...4 { cluster.insist("INCR", "count") }
+            cluster.kill([node])
+            _ = try Program.run(["dd", "if=\(copy)", "of=\(ledger)-shm", "conv=notrunc"])
+            try cluster.start(node)
+            cluster.expect(cluster.insist("GET", "count").text == "5", "acknowledged writes are lost")
+            try reader.execute("SELECT 1 FROM sqlite_schema")
         }
     }
 

@@ -12,7 +12,16 @@ extension ReplicaDirectory {
         var log = WriteAheadLog()
         if try fileSystem.renew(logPath, { log.read($0) }) { try fileSystem.sync(logPath) }
         try check(log, ofLedger: ledgerPath, fileSystem)
+        try invalidateIndex(of: ledgerPath, fileSystem)
         return log.hasTornTail
+    }
+
+    /// Has SQLite make the `-shm` again from the log. By itself it does so only if no other program has the file open, and an outdated
+    /// index would hide commits. This process has no connection yet, and so no lock on the `-shm` to lose.
+    private static func invalidateIndex(of path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
+        let headerChecksum: Range<UInt64> = 40..<48
+        guard try fileSystem.byteCount(of: path + "-shm") ?? 0 >= headerChecksum.upperBound else { return }
+        try fileSystem.write([UInt8](repeating: 0, count: headerChecksum.count), to: path + "-shm", at: headerChecksum.lowerBound)
     }
 
     /// Throws if SQLite would open the ledger without some of its synced commits.
