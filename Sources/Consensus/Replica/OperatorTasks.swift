@@ -90,6 +90,8 @@ final class OperatorTasks {
 
     private func changeMembers(_ input: Input) -> AdministrationReply {
         guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
+        // Only the first members know that the group has begun empty. A later one would lead without a range.
+        guard !replica.awaitsRange else { return .notLeader(nil) }
         defer { onStep() }
         for notice in replica.step(input) {
             switch notice {

@@ -3,6 +3,7 @@ import DecreeProcesses
 import DecreeRESP
 import DecreeRESPWriter
 import Foundation
+import Synchronization
 import Testing
 
 private let whole = "  low: { keys: \"*\" }"
@@ -189,6 +190,24 @@ extension ClusterTests {
                 cluster.insist("SET", "c", "later")
                 cluster.expect(try cluster.restoreKeys("c", from: cluster.directory + "/saved").contains("delete 'c'"), "a single name")
                 try cluster.script("decree restore --from saved --keys $(printf 'c\\377')", endsWith: 64, says: "UTF-8")
+            }
+        }
+
+        @Test(.timeLimit(.minutes(3))) func aTransactionInFlightAtTheEndOfTheLogIsNoGap() async throws {
+            try await withCluster(try Cluster(shards: "  low: { keys: ..n }\n  high: { keys: n.. }")) { cluster in
+                try cluster.startServing()
+                let follower = try cluster.follow()
+                defer { follower.killAndWait() }
+                let isOver = Mutex(false)
+                let writer = Worker("writer") { while !isOver.withLock({ $0 }) { cluster.insist("MSET", "a", "1", "z", "1") } }
+                defer {
+                    isOver.withLock { $0 = true }
+                    writer.join()
+                }
+                let hasMetOne = Deadline(90).wait {
+                    (try? cluster.succeed("history", "z", "--from", cluster.followed))?.contains("holds the key where") == true
+                }
+                cluster.expect(hasMetOne, "no log has ended within a transaction")
             }
         }
 

@@ -85,14 +85,20 @@ actor MapFollower {
             try keep(copy)
         case .ignore: break
         }
-        let lack: String? = knowsMap ? nil : configuration.missingMove(of: map)
+        let lack: String? = await letEmptyShardsBegin(after: map)
         if let lack, lack != failure { parts.log.error("\(lack)") }
         if map.epoch == epoch { failure = lack }
-        if !knowsMap, lack == nil, await runtime.newestMapEpochOfPeers() <= epoch {
-            knowsMap = true
-            await runtime.mapIsKnown()
-        }
         await users.shardsAreKnown()
+    }
+
+    /// An empty shard needs to know of every split and merge. Returns which one this node lacks.
+    private func letEmptyShardsBegin(after map: ClusterMap) async -> String? {
+        guard !knowsMap else { return nil }
+        if let lack = configuration.missingMove(of: map) { return lack }
+        guard await runtime.newestMapEpochOfPeers() <= max(epoch, map.epoch) else { return nil }
+        knowsMap = true
+        await runtime.mapIsKnown()
+        return nil
     }
 
     /// With `map`, the current file becomes the baseline for later edits. `edit` replaces the file, and overrides the map.
@@ -192,6 +198,7 @@ actor MapFollower {
             let text = "it can't take up epoch \(map.epoch) of the map: \(error)"
             if text != failure { parts.log.error("\(text)") }
             failure = text
+            _ = await letEmptyShardsBegin(after: map)
             if !routesToRemovedShard(of: map) { await users.shardsAreKnown() }
         }
     }

@@ -35,6 +35,12 @@ package enum StandardOutput {
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes { Glibc.write(STDOUT_FILENO, $0.baseAddress, $0.count) }
             if count < 0, errno == EINTR { continue }
+            // Another program may have made the pipe non-blocking.
+            if count < 0, errno == EAGAIN {
+                var output = pollfd(fd: STDOUT_FILENO, events: Int16(POLLOUT), revents: 0)
+                poll(&output, 1, -1)
+                continue
+            }
             guard count >= 0 else {
                 // A reader such as `head` has all that it wants.
                 guard errno != EPIPE else { return }
