@@ -89,6 +89,8 @@ extension ClusterTests {
             cluster.expect(
                 Deadline(60).wait { cluster.status(node)?.shard("low")?.featureLevel == 7 && cluster.status(node)?.map?.epoch == 1 },
                 "no map")
+            // A new shard serves its receiver's keys only after the receiver has said that it lacks them.
+            cluster.insist("GET", "x")
             cluster.kill([cluster.nodes[2]])
             cluster.expect(Deadline(30).wait { (try? RESPClient.ask(node.client, ["SET", "x", "kept"])) == .ok }, "SET is refused")
             try cluster.apply(shards: "  low: { keys: '*' }\n  high: { keys: m.., from: low, removed: true }")
