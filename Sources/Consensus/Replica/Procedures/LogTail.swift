@@ -26,7 +26,7 @@ final class LogTail {
         var lastBarrier = -1
         /// The commands of `entries`.
         var ids: Set<CommandID> = []
-        /// Those of them that will probably wait for a transaction across shards.
+        /// The commands that will probably wait for a transaction across shards.
         var lockWaiters: Set<CommandID> = []
         /// For each key, the index of the last lock or prepare that names it.
         var lastLocks: [Key: Int] = [:]
