@@ -8,7 +8,7 @@ import DecreeShardState
 func measureCollections(_ results: inout Results) throws {
     try results.measure("table-hgetall-1", [.allocations, .reads]) {
         let fields: [[UInt8]] = (0..<Sample.fieldCount).flatMap { [Array("field\($0)".utf8), Array(Sample.value.prefix(32))] }
-        let replica: MeasuredReplica = try MeasuredReplica()
+        let replica = try MeasuredReplica()
         replica.fill { slot in
             guard case .write(let write, _) = parse("hset", [Sample.key(slot)] + fields) else { fatalError("HSET is a write") }
             return .write(write)
@@ -20,7 +20,7 @@ func measureCollections(_ results: inout Results) throws {
         }
         // The first look-up opens the file.
         replica.table.read(reads[0])
-        let counts: Counts = Counts.of {
+        let counts = Counts.of {
             for read in reads { replica.table.read(read) }
         }
         return (counts, reads.count)

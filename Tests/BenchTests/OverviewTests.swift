@@ -20,7 +20,7 @@ final class OverviewTests {
 
     @Test("The repository's pages have a place for each block")
     func repository() throws {
-        let checkout: URL = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().appendingPathComponent("../../..").standardized
+        let checkout = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().appendingPathComponent("../../..").standardized
         for page in Set(GeneratedDocs.Block.allCases.map(\.page)) {
             try write(String(contentsOf: checkout.appendingPathComponent(page), encoding: .utf8), to: page)
         }
@@ -123,7 +123,7 @@ final class OverviewTests {
     func options(line: String, complaint: String) { #expect(refusal(line)?.contains(complaint) == true) }
 
     private func refusal(_ options: String) -> String? {
-        let testbed: Testbed = Testbed(program: "/bin/false", directory: root, say: { _ in })
+        let testbed = Testbed(program: "/bin/false", directory: root, say: { _ in })
         let words: [String] = options.split(separator: " ").map(String.init)
         return #expect(throws: BenchFailure.self) { try Overview.parse(words).run(on: testbed) }?.description
     }
@@ -132,7 +132,7 @@ final class OverviewTests {
     private func publish(
         _ part: String, _ scenario: String, _ figures: [(String, Figure)], errors: [String: Int] = [:], options: [String] = []
     ) throws {
-        var measured: FindingReport = FindingReport(title: "t", subtitle: "s", sections: [])
+        var measured = FindingReport(title: "t", subtitle: "s", sections: [])
         var report: FindingReport = measured
         for (system, figure) in figures { measured.add(Measurement([figure], errors: errors), scenario, system) }
         report.append(measured, as: part, command: "c")

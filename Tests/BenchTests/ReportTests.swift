@@ -63,7 +63,7 @@ struct ReportTests {
 
     @Test("Notes stand in the text, the JSON and the page")
     func notes() {
-        let report: FindingReport = FindingReport(title: "t", subtitle: "s", sections: [], notes: ["A: no failover"])
+        let report = FindingReport(title: "t", subtitle: "s", sections: [], notes: ["A: no failover"])
         for form in [report.text, report.json, report.html] { #expect(form.contains("A: no failover")) }
     }
 

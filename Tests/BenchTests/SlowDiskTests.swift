@@ -68,7 +68,7 @@ private let file: String = #filePath
 
 /// Whether the kernel is new enough, and no container's filter is in the way. It does not ask the code under test.
 let canDelay: Bool = {
-    let system: ProcessInfo = ProcessInfo.processInfo
+    let system = ProcessInfo.processInfo
     let status: String = (try? String(contentsOfFile: "/proc/self/status", encoding: .utf8)) ?? ""
     return system.isOperatingSystemAtLeast(OperatingSystemVersion(majorVersion: 5, minorVersion: 19, patchVersion: 0))
         && status.contains("Seccomp:\t0")

@@ -19,14 +19,14 @@ struct WorkloadTests {
             "--workloads get --clients 1 0",
         ])
     func usage(options: String) throws {
-        let comparison: Comparison = try Comparison.parse(["--systems", "decree"] + options.split(separator: " ").map(String.init))
-        let testbed: Testbed = Testbed(program: "/bin/false", directory: "/dev/null", say: { _ in })
+        let comparison = try Comparison.parse(["--systems", "decree"] + options.split(separator: " ").map(String.init))
+        let testbed = Testbed(program: "/bin/false", directory: "/dev/null", say: { _ in })
         #expect { try comparison.run(on: testbed) } throws: { ($0 as? BenchFailure)?.isUsage == true }
     }
 
     @Test("A command gets its keys and numbers")
     func words() throws {
-        let command: CommandTemplate = CommandTemplate(["X", .key(":own"), .sharedKey(":all"), .number(plus: 9)], reply: .done)
+        let command = CommandTemplate(["X", .key(":own"), .sharedKey(":all"), .number(plus: 9)], reply: .done)
         let requests: [String] = try run(keys: 2, answer: { _ in "+OK" }, { $0.command = command }).requests
         #expect(requests == ["X a0:own a0:all 9", "X a1:own a0:all 10"])
     }
@@ -42,7 +42,7 @@ struct WorkloadTests {
         let command: CommandTemplate? = try Workload.named([name])[0].command
         // A fill of one key asks again after a wrong reply, or gives up.
         func errors(firstReply: String) -> String {
-            let count: Counter = Counter()
+            let count = Counter()
             do {
                 let result: LoadResult = try run(keys: 1, answer: { _ in count.next() == 1 ? firstReply : right }) { settings in
                     (settings.command, settings.mix, settings.checksReplies) = (command, name == "get" ? .get : .set, true)
@@ -100,7 +100,7 @@ struct WorkloadTests {
             (true, ":1", "WRONGREPLY"), (true, "-ERR unknown command", "ERR"),
         ])
     func failedWait(isSynced: Bool, reply: String, code: String) throws {
-        let waits: Counter = Counter()
+        let waits = Counter()
         let (wait, success): (String, String) = isSynced ? ("WAITAOF 1 1 0", "*2\r\n:1\r\n:1") : ("WAIT 1 0", ":2")
         let (result, _) = try run(keys: 3, answer: { $0 != wait ? "+OK" : waits.next() == 1 ? reply : success }) { settings in
             (settings.waitFor, settings.waitsForSync, settings.pipeline, settings.isBatched) = (1, isSynced, 3, true)
@@ -115,8 +115,8 @@ struct WorkloadTests {
     private func run(
         keys: Int, answer: @escaping @Sendable (String) -> String, _ change: (inout LoadSettings) -> Void
     ) throws -> (result: LoadResult, requests: [String]) {
-        let requests: Mutex<[String]> = Mutex([])
-        let server: ServerThread = try ServerThread { bytes in
+        let requests = Mutex<[String]>([])
+        let server = try ServerThread { bytes in
             // After the number of words, lengths and words alternate.
             let lines: [Substring] = String(decoding: bytes, as: UTF8.self).split(separator: "\r\n")
             let request: String = stride(from: 2, to: lines.count, by: 2).map { lines[$0] }.joined(separator: " ")
@@ -124,7 +124,7 @@ struct WorkloadTests {
             return Array((answer(request) + "\r\n").utf8)
         }
         defer { server.stop() }
-        var settings: LoadSettings = LoadSettings(endpoints: [Endpoint(port: server.port)], keys: try KeySpace(count: keys, size: 2))
+        var settings = LoadSettings(endpoints: [Endpoint(port: server.port)], keys: try KeySpace(count: keys, size: 2))
         settings = settings.filling(valueSize: 3)
         (settings.clients, settings.pipeline, settings.seconds) = (1, 1, 60)
         change(&settings)

@@ -121,7 +121,7 @@ extension ClusterTests {
         let options: [String] = words("--systems decree --rounds 1 --seconds 1 --keys 200") + ["--docs", root]
         #expect(try measure(Overview.parse(options).run).failures.isEmpty)
         for page in pages.keys {
-            let text: String = try String(contentsOfFile: "\(root)/\(page)", encoding: .utf8)
+            let text = try String(contentsOfFile: "\(root)/\(page)", encoding: .utf8)
             #expect(text.contains("| --- |") && !text.contains("–"), "\(text)")
         }
         let bars: [Int] = try GeneratedDocs.Chart.allCases.map { chart in

@@ -7,8 +7,8 @@ import Testing
 
 @Suite struct NewReplicaTests {
     private func open(on machine: Machine) throws -> OpenReplica {
-        let executor: InlineExecutor = InlineExecutor()
-        let owner: ReplicaOwner = ReplicaOwner(
+        let executor = InlineExecutor()
+        let owner = ReplicaOwner(
             cluster: "demo", nodeName: "dc1", node: NodeID(rawValue: 1), shardName: "shard1", shard: ShardID(rawValue: 7))
         return try ReplicaDirectory(nodeDirectory: "/node", owner: owner).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
@@ -17,8 +17,8 @@ import Testing
 
     /// Two for the directories, four for the ledger, three for the table, and one for its sums.
     @Test func aNewReplicaTakesTenSyncs() throws {
-        let machine: Machine = try Machine(seed: 1)
-        let syncCount: Atomic<Int> = Atomic(0)
+        let machine = try Machine(seed: 1)
+        let syncCount = Atomic<Int>(0)
         machine.disk.watch { operation in
             if operation.action == .sync || operation.action == .syncDirectory { syncCount.add(1, ordering: .relaxed) }
             return nil
@@ -29,7 +29,7 @@ import Testing
 
     /// The template is made once, at any time of day. A simulation must not see that time.
     @Test func aNewFileHasOnlyTheTimeOfItsMachine() throws {
-        let machine: Machine = try Machine(seed: 1)
+        let machine = try Machine(seed: 1)
         let replica: OpenReplica = try open(on: machine)
         defer { withExtendedLifetime(replica) {} }
         let ledger: [UInt8] = try #require(machine.disk.contents(of: "/node/shard1/ledger.sqlite"))

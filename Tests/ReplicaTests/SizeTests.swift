@@ -10,7 +10,7 @@ import Testing
 /// Commands and answers that are too large for a message.
 @Suite struct SizeTests {
     private let key: [UInt8] = Array("jobs".utf8)
-    private let remoteSession: SessionID = SessionID(node: 2, random: 5)
+    private let remoteSession = SessionID(node: 2, random: 5)
 
     private func makeShard(supportedLevel: FeatureLevel = .newest) throws -> LoneShard {
         var limits = ShardLimits()

@@ -54,7 +54,7 @@ import Testing
         return shard
     }
 
-    private static let fixture: Result<(shard: Shard, examples: [any DataOperation]), any Error> = Result {
+    private static let fixture = Result<(shard: Shard, examples: [any DataOperation]), any Error> {
         let shard = try filled()
         let restores = try words("string hash set places list stream").map { key in
             let (dump, form) = try CommandParser.unlimited.command([bytes("DUMP"), key])

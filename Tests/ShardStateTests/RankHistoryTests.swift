@@ -22,7 +22,7 @@ import Testing
     }
 
     private static func score(_ random: inout SplitMix64) -> Bytes {
-        let number: Int = Int.random(in: -60...60, using: &random)
+        let number = Int.random(in: -60...60, using: &random)
         return bytes(number == 1 ? "-0" : number == 60 ? "inf" : number == -60 ? "-inf" : "\(Double(number) / 4)")
     }
 
@@ -46,8 +46,8 @@ import Testing
 
     /// A checksum over all elements and outcomes after each command of a random history.
     private func digest(seed: UInt64, _ perform: (AnyWrite, inout MemoryRows) throws -> Outcome) throws -> UInt64 {
-        var random: SplitMix64 = SplitMix64(seed: seed)
-        var rows: MemoryRows = MemoryRows()
+        var random = SplitMix64(seed: seed)
+        var rows = MemoryRows()
         var digest: UInt64 = 0
         for _ in 0..<120 {
             let write: any WriteOperation = try #require(try Command(request: Self.request(&random)).operation as? any WriteOperation)
@@ -71,10 +71,10 @@ import Testing
 
     /// The work decides whether a transaction takes steps. A pop stages its changes once more, over the limited rows.
     @Test(arguments: recorded) func aHistoryCostsTheRecordedWork(seed: UInt64, elements: UInt64, work: Int) throws {
-        let limit: WorkLimit = WorkLimit(.max)
+        let limit = WorkLimit(.max)
         let found: UInt64 = try digest(seed: seed) { write, rows in
-            var limited: StagedRows = StagedRows(over: rows, limit: limit)
-            var above: StagedRows = StagedRows(over: limited)
+            var limited = StagedRows(over: rows, limit: limit)
+            var above = StagedRows(over: limited)
             _ = try Interpreter().perform(write, slot: 1, on: &above)
             let outcome: Outcome = try Interpreter().perform(write, slot: 1, on: &limited)
             try limited.changes.commit(to: &rows, slot: 1)

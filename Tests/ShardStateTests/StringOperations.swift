@@ -7,7 +7,7 @@ import DecreeShardState
 struct Span {
     enum Unit { case bytes, bits }
 
-    static let whole: Span = Span(from: 0, through: nil)
+    static let whole = Span(from: 0, through: nil)
 
     let from: Int64
     let through: Int64?

@@ -13,12 +13,12 @@ import Testing
 @Suite struct RankCacheTests {
     /// The smallest cache holds nothing, and the next one evicts all the time.
     @Test(arguments: [0, 12_000, 8 << 20]) func aCacheOfAnySizeLeavesTheReferencesElements(cachedBytesMax: Int) throws {
-        var random: SplitMix64 = SplitMix64(seed: UInt64(cachedBytesMax))
-        var reference: ReferenceTable = ReferenceTable()
-        var replicas: Replicas = Replicas()
+        var random = SplitMix64(seed: UInt64(cachedBytesMax))
+        var reference = ReferenceTable()
+        var replicas = Replicas()
         replicas.limits.cachedBytesMax = cachedBytesMax
         replicas.limits.unwrittenEntriesMax = 10
-        let recorder: Recorder = Recorder()
+        let recorder = Recorder()
         let replica: OpenReplica = try replicas.open(recorder)
         defer { replica.close() }
         for slot in 1...UInt64(200) {

@@ -6,11 +6,11 @@ import Testing
 
 /// A new ledger or table is a copy of a template.
 @Suite struct TemplateTests {
-    let replicas: Replicas = Replicas()
+    let replicas = Replicas()
 
     /// A file that is there, but has no schema, gets each migration.
     @Test func aCopyIsWhatTheMigrationsMakeOfAnEmptyFile() throws {
-        let migrated: Replicas = Replicas()
+        let migrated = Replicas()
         try FileManager.default.createDirectory(atPath: migrated.path, withIntermediateDirectories: true)
         try Data().write(to: URL(fileURLWithPath: migrated.ledgerPath))
         try migrated.open().close()

@@ -40,8 +40,8 @@ final class Replica {
     private(set) var isClosed = false
 
     let proposals: ProposalQueue
-    var sessions: SessionOrder = SessionOrder()
-    private var pacing: ProposalPacing = ProposalPacing()
+    var sessions = SessionOrder()
+    private var pacing = ProposalPacing()
     private var steps: StepPacing
     let log: ReplicaLog
     private var feed: TableFeed

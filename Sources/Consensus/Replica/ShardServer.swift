@@ -17,7 +17,7 @@ package final class ShardServer: CommandExecutor {
     private let clients: any ClientPort
     private let loopback: Loopback
     private let timing: any TimingPort
-    private var timer: WakeTimer = WakeTimer()
+    private var timer = WakeTimer()
     /// The client or the replica is handling input. A command that arrives now comes from one of their completions.
     private var isHandlingInput: Bool = false
     private let procedurePort: (any ProcedurePort)?
@@ -83,7 +83,7 @@ package final class ShardServer: CommandExecutor {
             settings: settings, recovered: recovered, ledger: ledger, table: table, network: network, timing: timing,
             elections: elections, leases: leases ?? SharedLeases(process: 0))
         clients = makeClient(settings, timing) { loopback.send($0, to: $1) }
-        let publisher: ChangePublisher = ChangePublisher(
+        let publisher = ChangePublisher(
             replica, stalenessMax: settings.cluster.stalenessMax, table: table, loopback: loopback)
         changes = ChangeReporting(publisher, replica, clients: clients, timing: timing)
         hashes = TableHashExchange(replica, table: table, client: clients, loopback: loopback)
@@ -424,7 +424,7 @@ package final class ShardServer: CommandExecutor {
     // MARK: Moving keys
 
     private func makeSenders() -> KeySenders {
-        let host: KeySenders.Host = KeySenders.Host(
+        let host = KeySenders.Host(
             execute: { [unowned self] command, isLocal, completion in
                 // The table has to report changes from a sender's first read on.
                 if isLocal { changes.update() }

@@ -21,7 +21,7 @@ extension ClusterDescription {
         }
         try validateNodes()
         try validateAddresses()
-        let rules: MergeRules = MergeRules(self)
+        let rules = MergeRules(self)
         try rules.validateLines()
         try validateShards()
         try validateRanges()

@@ -120,7 +120,7 @@ package struct ShardHistory: Hashable, Sendable {
         }
         let firstRanges: [KeyRange] = shards.map(firstRange)
         let bySource: [ShardID?: [Int]] = Dictionary(grouping: shards.indices) { shards[$0].source }
-        let bounds: Set<[UInt8]> = Set((firstRanges + shards.map(\.keys)).flatMap { [$0.lower, $0.upper].compactMap(\.self) })
+        let bounds = Set<[UInt8]>((firstRanges + shards.map(\.keys)).flatMap { [$0.lower, $0.upper].compactMap(\.self) })
         let lowers: [[UInt8]] = bounds.sorted { $0.lexicographicallyPrecedes($1) }
         return lowers.indices.compactMap { index in
             func receiver(from source: ShardID?) -> Int? { bySource[source]?.first { firstRanges[$0].contains(lowers[index]) } }

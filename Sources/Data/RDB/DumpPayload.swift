@@ -7,8 +7,8 @@ package enum DumpPayload {
     static let footerByteCount: Int = 10
 
     package static func bytes(of value: RDBValue) -> Bytes {
-        let type: RDBType = RDBType(value.kind, hasTimes: value.hasTimes)
-        var writer: RDBWriter = RDBWriter()
+        let type = RDBType(value.kind, hasTimes: value.hasTimes)
+        var writer = RDBWriter()
         writer.write(type.rawValue)
         writer.write(value)
         writer.write(type.version)
@@ -22,7 +22,7 @@ package enum DumpPayload {
         guard bytes.count - bytesMax <= bytesMax else {
             throw RequestError(limit: "ERR a payload of \(bytes.count) bytes is more than a write of \(bytesMax) bytes can hold")
         }
-        var pieces: JoinedPieces = JoinedPieces()
+        var pieces = JoinedPieces()
         try require(try read(bytes, bytesMax: bytesMax) { pieces.add($0) })
         guard let value = pieces.value, value.isValid else { throw badFormat }
         return value

@@ -48,7 +48,7 @@ enum PackedList {
 
     /// Up to Redis 2.4: fields and values, each after its length. A value also has a count of unused bytes behind it.
     static func zipmap(_ bytes: Bytes) throws -> [Bytes] {
-        var reader: RDBReader = RDBReader(bytes.dropFirst())
+        var reader = RDBReader(bytes.dropFirst())
         var items: [Bytes] = []
         while case let first = try reader.byte(), first != 0xFF {
             let count: Int64 = first < 0xFE ? Int64(first) : try reader.number(byteCount: 4)

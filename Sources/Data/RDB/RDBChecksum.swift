@@ -7,7 +7,7 @@ struct RDBChecksum {
     }
 
     static func of(_ bytes: ArraySlice<UInt8>) -> UInt64 {
-        var checksum: RDBChecksum = RDBChecksum()
+        var checksum = RDBChecksum()
         checksum.add(bytes)
         return checksum.value
     }

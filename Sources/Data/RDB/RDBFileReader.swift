@@ -89,7 +89,7 @@ package struct RDBFileReader {
         do { stored = try reader.bits() } catch { throw problem(error) }
         // Redis writes 0 if checksums are switched off.
         guard stored != 0 else { return }
-        var checksum: RDBChecksum = RDBChecksum()
+        var checksum = RDBChecksum()
         for start in stride(from: 0, to: end, by: 1 << 20) {
             checksum.add(try source.bytes(at: start, count: min(1 << 20, end - start))[...])
         }

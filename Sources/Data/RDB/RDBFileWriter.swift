@@ -16,8 +16,8 @@ package enum RDBDialect: String, CaseIterable, Sendable {
 /// Writes an RDB file piece by piece. `takeBytes` returns what has been written since its last call.
 package struct RDBFileWriter {
     private let dialect: RDBDialect
-    private var writer: RDBWriter = RDBWriter()
-    private var checksum: RDBChecksum = RDBChecksum()
+    private var writer = RDBWriter()
+    private var checksum = RDBChecksum()
     private var database: UInt64?
     /// Of the value that is being written.
     private var type: RDBType = .string
@@ -35,7 +35,7 @@ package struct RDBFileWriter {
     /// For payloads of `DUMP`. The file gets the version of the server that has made `dump`.
     package init(forDumpsLike dump: Bytes) {
         let version: UInt8 = dump.suffix(DumpPayload.footerByteCount).first ?? 0
-        let digits: String = String(10_000 + Int(max(version, 5)))
+        let digits = String(10_000 + Int(max(version, 5)))
         let header: String = version >= 80 ? "VALKEY\(digits.suffix(3))" : "REDIS\(digits.suffix(4))"
         dialect = .common
         writer.write(raw: Bytes(header.utf8))

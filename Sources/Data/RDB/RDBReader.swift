@@ -2,7 +2,7 @@ import DecreeRESP
 import DecreeRows
 
 /// The error for bytes that no Redis writes.
-let badFormat: RequestError = RequestError("ERR Bad data format")
+let badFormat = RequestError("ERR Bad data format")
 
 func require(_ condition: Bool) throws { if !condition { throw badFormat } }
 

@@ -116,7 +116,7 @@ struct RDBValueReader {
 extension RDBReader {
     /// Returns the name of the module's type. It has nine characters of six bits, before ten bits of its version.
     mutating func skipModuleValue() throws -> String {
-        let letters: Bytes = Bytes("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".utf8)
+        let letters = Bytes("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".utf8)
         let number: UInt64 = try length()
         while true {
             switch try length() {

@@ -73,8 +73,8 @@ package struct RequestError: Error, Hashable {
     /// For closures, whose thrown type is not inferred.
     package init(thrown error: any Error) { self = error as? RequestError ?? RequestError("ERR \(error)") }
 
-    package static let syntax: RequestError = RequestError("ERR syntax error")
-    package static let notAnInteger: RequestError = RequestError("ERR value is not an integer or out of range")
+    package static let syntax = RequestError("ERR syntax error")
+    package static let notAnInteger = RequestError("ERR value is not an integer or out of range")
 
     package static func wrongArity(_ command: String) -> RequestError {
         RequestError("ERR wrong number of arguments for '\(command)' command")

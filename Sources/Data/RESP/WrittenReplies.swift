@@ -24,7 +24,7 @@ package enum WrittenReplies {
     private static func takeLine(_ rest: inout ArraySlice<UInt8>) -> (type: Character, count: Int)? {
         guard let first = rest.first, let end = rest.firstIndex(of: UInt8(ascii: "\n")) else { return nil }
         defer { rest = rest[(end + 1)...] }
-        let type: Character = Character(Unicode.Scalar(first))
+        let type = Character(Unicode.Scalar(first))
         return (type, "$=!*~>%".contains(type) ? Int(String(decoding: rest[..<end].dropFirst().dropLast(), as: UTF8.self)) ?? -1 : -1)
     }
 }

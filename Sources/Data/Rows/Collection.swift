@@ -122,7 +122,7 @@ extension [UInt8] {
             if let quoted {
                 prepend(Self.quote)
                 start -= quoted.count
-                let gap: UnsafeMutableRawBufferPointer = UnsafeMutableRawBufferPointer(rebasing: text[start...])
+                let gap = UnsafeMutableRawBufferPointer(rebasing: text[start...])
                 quoted.withUnsafeBytes { gap.copyMemory(from: $0) }
                 prepend(Self.quote)
                 prepend(UInt8(ascii: " "))

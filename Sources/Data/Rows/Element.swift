@@ -36,7 +36,7 @@ package struct ElementRange: Hashable, Sendable {
     }
 
     /// Every element of a collection. No subkey begins with 255.
-    package static let all: ElementRange = ElementRange(from: [0], to: [255])
+    package static let all = ElementRange(from: [0], to: [255])
 
     package var isEmpty: Bool { !lower.precedes(upper) }
 

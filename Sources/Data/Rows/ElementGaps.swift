@@ -10,7 +10,7 @@ final class ElementGaps {
     static let removalsMin: Int = 8
 
     func copy() -> ElementGaps {
-        let copy: ElementGaps = ElementGaps()
+        let copy = ElementGaps()
         copy.gaps = gaps
         return copy
     }

@@ -58,7 +58,7 @@ package struct KeyEvent: Hashable, Sendable {
         self.letter = letter
     }
 
-    package static let new: KeyEvent = KeyEvent("new", "n")
+    package static let new = KeyEvent("new", "n")
     package static let del: KeyEvent = .generic("del")
 
     package static func generic(_ name: String) -> KeyEvent { KeyEvent(name, "g") }

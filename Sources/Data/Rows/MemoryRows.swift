@@ -20,7 +20,7 @@ package struct MemoryRows: Rows, Sendable {
     /// Only for lookups. Its order changes from run to run, so nothing iterates over it.
     private var ids: [[UInt8]: UInt64] = [:]
     private var elements: [UInt64: SortedMap] = [:]
-    private var flushed: FlushedRows = FlushedRows()
+    private var flushed = FlushedRows()
 
     package init() {}
 

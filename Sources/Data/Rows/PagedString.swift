@@ -72,7 +72,7 @@ package struct PagedString: Sendable {
 
     /// It skips the pages that both strings share.
     package func undo(from later: PagedString) -> Undo {
-        var undo: Undo = Undo(count: count)
+        var undo = Undo(count: count)
         for (group, pages) in groups.enumerated() {
             let laterPages: [Bytes] = group < later.groups.count ? later.groups[group] : []
             guard !pages.sharesStorage(with: laterPages) else { continue }

@@ -226,7 +226,7 @@ package struct SortedMap: Sendable {
 
     package struct Entries: Sequence, IteratorProtocol {
         fileprivate let map: SortedMap
-        fileprivate var position: Position = Position(block: 0, offset: 0)
+        fileprivate var position = Position(block: 0, offset: 0)
 
         package mutating func next() -> Entry? {
             guard let entry: Entry = map.entry(at: position) else { return nil }

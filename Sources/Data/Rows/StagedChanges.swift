@@ -14,13 +14,13 @@ package struct StagedChanges: Sendable {
 
     /// In the order of the keys' first changes. So every replica makes the changes in the same order.
     private(set) var rows: [Change] = []
-    private var indexes: KeyListIndex = KeyListIndex()
+    private var indexes = KeyListIndex()
     var elements: [UInt64: SortedMap] = [:]
     /// Collections of the base that go with their elements.
     var removed: [Collection] = []
     /// All rows of the base are gone.
     var isCleared: Bool = false
-    var expired: ExpiredCounts = ExpiredCounts()
+    var expired = ExpiredCounts()
 
     func index(of key: Key) -> Int? { indexes.position(of: key, among: rows.count) { rows[$0].key } }
 

@@ -4,7 +4,7 @@
 package struct StagedRows: Rows {
     private let base: any ReadableRows
     private let limit: WorkLimit?
-    package private(set) var changes: StagedChanges = StagedChanges()
+    package private(set) var changes = StagedChanges()
     private var madeCount: UInt64 = 0
     /// How many more keys there are after the changes. Without those that were there before `removeAll`.
     private var addedCount: Int64 = 0

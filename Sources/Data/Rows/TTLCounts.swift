@@ -50,7 +50,7 @@ package struct TTLCounts: Hashable, Sendable {
     /// The sums wrap, so that a count that a disk has changed does not end the process.
     package mutating func replace(_ old: RowTTL?, with new: RowTTL?, of key: Key) {
         guard old != new else { return }
-        let index: Int = Int(Database(of: key).number)
+        let index = Int(Database(of: key).number)
         var entry: Entry = entries[index]
         entry.keyCount &+= (new?.keyExpiresAt == nil ? 0 : 1)
         entry.keyCount &-= (old?.keyExpiresAt == nil ? 0 : 1)

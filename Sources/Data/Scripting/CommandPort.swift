@@ -41,5 +41,5 @@ extension Database {
 }
 
 extension RequestError {
-    package static let noScript: RequestError = RequestError("NOSCRIPT No matching script. Please use EVAL.")
+    package static let noScript = RequestError("NOSCRIPT No matching script. Please use EVAL.")
 }

@@ -64,7 +64,7 @@ extension StagedRows {
         var lastWrites: [Key: any WriteOperation] = [:]
         for write in writes { for use in write.keyUses where use.access.contains(.write) { lastWrites[use.key] = write } }
         var effects: [AnyWrite] = writes.filter(\.isFlush).map(\.erased)
-        let flushed: Set<Database?> = Set(writes.compactMap { $0 as? Flush }.map(\.database))
+        let flushed = Set<Database?>(writes.compactMap { $0 as? Flush }.map(\.database))
         for (key, row) in changedRows {
             let events: [KeyEvent] = lastWrites[key]?.events(of: key, isRemoved: row == nil, at: time) ?? []
             let isFlushed: Bool = flushed.contains(nil) || flushed.contains(Database(of: key))

@@ -9,7 +9,7 @@ final class FoundRows: ReadableRows {
     private let source: RowSource
     /// What must still hold when the log has the procedure's effects.
     private(set) var all: [ProcedureResult.KeyRow] = []
-    private var index: KeyListIndex = KeyListIndex()
+    private var index = KeyListIndex()
     /// Those that a flush has emptied. Nil stands for all.
     private var hidden: Set<Database?> = []
     /// Set during a trial: the keys that it has missed.

@@ -44,7 +44,7 @@ final class ProcedureRun {
     private var wasDenied = false
     private let startedAt: NIODeadline
     private var chargedSteps: Int = 0
-    private var scanPace: ScanPace = ScanPace()
+    private var scanPace = ScanPace()
     /// The procedure's own time when its rows were first guessed.
     private var guessesSince: TimeAmount?
     private let killCount: Int
@@ -199,7 +199,7 @@ final class ProcedureRun {
         case .publish(let isSharded):
             effectByteCount += arguments[1].count + arguments[2].count
             try checkMemory(effectByteCount)
-            let publication: Publication = try Publication(request: arguments, isSharded: isSharded)
+            let publication = try Publication(request: arguments, isSharded: isSharded)
             answer.publications.append(publication)
             // The log has the script's effects, so no other replica has to arrive at the same count.
             return .integer(Int64(engine.commands.receiverCount(of: publication)))
@@ -213,7 +213,7 @@ final class ProcedureRun {
         case .write(let write, let form): return form.reply(to: try outcome(of: withoutAbsentKeys(write)))
         case .blocking(let command, _): return try perform(command)
         case .keyspace(.scan(let cursor, let count, let pattern, let kind), let database, let form):
-            let listed: ListedKeys = ListedKeys(pattern: pattern, kind: kind, database: database)
+            let listed = ListedKeys(pattern: pattern, kind: kind, database: database)
             let (next, keys) = try page(of: listed, after: cursor, count: scanPace.count(at: cursor, asked: count))
             scanPace.found(keys.count, next: next)
             return form.reply(to: .page(next: next, keys: keys))
@@ -519,5 +519,5 @@ extension ProcedureRun: ScriptCaller {
 extension RequestError {
     fileprivate static let notAllowed = RequestError("ERR This Redis command is not allowed from script")
     /// The run counts for nothing, so no client sees this.
-    fileprivate static let unavailable: RequestError = RequestError("UNAVAILABLE the rows can't be read now")
+    fileprivate static let unavailable = RequestError("UNAVAILABLE the rows can't be read now")
 }

@@ -3,7 +3,7 @@ package import DecreeShardState
 
 extension Publication {
     /// The events by which a Sentinel tells its clients which servers to use or to avoid.
-    private static let sentinelChannels: Set<[UInt8]> = Set(
+    private static let sentinelChannels = Set<[UInt8]>(
         """
         +switch-master +redirect-to-master +reset-master +elected-leader +failover-end +failover-end-for-timeout +promoted-slave
         +convert-to-slave +fix-slave-config +slave +slave-reconf-done +replica-reconf-done +sentinel +sdown -sdown +odown -odown

@@ -16,7 +16,7 @@ package final class ScriptCache: Sendable {
     /// The oldest make room for new ones.
     private static let byteCountMax: Int = 64 << 20
 
-    private let state: Mutex<State> = Mutex(State())
+    private let state = Mutex<State>(State())
 
     package init() {}
 

@@ -12,9 +12,9 @@ package final class ScriptEngine: Sendable {
     /// More machines are made when they are needed, and not kept.
     private static let idleMachinesMax: Int = 8
 
-    package let cache: ScriptCache = ScriptCache()
+    package let cache = ScriptCache()
     /// Sources that clients can't name: libraries, and scripts that came with a call. The caller's node has decided that those exist.
-    fileprivate let unlisted: ScriptCache = ScriptCache()
+    fileprivate let unlisted = ScriptCache()
     package let history = ScriptHistory()
     let parser: CommandParser
     let interpreter: Interpreter
@@ -28,7 +28,7 @@ package final class ScriptEngine: Sendable {
     /// Compiles scripts and loads libraries.
     let thread: any ScriptThread
     let makeThread: @Sendable () -> any ScriptThread
-    private let idleMachines: Mutex<[SharedMachine]> = Mutex([])
+    private let idleMachines = Mutex<[SharedMachine]>([])
     private let commandPort: Mutex<any CommandPort>
     fileprivate let running = Atomic(0)
     /// Counts the requests to end what is running.

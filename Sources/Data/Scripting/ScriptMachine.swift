@@ -37,7 +37,7 @@ final class ScriptMachine {
     fileprivate var caller: (any ScriptCaller)?
     fileprivate var output: [UInt8] = []
     /// The reply of the last call, where Lua finds it.
-    private var callReply: ByteBuffer = ByteBuffer()
+    private var callReply = ByteBuffer()
 
     /// Between runs each of these two buffers keeps no more memory than this.
     private static let keptBytesMax: Int = 64 << 10

@@ -5,7 +5,7 @@ package import DecreeRows
 /// Heartbeats and entries carry the group's time, which a reset leaves alone. Keys expire by the shard's time, which is earlier by this offset.
 /// So an entry that was proposed before a reset can't bring the former time back.
 package struct ClockOffset: Hashable, Sendable {
-    package static let zero: ClockOffset = ClockOffset(milliseconds: 0)
+    package static let zero = ClockOffset(milliseconds: 0)
 
     package let milliseconds: UInt64
 

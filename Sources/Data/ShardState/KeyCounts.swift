@@ -11,7 +11,7 @@ package struct KeyCounts: Hashable, Sendable {
         package var hashesWithExpiringFields: Int64 = 0
 
         fileprivate mutating func add(_ other: Entry) {
-            let sum: Int128 = Int128(averageTTL) * Int128(expiringKeys) &+ Int128(other.averageTTL) * Int128(other.expiringKeys)
+            let sum = Int128(averageTTL) * Int128(expiringKeys) &+ Int128(other.averageTTL) * Int128(other.expiringKeys)
             keys &+= other.keys
             expiringKeys &+= other.expiringKeys
             averageTTL = expiringKeys > 0 ? Int64(clamping: sum / Int128(expiringKeys)) : 0

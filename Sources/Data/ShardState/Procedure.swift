@@ -41,7 +41,7 @@ package struct Procedure: Hashable, Sendable {
     /// Stands for the reply of a procedure whose writes have found no room. Any other reply has at least one byte.
     package static let diskFullReply: Bytes = []
     /// The reply of a procedure that has needed a key of another shard, and so has done nothing. Its node runs it across shards instead.
-    package static let needsOtherShardReply: Bytes = Bytes(
+    package static let needsOtherShardReply = Bytes(
         "-CROSSSHARD the script uses keys of several shards: nothing was written\r\n".utf8)
 
     package static let killedText: String = "ERR Error running script: Script killed by user with SCRIPT KILL: nothing was written"

@@ -175,7 +175,7 @@ extension SessionCommand: ByteForm {
             bytes.insert(contentsOf: limit, at: bytes.count - (needsTime(bytes) ? timeByteCount : 0))
         }
         guard hasAnswerLimit(kind: bytes[1]) else { return withUnsafeBytes(of: workMax.littleEndian, insert) }
-        let all: UInt64 = UInt64(answerBytesMax) | UInt64(workMax) << 32 | UInt64(rules.rawValue) << 48
+        let all = UInt64(answerBytesMax) | UInt64(workMax) << 32 | UInt64(rules.rawValue) << 48
         let count: Int = limitByteCount + workByteCount + (rules.mark == nil ? 0 : 1)
         withUnsafeBytes(of: all.littleEndian) { insert(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
     }

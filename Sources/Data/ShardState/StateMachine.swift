@@ -284,7 +284,7 @@ package struct StateMachine: Hashable, Sendable {
             if parts.stall(next.footprint) { return try finish(next, with: .failed(.undecided)) }
             guard case .twoPhase(let step) = next.command.mutation else { return try turn(&next) }
             room -= Work.lookUp + Work.write + step.byteCount / Self.preparedBytesOfUnit
-            let participant: Participant = Participant(step: step, command: next.command, slot: slot)
+            let participant = Participant(step: step, command: next.command, slot: slot)
             return try finish(next, with: try participant.acquire(next.footprint, in: &parts, interpreter, rows).outcome)
         }
         deferred.outcomes.add(kept)

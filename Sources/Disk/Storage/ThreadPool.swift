@@ -83,7 +83,7 @@ package final class SerialQueue: StorageExecutor {
     private let pool: ThreadPool
     private let state = Mutex(State())
     /// All enqueued work is done, and the queue has not stopped. It changes only under the lock of `state`.
-    private let isIdle: Atomic<Bool> = Atomic(true)
+    private let isIdle = Atomic<Bool>(true)
 
     package init(_ pool: ThreadPool) { self.pool = pool }
 

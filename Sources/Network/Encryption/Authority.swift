@@ -61,7 +61,7 @@ package struct Authority: Sendable {
         guard let leaf = chain.first, chain.count == shown.count else {
             return .failure(EncryptionProblem(shown.isEmpty ? "it shows no certificate" : "its certificate \(Certificate.unreadable)"))
         }
-        var verifier: Verifier<AnyPolicy> = Verifier(rootCertificates: CertificateStore(roots)) {
+        var verifier = Verifier<AnyPolicy>(rootCertificates: CertificateStore(roots)) {
             AnyPolicy {
                 RFC5280Policy()
                 NamesAndUses()

@@ -12,7 +12,7 @@ struct CertificateFiles {
     private let key: NIOSSLPrivateKey
 
     init(folder: String, node: String) throws(EncryptionProblem) {
-        let paths: CertificatePaths = CertificatePaths(folder: folder, node: node)
+        let paths = CertificatePaths(folder: folder, node: node)
         let authorityPath: String = paths.authority
         let path: String = paths.certificate
         let keyPath: String = paths.key

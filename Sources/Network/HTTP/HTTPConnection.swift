@@ -22,10 +22,10 @@ final class HTTPConnection: ChannelInboundHandler {
     static func add(to channel: any Channel, _ state: HTTPServer.State, _ access: HTTPAccess?, respond: @escaping HTTPServer.Respond) throws
     {
         let bound = RequestBound(bytesMax: state.limits.requestBytesMax)
-        let connection: HTTPConnection = HTTPConnection(state, bound, respond)
+        let connection = HTTPConnection(state, bound, respond)
         connection.access = access
         if let encrypt = access?.encrypt {
-            let shared: NIOLoopBound<HTTPConnection> = NIOLoopBound(connection, eventLoop: channel.eventLoop)
+            let shared = NIOLoopBound<HTTPConnection>(connection, eventLoop: channel.eventLoop)
             try channel.pipeline.syncOperations.addHandler(encrypt { shared.value.access = nil })
         }
         try channel.pipeline.syncOperations.addHandlers([

@@ -53,7 +53,7 @@ struct ReplyCursor {
 
     /// A collection's answer has many short strings. The last four bytes of their first line are one number.
     @inline(__always) private mutating func putShortLength(_ length: UInt32) {
-        let zero: UInt32 = UInt32(UInt8(ascii: "0"))
+        let zero = UInt32(UInt8(ascii: "0"))
         if length >= 10 { put(UInt8(ascii: "$")) }
         let first: UInt32 = length >= 10 ? zero &+ length / 10 : UInt32(UInt8(ascii: "$"))
         let line: UInt32 = first | (zero &+ length % 10) << 8 | UInt32(Self.lineEnd) << 16

@@ -54,7 +54,7 @@ extension ByteBuffer {
     /// A reply is one write where possible, since each write checks the buffer's owner and its capacity.
     @inline(__always) private mutating func write(bytesMax: Int, _ body: (inout ReplyCursor) -> Void) {
         writeWithUnsafeMutableBytes(minimumWritableBytes: bytesMax) { free in
-            var cursor: ReplyCursor = ReplyCursor(free)
+            var cursor = ReplyCursor(free)
             body(&cursor)
             return cursor.count
         }

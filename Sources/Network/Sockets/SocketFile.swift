@@ -36,7 +36,7 @@ package struct SocketFile: Sendable {
 
     /// Why this process could not listen at the absolute `path`. Nil if it could. Changes nothing.
     package static func problem(at path: String) -> String? {
-        let folder: String = String(path.dropLast(path.reversed().prefix { $0 != "/" }.count))
+        let folder = String(path.dropLast(path.reversed().prefix { $0 != "/" }.count))
         guard access(folder, W_OK | X_OK) == 0 else {
             let reason: String = Listening.reason(errno)
             return "\(folder): \(reason); user \(getuid()) has to be able to write into that directory"

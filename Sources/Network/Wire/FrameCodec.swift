@@ -160,7 +160,7 @@ package final class FrameCodec {
         guard checksum == header.checksum else { throw .checksum }
         buffer.moveReaderIndex(forwardBy: header.byteCount)
         guard let sections = buffer.readSlice(length: header.payloadByteCount) else { throw .truncated }
-        let place: Int = Int(header.sender.rawValue)
+        let place = Int(header.sender.rawValue)
         return Frame(header, sections: sections, senderLevel: place < peers.count ? peers[place].supportedLevel : .v1)
     }
 

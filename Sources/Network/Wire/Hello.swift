@@ -40,7 +40,7 @@ package struct Hello: Hashable, Sendable {
         guard reader.remaining >= byteCountMin else { return nil }
         let version: UInt8 = try reader.integer()
         guard version > 0 else { return nil }
-        var hello: Hello = Hello(
+        var hello = Hello(
             newestVersion: version, supportedLevel: FeatureLevel(rawValue: try reader.integer()), cluster: try reader.integer(),
             shards: try reader.integer(), name: try reader.integer())
         if reader.remaining >= 8 { hello.mapEpoch = try reader.integer() }

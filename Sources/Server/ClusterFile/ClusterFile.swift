@@ -57,7 +57,7 @@ package enum ClusterFile {
         for ids in placed.values { placement.note(ids) }
         let added: [String] = try fields.optionalList("added") ?? []
         for case var fields? in try fields.mappings("shards") {
-            let memory: Memory = Memory(placed: placed[fields.name] ?? [], isAdded: added.contains(fields.name))
+            let memory = Memory(placed: placed[fields.name] ?? [], isAdded: added.contains(fields.name))
             shards.append(try shard(from: &fields, nodes: nodes, usualReplicas: replicas, memory, &placement))
         }
         let settings = try settings(from: &fields)

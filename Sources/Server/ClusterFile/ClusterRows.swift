@@ -61,8 +61,8 @@ package struct ClusterRows: Hashable, Sendable {
 
     /// A new shard comes behind the one named `after`. Nil deletes the row.
     package mutating func set(_ key: String, to value: String?, after: String? = nil) {
-        let list: String = String(key.prefix { $0 != "/" })
-        let name: String = String(key.drop { $0 != "/" }.dropFirst())
+        let list = String(key.prefix { $0 != "/" })
+        let name = String(key.drop { $0 != "/" }.dropFirst())
         var all: [String] = names(list).filter { $0 != name || value != nil }
         if value != nil, !all.contains(name) { all.insert(name, at: all.firstIndex { $0 == after }.map { $0 + 1 } ?? all.count) }
         values[list] = (list == "settings" ? all.sorted() : all).joined(separator: " ")

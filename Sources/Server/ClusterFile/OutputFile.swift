@@ -23,7 +23,7 @@ package struct OutputFile: ~Copyable {
     }
 
     package static func write(_ text: String, to path: String) throws(ExitFailure) {
-        let file: OutputFile = try OutputFile(path)
+        let file = try OutputFile(path)
         try file.write(Array(text.utf8))
         try file.finish()
     }

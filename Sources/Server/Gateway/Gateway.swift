@@ -29,7 +29,7 @@ package final class Gateway: LoopMember {
     private(set) var namesOtherNode: Bool = false
     /// Whether reads may be paused or refused. Asking `options` would copy them.
     private(set) var holdsBackClients: Bool = false
-    var rate: RecentRate = RecentRate()
+    var rate = RecentRate()
     /// The port is the real one once the server is bound.
     package internal(set) var address: Address
     package internal(set) var counters = GatewayCounters()

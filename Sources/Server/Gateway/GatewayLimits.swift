@@ -6,7 +6,7 @@ package import NIOCore
 package struct GatewayLimits: Hashable, Sendable {
     /// Further clients get `-ERR max number of clients reached` and are closed.
     package var clientsMax = 10_000
-    package var request: RequestScanner.Limits = RequestScanner.Limits()
+    package var request = RequestScanner.Limits()
     /// The size of one command as it goes to a leader and into the log, in bytes. A larger one is refused. `fit` raises it for long values.
     package var commandBytesMax = 8 << 20
     /// The most that `commandBytesMax` can be, and the limit of `RESTORE`. It is less than a message between nodes may hold.

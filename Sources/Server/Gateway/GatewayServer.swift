@@ -67,7 +67,7 @@ package final class GatewayServer {
             .map { [self] (opened: [any Channel]) -> Void in
                 channels[entrance] = opened
                 addresses[entrance] = address
-                let bound: Address = Address(host: address.host, port: opened.first?.localAddress?.port ?? address.port)
+                let bound = Address(host: address.host, port: opened.first?.localAddress?.port ?? address.port)
                 if entrance == .client { gateway.onEveryLoop { $0.address = bound } }
             }
             .nonisolated()

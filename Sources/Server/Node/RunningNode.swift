@@ -20,7 +20,7 @@ package final class RunningNode: Sendable {
     private let polling: Task<Void, Never>
     private let watching: Task<Void, Never>
     private let log: Logger
-    private let isStopped: Atomic<Bool> = Atomic(false)
+    private let isStopped = Atomic<Bool>(false)
 
     /// `manager` is notified of the shards that the node leads. Without `control`, the node keeps its settings, and runs on after its
     /// removal. `eventLoops` defaults to a number that depends on the cores.
@@ -36,7 +36,7 @@ package final class RunningNode: Sendable {
         let node = configuration.node
         let (access, filedUsers) = try AccessFiles.read(configurationPath, cluster, node)
         let hasMap: Bool = configuration.copy != nil
-        let leftovers: LeftoverReplicas = LeftoverReplicas(configuration)
+        let leftovers = LeftoverReplicas(configuration)
         let knownChanges = try NodeUsers.copy(in: directory)
         let isNew = knownChanges == nil || NodeUsers.isNew(directory, hasMap: hasMap)
         let userChanges = knownChanges ?? UserChanges()
@@ -85,7 +85,7 @@ package final class RunningNode: Sendable {
         settings = cluster.settings
         self.storage = storage
         self.log = log
-        let nodeUsers: NodeUsers = NodeUsers(
+        let nodeUsers = NodeUsers(
             files: filedUsers, changes: userChanges, isNew: isNew, awaitsShards: !hasMap, directory: directory,
             passwordGuard: PasswordGuard(cluster, needsPassword: login == .keepsPassword), runtime, log: log)
         watching = Self.watch(access, nodeUsers, requests, log)

@@ -383,7 +383,7 @@ extension Router {
         gather(shardCount) {
             lanes[$0].execute(.query(.keyCounts), isLocal: true, completion: $1)
         } then: { replies in
-            var sum: KeyCounts = KeyCounts()
+            var sum = KeyCounts()
             for reply in replies {
                 guard case .outcome(let outcome) = reply, let counts = KeyCounts(outcome) else { return completion(reply) }
                 sum.add(counts)

@@ -330,11 +330,11 @@ package struct ClusterDiagnosis {
             $0.role == "leader" && $0.undecided?.first?.ageSeconds ?? 0 >= 2
         }
         let rest: [String] = leaders.dropFirst(Self.waitingShardsMax).map(\.name)
-        let more: ClusterFinding = ClusterFinding(
+        let more = ClusterFinding(
             weight: .failure, text: "Transactions wait in \(NameList.text(rest)) too.", advice: "decree status --json lists them.")
         return leaders.prefix(Self.waitingShardsMax).compactMap { shard in
             guard let all = shard.undecided, let oldest = all.first else { return nil }
-            let awaited: Set<String> = Set(all.flatMap { $0.waitingFor.isEmpty ? $0.participants : $0.waitingFor }).subtracting([shard.name]
+            let awaited = Set<String>(all.flatMap { $0.waitingFor.isEmpty ? $0.participants : $0.waitingFor }).subtracting([shard.name]
             )
             let names: String = awaited.sorted().joined(separator: ", ")
             let count: Int = shard.undecidedCount ?? all.count

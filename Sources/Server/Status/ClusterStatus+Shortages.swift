@@ -5,7 +5,7 @@ import DecreeSharding
 extension ClusterStatus {
     /// One clause for each node that lacks room for a snapshot of any of these shards. It names the largest need.
     package func shortages(of shards: [String]) -> [String] {
-        let names: Set<String> = Set(shards)
+        let names = Set<String>(shards)
         return nodes.compactMap { node in
             let short: [StatusDocument.Shard] = node.status?.shards.filter { $0.snapshotLacks != nil && names.contains($0.name) } ?? []
             let lacks: [StatusDocument.Shortage] = short.compactMap(\.snapshotLacks)

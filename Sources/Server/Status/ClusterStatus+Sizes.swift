@@ -23,7 +23,7 @@ extension ClusterStatus {
     package var totals: [String] {
         let sizes: [ShardSize] = shardNames.enumerated().compactMap { row($0).size(of: $1) }
         guard !sizes.isEmpty else { return [] }
-        let sum: ShardSize = ShardSize(keyCount: sizes.reduce(0) { $0 &+ $1.keyCount }, byteCount: sizes.reduce(0) { $0 &+ $1.byteCount })
+        let sum = ShardSize(keyCount: sizes.reduce(0) { $0 &+ $1.keyCount }, byteCount: sizes.reduce(0) { $0 &+ $1.byteCount })
         let age: String? = backupAgeSeconds.map { seconds in
             seconds < 120
                 ? "\(seconds) s"

@@ -68,7 +68,7 @@ package enum XXH3 {
             let low: UInt64 = input.word(at: offset) ^ secret.word(at: secretOffset)
             return fold(low, input.word(at: offset + 8) ^ secret.word(at: secretOffset + 8))
         }
-        var state: UInt64 = UInt64(input.count) &* primes[0]
+        var state = UInt64(input.count) &* primes[0]
         if input.count <= 128 {
             for round in 0...(input.count - 1) / 32 {
                 state &+= mix(16 * round, 32 * round)
@@ -101,7 +101,7 @@ package enum XXH3 {
         }
         accumulate(input.count - 64, 121)
         for lane in 0..<8 { lanes[lane] ^= secret.word(at: 11 + 8 * lane) }
-        var state: UInt64 = UInt64(input.count) &* primes[0]
+        var state = UInt64(input.count) &* primes[0]
         for lane in stride(from: 0, to: 8, by: 2) { state &+= fold(lanes[lane], lanes[lane + 1]) }
         return avalanche(state)
     }

@@ -9,7 +9,7 @@ package final class ChildProcess: Sendable {
     }
 
     package let identifier: Int32
-    private let ending: Mutex<Ending?> = Mutex(nil)
+    private let ending = Mutex<Ending?>(nil)
 
     /// Appends standard output and standard error to one file.
     package init(_ arguments: [String], standardError: String, input: Int32? = nil) throws {

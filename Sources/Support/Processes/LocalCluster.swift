@@ -3,7 +3,7 @@ import Synchronization
 
 /// Starts and ends the servers of a cluster on this machine, for the demo, the benchmarks and the cluster tests.
 package final class LocalCluster<Node: Hashable & Sendable>: Sendable {
-    private let started: Mutex<[Node: ChildProcess]> = Mutex([:])
+    private let started = Mutex<[Node: ChildProcess]>([:])
 
     package init() {}
 
@@ -12,7 +12,7 @@ package final class LocalCluster<Node: Hashable & Sendable>: Sendable {
 
     @discardableResult
     package func start(_ node: Node, _ words: [String], log: String, input: Int32? = nil) throws -> ChildProcess {
-        let process: ChildProcess = try ChildProcess(words, standardError: log, input: input)
+        let process = try ChildProcess(words, standardError: log, input: input)
         started.withLock { $0[node] = process }
         return process
     }

@@ -9,7 +9,7 @@ package struct WatchedSignals {
 
     private let numbers: [Int32]
 
-    private static let handlers: Mutex<[Int32: Handler]> = Mutex([:])
+    private static let handlers = Mutex<[Int32: Handler]>([:])
     /// A signal handler may not lock or allocate. It writes the signal's number into this socket, which a thread reads.
     private static let descriptor: Int32? = startReader()
 
@@ -30,7 +30,7 @@ package struct WatchedSignals {
 
     private static func post(_ number: Int32) {
         let interruptedError: Int32 = errno
-        var byte: UInt8 = UInt8(truncatingIfNeeded: number)
+        var byte = UInt8(truncatingIfNeeded: number)
         _ = send(descriptor ?? -1, &byte, 1, Int32(MSG_DONTWAIT))
         errno = interruptedError
     }
@@ -42,7 +42,7 @@ package struct WatchedSignals {
         Thread.detachNewThread {
             var byte: UInt8 = 0
             while read(input, &byte, 1) == 1 {
-                let number: Int32 = Int32(byte)
+                let number = Int32(byte)
                 let handler: Handler? = handlers.withLock { $0[number] }
                 handler?(number)
             }

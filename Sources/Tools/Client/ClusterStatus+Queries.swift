@@ -27,7 +27,7 @@ extension ClusterStatus {
         let answers: [Answer] = concurrently(first.nodes) { member in
             let client: String = showsEndpoint && member.name == entry?.status.node ? address.description : member.client
             guard member.name == first.node else { return answer(of: member.name, in: member.datacenter, at: client, access) }
-            var own: Answer = Answer(name: member.name, datacenter: member.datacenter, client: client, Result<_, QueryError>.success(first))
+            var own = Answer(name: member.name, datacenter: member.datacenter, client: client, Result<_, QueryError>.success(first))
             if entry?.advertised != .sameNode, client != address.description { own.via = address.description }
             return own
         }
@@ -81,27 +81,27 @@ extension ClusterStatus {
     /// Sends one of Decree's own commands to a node, at the address where it was asked for its status.
     package func ask(_ node: String, _ arguments: [String], _ access: NodeAccess, seconds: Int = 5) throws(QueryError) -> Reply {
         guard let answer = nodes.first(where: { $0.name == node }) else { throw QueryError("the cluster file does not have it") }
-        let target: RouteTable.Target = RouteTable.Target(name: node, address: try Address(client: answer.client))
+        let target = RouteTable.Target(name: node, address: try Address(client: answer.client))
         return try NodeRoutes(access: access).ask(target, ["DECREE"] + arguments, seconds: seconds)
     }
 
     private static func answer(of name: String, in datacenter: String, at client: String, _ access: NodeAccess) -> Answer {
         var isRelayed: Bool = false
-        let result: Result<StatusDocument, QueryError> = Result { () throws(QueryError) -> StatusDocument in
-            let target: RouteTable.Target = RouteTable.Target(name: name, address: try Address(client: client))
+        let result = Result<StatusDocument, QueryError> { () throws(QueryError) -> StatusDocument in
+            let target = RouteTable.Target(name: name, address: try Address(client: client))
             let status: StatusDocument = try NodeRoutes(access: access).status(of: target)
             isRelayed = access.routes.way(to: target) == .throughEndpoint
             return status
         }
-        var answer: Answer = Answer(name: name, datacenter: datacenter, client: client, result)
+        var answer = Answer(name: name, datacenter: datacenter, client: client, result)
         if isRelayed, client != access.endpoint { answer.via = access.endpoint }
         return answer
     }
 
     /// Each node gets a thread, so that distances and timeouts do not add up.
     private static func concurrently<Member: Sendable>(_ nodes: [Member], _ ask: @escaping @Sendable (Member) -> Answer) -> [Answer] {
-        let answers: Mutex<[Answer?]> = Mutex(nodes.map { _ in nil })
-        let group: DispatchGroup = DispatchGroup()
+        let answers = Mutex<[Answer?]>(nodes.map { _ in nil })
+        let group = DispatchGroup()
         for (index, node) in nodes.enumerated() {
             group.enter()
             Thread.detachNewThread {

@@ -52,7 +52,7 @@ package final class NodeClient: Sendable {
     /// Nil without a password.
     private let login: [String]?
     /// The login is sent before the next request of `ask`.
-    private let isLoginDue: Mutex<Bool> = Mutex(true)
+    private let isLoginDue = Mutex<Bool>(true)
     private let passwordHint: String
 
     private static let connectTimeout = TimeAmount.seconds(1)
@@ -194,7 +194,7 @@ package final class NodeClient: Sendable {
         if !comparesHosts { configuration.certificateVerification = .noHostnameVerification }
         access.certificate?.add(to: &configuration)
         do {
-            let authority: Authority = Authority(try NIOSSLCertificate.fromPEMFile(path))
+            let authority = Authority(try NIOSSLCertificate.fromPEMFile(path))
             authority.add(to: &configuration)
             return TLS(context: try NIOSSLContext(configuration: configuration), authority: authority, serverName: access.serverName)
         } catch {
@@ -260,7 +260,7 @@ private final class Inbox: ChannelDuplexHandler, Sendable {
 
     private typealias Event = Result<ByteBuffer, ClientFailure>
 
-    let firstError: Mutex<(any Error)?> = Mutex(nil)
+    let firstError = Mutex<(any Error)?>(nil)
     private let events = Mutex<[Event]>([])
     private let count = DispatchSemaphore(value: 0)
 

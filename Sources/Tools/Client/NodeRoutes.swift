@@ -29,12 +29,12 @@ package struct NodeRoutes: Sendable {
     /// Returns the report of the node that answers at the endpoint now. From then on, the endpoint is a way to all nodes.
     func enter(at endpoint: Address) throws(QueryError) -> StatusDocument {
         let status: StatusDocument = try NodeClient(endpoint, access).status(seconds: endpointSeconds)
-        let identity: ClusterIdentity = ClusterIdentity(status)
+        let identity = ClusterIdentity(status)
         if let known = table.entry, known.identity.fits(identity), status.nodes.contains(where: { $0.name == known.status.node }) {
             note(status)
             return status
         }
-        let entry: RouteTable.Entry = RouteTable.Entry(
+        let entry = RouteTable.Entry(
             endpoint: endpoint, advertised: probe(status, at: endpoint), identity: identity, status: status)
         table.contents.withLock { $0 = RouteTable.Contents(entry: entry) }
         return status
@@ -130,12 +130,12 @@ package struct NodeRoutes: Sendable {
     }
 
     private func direct(_ target: Target) throws(QueryError) -> Connection {
-        let client: NodeClient = try NodeClient(target.address, access, replyBytesMax: replyBytesMax)
+        let client = try NodeClient(target.address, access, replyBytesMax: replyBytesMax)
         return Connection(client: client, status: try client.status(seconds: seconds), way: .direct)
     }
 
     private func throughEndpoint(_ target: Target, _ entry: RouteTable.Entry) throws(QueryError) -> Connection {
-        let client: NodeClient = try NodeClient(entry.endpoint, access, replyBytesMax: replyBytesMax)
+        let client = try NodeClient(entry.endpoint, access, replyBytesMax: replyBytesMax)
         let first: StatusDocument = try client.status(seconds: endpointSeconds)
         guard entry.identity.fits(ClusterIdentity(first)) else { throw Self.mismatch(first, at: entry.endpoint) }
         guard first.node != target.name else { return Connection(client: client, status: first, way: .throughEndpoint) }

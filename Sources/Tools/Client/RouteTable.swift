@@ -32,7 +32,7 @@ package final class RouteTable: Sendable {
         var idle: [Target: NodeClient] = [:]
     }
 
-    package let contents: Mutex<Contents> = Mutex(Contents())
+    package let contents = Mutex<Contents>(Contents())
 
     package var entry: Entry? { contents.withLock { $0.entry } }
 

@@ -50,7 +50,7 @@ struct Balance: ParsableCommand {
     func run() throws {
         try log.use()
         let access: NodeAccess = try login.access(endpoint: endpoint ?? Variable.endpoint.text ?? "")
-        var balance: BalanceRun = BalanceRun(path: config, splitting: split, draining: drain, access: access)
+        var balance = BalanceRun(path: config, splitting: split, draining: drain, access: access)
         if let every { try balance.apply(everySeconds: every, waitSeconds: wait) }
         if apply { try balance.apply(waitSeconds: wait) } else { try balance.advise() }
     }

@@ -5,7 +5,7 @@ import DecreeClusterFile
 import Foundation
 
 struct BenchCompare: ParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         commandName: "compare",
         abstract: "Compare the throughput, latency and resource use of Decree and other stores.",
         discussion: "Starts each system's servers on this machine (etcd, Redis, Valkey and Kvrocks if installed), with full durability.")
@@ -17,7 +17,7 @@ struct BenchCompare: ParsableCommand {
 }
 
 struct BenchRecovery: ParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         commandName: "recovery",
         abstract: "Kill servers under load, and measure what clients see: Decree and other stores side by side.",
         discussion: """
@@ -35,7 +35,7 @@ struct BenchRecovery: ParsableCommand {
 }
 
 struct BenchWan: ParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         commandName: "wan",
         abstract: "Emulate three distant datacenters, and compare the latency in each with its lower bound.",
         discussion: """
@@ -50,7 +50,7 @@ struct BenchWan: ParsableCommand {
 }
 
 struct BenchCluster: ParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         commandName: "cluster",
         abstract: "Measure how Decree scales, what it stores, and what backups, splits and new nodes cost.",
         discussion:
@@ -63,7 +63,7 @@ struct BenchCluster: ParsableCommand {
 }
 
 struct BenchOverview: ParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         commandName: "overview",
         abstract: "Measure all figures of the manual: throughput, latency and recovery beside other stores, shards, and operations.",
         discussion: """

@@ -3,7 +3,7 @@ import DecreeBackup
 import DecreeRDB
 
 struct Export: ParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         abstract: "Convert a backup to an RDB file, which Redis and Valkey load.")
 
     @Option(

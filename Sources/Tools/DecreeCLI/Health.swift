@@ -4,7 +4,7 @@ import DecreeLaunch
 import Foundation
 
 struct Health: ParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         abstract: "Exit with 0 if the node on this machine answers its clients, and otherwise with 1.",
         discussion: "It takes the node's options or variables, and needs no password. decree status --check judges the whole cluster.")
 

@@ -4,7 +4,7 @@ import DecreeClusterFile
 import DecreeImport
 
 struct Import: ParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         abstract: "Copy the data of Redis or Valkey into a cluster: from its files, or from the running server and then its changes.",
         discussion: """
             The command can be interrupted at any time. Run it again with the same --data to go on. A running source is followed until you \
@@ -75,7 +75,7 @@ struct Import: ParsableCommand {
 
     func run() throws {
         try log.use()
-        var options: ImportOptions = ImportOptions()
+        var options = ImportOptions()
         options.cutsOver = cutOver
         options.isWithoutSource = withoutSource
         options.flushes = flush
@@ -85,7 +85,7 @@ struct Import: ParsableCommand {
         let server: SourceServer? = try SourceServer(
             url: from, password: try Secret.inEnvironment("DECREE_SOURCE_PASSWORD"), authorityPath: sourceTls,
             certificate: try sourceCertificate.map { try ClientCertificate(path: $0, keyPath: nil, hasKeyOption: false) })
-        let work: ClusterImport = try ClusterImport(
+        let work = try ClusterImport(
             from: server.map { .server($0) } ?? .files(from), into: connection.access, folder: data, waitSeconds: wait, options)
         if abandon { return try work.abandon() }
         guard plan || check else { return try work.run() }

@@ -2,7 +2,7 @@ import ArgumentParser
 import DecreeOperator
 
 struct Recover: ParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         abstract: "Turn the last surviving node into a cluster of its own, after all others are lost for good.",
         discussion: """
             That node has to run, and --endpoint has to name it. Without --lost the command only says what may be missing. The node keeps its former \

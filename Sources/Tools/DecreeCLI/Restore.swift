@@ -95,8 +95,8 @@ struct Restore: ParsableCommand {
                 of: from, point: point, salvages: salvage, requiring: completeness.required(.all), to: out ?? "", configurationPath: config)
         }
         func prepare(_ paths: [String]) throws -> NodeRestore {
-            let source: RestoreSource = try RestoreSource(paths, point: point, salvages: salvage, requiring: completeness.required(.all))
-            let restore: NodeRestore = try NodeRestore(source, configurationPath: config, nodeName: node, directory: data)
+            let source = try RestoreSource(paths, point: point, salvages: salvage, requiring: completeness.required(.all))
+            let restore = try NodeRestore(source, configurationPath: config, nodeName: node, directory: data)
             if restore.hasOtherNodes, let until = instant.until, let time = instant.absoluteTime(of: point) {
                 throw ExitFailure.usage("'\(until)' would be another instant for each node: give them all --until \(time)")
             }

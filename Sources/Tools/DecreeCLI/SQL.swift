@@ -4,7 +4,7 @@ import DecreeInspection
 import Glibc
 
 struct SQL: ParsableCommand {
-    static let configuration: CommandConfiguration = CommandConfiguration(
+    static let configuration = CommandConfiguration(
         commandName: "sql",
         abstract: "Open the sqlite3 shell, read-only, on all shards of a node or a backup.",
         discussion: """

@@ -37,7 +37,7 @@ struct Serve: AsyncParsableCommand {
     private var isSingle: Bool { node.configurationPath == nil && join == nil }
 
     func run() async throws {
-        let logSettings: LogSettings = LogSettings(form: try log.use(), level: try Variable.logLevel.value(unless: logLevel) ?? .notice)
+        let logSettings = LogSettings(form: try log.use(), level: try Variable.logLevel.value(unless: logLevel) ?? .notice)
         let loopCount: Int? = try Variable.eventLoops.value(unless: eventLoops)
         if let loopCount { try RunningNode.check(loopCount: loopCount) }
         guard node.directory != "" else { throw ExitFailure.usage("--data is empty: name the node's directory") }

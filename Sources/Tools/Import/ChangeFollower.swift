@@ -16,7 +16,7 @@ struct ChangeFollower {
     private let snapshotPath: String
     private let repairs: ExpiryRepair
     private var commands: CommandReader
-    private var progress: PeriodicLine = PeriodicLine()
+    private var progress = PeriodicLine()
     private var changeCount: Int = 0
     /// Counts no deletions, which go on in a source without clients, as its keys expire.
     private var writeCount: Int = 0

@@ -20,7 +20,7 @@ final class ChangeSpool: Sendable {
 
     private let folder: String
     private let files: Mutex<Files>
-    private let signal: DispatchSemaphore = DispatchSemaphore(value: 0)
+    private let signal = DispatchSemaphore(value: 0)
 
     static func path(_ start: Int, in folder: String) -> String { "\(folder)/\(prefix)\(start)" }
 
@@ -95,7 +95,7 @@ final class ChangeSpool: Sendable {
     func bytes(at offset: Int) throws -> Bytes {
         let (start, end): (Int?, Int) = files.withLock { ($0.starts.last { $0 <= offset }, $0.end) }
         guard let start, offset < end else { return [] }
-        let file: SourceFile = try SourceFile(Self.path(start, in: folder))
+        let file = try SourceFile(Self.path(start, in: folder))
         let count: Int = min(start + file.byteCount, end, offset + 1 << 20) - offset
         guard count > 0 else { throw ExitFailure.inputOutput("\(file.name) has lost its end: \(ImportState.beginAnew)") }
         return try file.bytes(at: offset - start, count: count)

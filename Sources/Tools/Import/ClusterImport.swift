@@ -17,7 +17,7 @@ package final class ClusterImport {
     private let folderPath: String
     private let target: ImportTarget
     private let startedAt: ContinuousClock.Instant = .now
-    private var progress: PeriodicLine = PeriodicLine()
+    private var progress = PeriodicLine()
     private var writer: ImportWriter?
     /// Set if the source is one primary of a Redis Cluster that is imported as a whole.
     private var member: PrimaryGroup.Member?
@@ -43,7 +43,7 @@ package final class ClusterImport {
 
     /// Returns false if the two sides differ, or if an import has been left unfinished.
     package func check() throws -> Bool {
-        let comparison: ImportComparison = ImportComparison(target, allowsOtherKeys: options.merges)
+        let comparison = ImportComparison(target, allowsOtherKeys: options.merges)
         let isSame: Bool = try comparison.run(try currentFiles())
         guard comparison.isUnfinished else { return isSame }
         printNow("an import has not been cut over: its markers are there, and keys may not expire until --cut-over has ended")
@@ -72,7 +72,7 @@ package final class ClusterImport {
             rmdir(folderPath)
         }
         let scan: SourceScan? = try snapshot(of: server, to: path) == nil ? SourceScan.first(of: server, to: path) : nil
-        let file: SourceFile = try SourceFile(path, name: "the snapshot of \(server.address)")
+        let file = try SourceFile(path, name: "the snapshot of \(server.address)")
         file.hasExactTimes = scan?.hasExactTimes ?? true
         return file
     }
@@ -132,7 +132,7 @@ package final class ClusterImport {
     // MARK: - Importing
 
     package func run() throws {
-        let folder: ImportFolder = try ImportFolder(folderPath)
+        let folder = try ImportFolder(folderPath)
         if try !folder.tryToLock() {
             guard options.cutsOver else { throw ExitFailure.unavailable("another import is using \(folderPath)") }
             if case .server(let server) = source, !options.isWithoutSource, let state = try folder.readState() {
@@ -161,7 +161,7 @@ package final class ClusterImport {
     /// Imports one primary of a whole Redis Cluster. Returns the number of skipped keys and commands.
     func run(as member: PrimaryGroup.Member) throws -> Int {
         self.member = member
-        let folder: ImportFolder = try ImportFolder(folderPath)
+        let folder = try ImportFolder(folderPath)
         _ = try run(from: try folder.readState(), folder)
         return writer?.state.skippedCount ?? 0
     }
@@ -204,7 +204,7 @@ package final class ClusterImport {
             )
         }
         member?.waitForStart()
-        let writer: ImportWriter = try ImportWriter(state, folder, target, times: reader.times, refuse: reader.refuse)
+        let writer = try ImportWriter(state, folder, target, times: reader.times, refuse: reader.refuse)
         self.writer = writer
         writer.state.skippedCount = max(state.skippedCount, refusedCount) + (state.failure == nil ? 0 : 1)
         writer.state.failure = nil
@@ -282,21 +282,21 @@ package final class ClusterImport {
             _ = try begin(state, folder, reader)
             return
         }
-        let cutOver: CutOver = CutOver(isOwnOption: options.cutsOver, folder: member?.group.folder ?? folderPath, member: member)
+        let cutOver = CutOver(isOwnOption: options.cutsOver, folder: member?.group.folder ?? folderPath, member: member)
         let current: SourceServer = options.isWithoutSource || member != nil ? server : SourceHistory(named: server, state: state).current
         let writer: ImportWriter
         if state.scanCount == nil, let replication = state.replication {
             let offset: Int = state.done.part < ChangeFollower.firstPart ? 0 : state.repair?.offset ?? state.done.offset
-            let spool: ChangeSpool = try ChangeSpool(folder: folder.path, from: offset)
+            let spool = try ChangeSpool(folder: folder.path, from: offset)
             let link: ReplicaLink? = options.isWithoutSource ? nil : ReplicaLink(current, replication, spool: spool, stream: stream)
             writer = try copySnapshot(of: current, state, folder, reader)
-            var follower: ChangeFollower = try ChangeFollower(reader, writer, spool, snapshotPath: folder.snapshotPath)
+            var follower = try ChangeFollower(reader, writer, spool, snapshotPath: folder.snapshotPath)
             guard let link else { return try follower.drain() }
             try follower.follow(link, cutOver)
             if writer.state.share == nil { try checkMigrations(of: link.server, writer.state) }
         } else {
             writer = try copySnapshot(of: current, state, folder, reader)
-            let follower: ScanFollower = ScanFollower(server: current, folder: folder, reader: reader, writer: writer)
+            let follower = ScanFollower(server: current, folder: folder, reader: reader, writer: writer)
             try follower.drain()
             guard !options.isWithoutSource else { return }
             try follower.follow(cutOver, first: start)
@@ -353,10 +353,10 @@ package final class ClusterImport {
 
     /// Ends an import that can't be cut over. Without its folder, the cluster's claims say which import the source has.
     package func abandon() throws {
-        let folder: ImportFolder = try ImportFolder(folderPath)
+        let folder = try ImportFolder(folderPath)
         guard try folder.tryToLock() else { throw ExitFailure.unavailable("an import is using \(folderPath): stop it first") }
         let state: ImportState? = try? folder.readState()
-        let ending: ImportEnding = ImportEnding(target: target)
+        let ending = ImportEnding(target: target)
         var name: String
         var share: SlotShare?
         switch source {

@@ -26,7 +26,7 @@ struct CommandReader {
 
     init(name: String, at offset: Int, database: Int64 = 0, read: @escaping (Int) throws -> Bytes) {
         (self.name, self.offset, self.database, self.read, scanned) = (name, offset, database, read, (offset, database))
-        var limits: RequestScanner.Limits = RequestScanner.Limits()
+        var limits = RequestScanner.Limits()
         limits.requestBytesMax = 1 << 30
         limits.argumentsMax = 1 << 30
         scanner = RequestScanner(limits: limits)
@@ -44,7 +44,7 @@ struct CommandReader {
                 guard words.count == 2, let number = words[1].integer else { throw damage(at: begin, "SELECT has no number") }
                 scanned.database = number
             default:
-                let command: Command = Command(offset: begin, database: scanned.database, words: words)
+                let command = Command(offset: begin, database: scanned.database, words: words)
                 if transaction?.append(command) == nil { ready = [command] }
             }
             guard transaction == nil else { continue }
@@ -99,7 +99,7 @@ struct CommandReader {
 
     /// Split as Redis splits a line, with quotes.
     static func words(ofLine line: Substring) -> [String]? {
-        var scanner: RequestScanner = RequestScanner()
+        var scanner = RequestScanner()
         return (try? scan(Bytes((line + "\n").utf8)[...], &scanner))?.map { String(decoding: $0, as: UTF8.self) }
     }
 }

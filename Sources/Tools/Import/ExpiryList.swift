@@ -38,7 +38,7 @@ package final class ExpiryList {
     private let counts: Range<Int>
     private var entries: [Key: Entry] = [:]
     private var firstExpiry: Int64 = .max
-    private var unsaved: ByteWriter = ByteWriter()
+    private var unsaved = ByteWriter()
     private var recordCount: Int = 0
 
     /// Every time is held while the number of keys is outside `counts`. So few are released in a moment, and more would take too much memory.
@@ -51,7 +51,7 @@ package final class ExpiryList {
                 throw ExitFailure.inputOutput("\(path) is missing: \(ImportState.beginAnew)")
             }
             data.withUnsafeBytes { (bytes: UnsafeRawBufferPointer) in
-                var reader: ByteReader = ByteReader(bytes)
+                var reader = ByteReader(bytes)
                 // No request has relied on a record that is cut off.
                 while let (key, entry) = try? Self.record(&reader) { entries[key] = entry == Entry() ? nil : entry }
             }
@@ -77,7 +77,7 @@ package final class ExpiryList {
         case "HPEXPIREAT", "HSETEX", "HGETEX":
             add(Entry(reviewAt: now + Self.leadMilliseconds, hasHeldFields: true), to: keys[0])
         case "RENAME", "RENAMENX", "COPY", "MOVE":
-            var joined: Entry = Entry()
+            var joined = Entry()
             for case let entry? in keys.map({ entries[$0] }) { joined.add(entry) }
             for key in keys { set(joined, for: key) }
         // A script may pass a time on to any key.
@@ -118,7 +118,7 @@ package final class ExpiryList {
 
     /// The key has this answer to `PEXPIRETIME`, and no request is under way.
     package func review(_ key: Key, expiringAt time: Int64, at now: Int64) {
-        var entry: Entry = Entry()
+        var entry = Entry()
         if band ~= time {
             entry = Entry(reviewAt: max(time - band.lowerBound, now) + Self.reviewMilliseconds, isHeld: true)
         } else if time > 0 {
@@ -150,7 +150,7 @@ package final class ExpiryList {
 
     private static func record(_ reader: inout ByteReader) throws -> (Key, Entry) {
         let key: Key = try reader.readCounted()
-        let entry: Entry = try Entry(
+        let entry = try Entry(
             expiresAt: reader.read(), reviewAt: reader.read(), isHeld: reader.readFlag("a held key"),
             hasHeldFields: reader.readFlag("held fields"))
         return (key, entry)
@@ -170,7 +170,7 @@ package final class ExpiryList {
         unsaved = ByteWriter()
         recordCount = 0
         for (key, entry) in entries { append(key, entry) }
-        let file: OutputFile = try OutputFile(path, mode: 0o600)
+        let file = try OutputFile(path, mode: 0o600)
         try file.write(exchange(&unsaved, with: ByteWriter()).bytes)
         try file.finish()
     }

@@ -12,8 +12,8 @@ struct ExpiryRepair {
 
     /// The keys of the changes before `end`. A deletion needs no repair.
     func changedKeys(since repair: ImportState.Repair, before end: Int) throws -> Set<Key> {
-        let silent: ImportReader = ImportReader(limits: reader.limits, times: HeldTimes(isHolding: false)) { _, _ in }
-        var commands: CommandReader = CommandReader(
+        let silent = ImportReader(limits: reader.limits, times: HeldTimes(isHolding: false)) { _, _ in }
+        var commands = CommandReader(
             name: "the source's stream", at: repair.offset, database: repair.database, read: spool.bytes)
         var keys: Set<Key> = []
         while commands.offset < end, let ready = try commands.next() {
@@ -28,7 +28,7 @@ struct ExpiryRepair {
 
     /// The writer has to be at the snapshot's offset. The requests form a part of their own.
     func rewrite(_ keys: Set<Key>, from snapshot: SourceFile) throws {
-        var position: ImportPosition = ImportPosition(part: writer.state.done.part + 1, offset: writer.state.done.offset)
+        var position = ImportPosition(part: writer.state.done.part + 1, offset: writer.state.done.offset)
         let database: Int64 = writer.state.database
         writer.state.repair?.streamDatabase = database
         try writer.reached(position, database: database)

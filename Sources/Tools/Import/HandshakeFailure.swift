@@ -46,7 +46,7 @@ struct HandshakeFailure {
     }
 
     private static func timeProblem(of certificate: NIOSSLCertificate) -> String? {
-        let end: Date = Date(timeIntervalSince1970: Double(certificate.notValidAfter))
+        let end = Date(timeIntervalSince1970: Double(certificate.notValidAfter))
         if end <= Date() { return "has expired, on \(end.formatted(.iso8601)): renew it" }
         return Double(certificate.notValidBefore) > Date().timeIntervalSince1970 ? "is not valid yet: is a clock wrong?" : nil
     }
@@ -63,9 +63,9 @@ struct HandshakeFailure {
         let loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()
         let shown: EventLoopPromise<[NIOSSLCertificate]> = loop.makePromise()
         let name: String? = address.hostName ?? access.serverName
-        let bootstrap: ClientBootstrap = ClientBootstrap(group: loop).channelInitializer { channel in
+        let bootstrap = ClientBootstrap(group: loop).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
-                let handler: NIOSSLClientHandler = try NIOSSLClientHandler(context: context, serverHostname: name) { chain, verdict in
+                let handler = try NIOSSLClientHandler(context: context, serverHostname: name) { chain, verdict in
                     shown.succeed(chain)
                     verdict.succeed(NIOSSLVerificationResult.failed)
                 }

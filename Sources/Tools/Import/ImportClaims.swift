@@ -31,7 +31,7 @@ struct ImportClaims {
         func isInCluster(of share: SlotShare?) -> Bool { share?.nodes.contains { $0 == node } ?? false }
     }
 
-    private static let name: Bytes = Bytes(word: ImportWriter.markerName + "claims")
+    private static let name = Bytes(word: ImportWriter.markerName + "claims")
     /// The key is a list of pieces of JSON, since the cluster may take only short values. The arguments are the old pieces' count, the old
     /// pieces and the new ones.
     private static let compareAndSet: String = """
@@ -43,7 +43,7 @@ struct ImportClaims {
         """
 
     /// The imports of one process take turns, so that none has to try again.
-    private static let turns: NSLock = NSLock()
+    private static let turns = NSLock()
 
     let key: Bytes
     private let target: ImportTarget

@@ -21,7 +21,7 @@ final class ImportComparison {
 
     private let target: ImportTarget
     private let allowsOtherKeys: Bool
-    private var progress: PeriodicLine = PeriodicLine()
+    private var progress = PeriodicLine()
     private var batch: [Asked] = []
     private var batchByteCount: Int = 0
     /// The first difference of the key whose answers are being judged.
@@ -84,7 +84,7 @@ final class ImportComparison {
     private func compare(_ key: RDBFileReader.Key, _ reader: inout RDBFileReader, hasExactTimes: Bool) throws {
         keyCount += 1
         // Before version 10, a replica's TTLs count from when it gets a command.
-        var value: ValueComparison = ValueComparison(
+        var value = ValueComparison(
             key: key.name, toleranceMilliseconds: reader.version < 10 || !hasExactTimes ? 60_000 : 0)
         let hasDatabase: Bool = key.database < Database.count
         let foreign: String? = try reader.readValue(of: key) { piece in
@@ -127,15 +127,15 @@ final class ImportComparison {
 
     private func compare(_ libraries: Set<Bytes>) throws {
         let reply: Reply = try target.ask([["FUNCTION", "LIST", "WITHCODE"].map(Bytes.init(word:))], in: .first)[0]
-        let own: Set<Bytes> = Set(reply.items.compactMap { $0.items.last?.bulk })
+        let own = Set<Bytes>(reply.items.compactMap { $0.items.last?.bulk })
         func subject(_ source: Bytes) -> String { "the library \(String(decoding: source.prefix { $0 != 10 }.prefix(80), as: UTF8.self))" }
         for source in libraries.subtracting(own) { report(subject(source), "is missing or has other code") }
         for source in own.subtracting(libraries) where !allowsOtherKeys { report(subject(source), "is only in the cluster") }
     }
 
     private func findOtherKeys(in database: Database, than files: [SourceFile]) throws {
-        let passCount: UInt64 = UInt64(keyCount / Self.hashesMax + 1)
-        let marker: Bytes = Bytes(ImportWriter.markerName.utf8)
+        let passCount = UInt64(keyCount / Self.hashesMax + 1)
+        let marker = Bytes(ImportWriter.markerName.utf8)
         for pass in 0..<passCount {
             var hashes: Set<UInt64> = []
             for file in files {

@@ -9,7 +9,7 @@ struct ImportEnding {
 
     /// Returns the primaries of the source's Redis Cluster that are not cut over yet.
     func finish(_ writer: ImportWriter) throws -> [SlotShare.Primary] {
-        let claims: ImportClaims = try ImportClaims(target, key: writer.state.claimsKey)
+        let claims = try ImportClaims(target, key: writer.state.claimsKey)
         if writer.state.phase != .finished {
             if writer.state.phase == .writing { try writer.verifyMarkers() }
             writer.state.phase = .finishing
@@ -30,7 +30,7 @@ struct ImportEnding {
         guard state.isOf(source), state.cluster == target.cluster.name else {
             throw ExitFailure.configuration("\(folder.path) has an import of \(state.source) into \(state.cluster): name another --data")
         }
-        let claims: ImportClaims = try ImportClaims(target, key: state.claimsKey)
+        let claims = try ImportClaims(target, key: state.claimsKey)
         // If this command is interrupted, the import must not go on without its markers.
         var lost: ImportState = state
         lost.hasLostKeys = true
@@ -40,14 +40,14 @@ struct ImportEnding {
 
     /// Returns false if there is no such claim.
     func abandonClaims(where isMeant: (ImportClaims.Claim) -> Bool) throws -> Bool {
-        let claims: ImportClaims = try ImportClaims(target, key: nil)
+        let claims = try ImportClaims(target, key: nil)
         let found: [ImportClaims.Claim] = try claims.all().filter(isMeant)
         for claim in found { try abandon(claim.id, holding: claim.phase == .finished ? nil : claim.band, claims) }
         return !found.isEmpty
     }
 
     private func abandon(_ id: String, holding band: Range<Int64>?, _ claims: ImportClaims) throws {
-        let name: Bytes = Bytes(word: "\(ImportWriter.markerName)\(id):")
+        let name = Bytes(word: "\(ImportWriter.markerName)\(id):")
         for (database, _) in try target.sizes() {
             try target.forEachPageOfKeys(in: database) { keys in
                 let markers: [Bytes] = keys.filter { $0.firstRange(of: name) != nil }
@@ -63,7 +63,7 @@ struct ImportEnding {
         if let other = others.first(where: { $0.slots == nil || $0.band != band }) {
             throw ExitFailure.unavailable("the TTLs can't be told from those of the import of \(other.source): end that one first")
         }
-        var progress: PeriodicLine = PeriodicLine()
+        var progress = PeriodicLine()
         try TimeRelease(target: target, band: band, others: others, includesFields: includesFields).run(list) {
             progress.print("has looked at the TTLs of \(counted($0, "key"))")
         }

@@ -9,7 +9,7 @@ final class ImportFolder {
     private static let requestName: String = "cut-over.lock"
 
     /// One thread's test of a lock would look like a holder to another thread.
-    private static let probing: Mutex<Void> = Mutex(())
+    private static let probing = Mutex<Void>(())
 
     let path: String
 
@@ -80,7 +80,7 @@ final class ImportFolder {
     }
 
     func save(_ state: ImportState) throws(ExitFailure) {
-        let file: OutputFile = try OutputFile(statePath)
+        let file = try OutputFile(statePath)
         try file.write(Array(JSONText.of(state).utf8))
         try file.finish()
     }

@@ -21,7 +21,7 @@ struct ImportReader {
 
     /// Reads the whole file, and refuses all that can be known to fail. Damage is reported first, since it can look like anything.
     func survey(_ file: SourceFile, progress: (_ offset: Int) -> Void) throws -> Survey {
-        var survey: Survey = Survey()
+        var survey = Survey()
         var refusals: [(subject: String, reason: String)] = []
         let end: Int =
             try !file.hasSnapshot
@@ -34,7 +34,7 @@ struct ImportReader {
                 survey.refused.insert(offset)
                 refusals.append((ImportRequest.subject(key: key.name, in: key.database), reason))
             }
-        let surveyor: ImportReader = ImportReader(limits: limits, times: HeldTimes(isHolding: true)) { refusals.append(($0, $1)) }
+        let surveyor = ImportReader(limits: limits, times: HeldTimes(isHolding: true)) { refusals.append(($0, $1)) }
         let omission: String? = try Self.forEachCommand(of: file, from: end) { command in
             survey.commandCount += 1
             progress(command.offset)
@@ -60,7 +60,7 @@ struct ImportReader {
     {
         guard start < file.byteCount else { return nil }
         guard try file.hasCommands(at: start) else { return "\(file.byteCount - start) bytes behind the end of \(file.name)" }
-        var reader: CommandReader = CommandReader(name: file.name, at: start) {
+        var reader = CommandReader(name: file.name, at: start) {
             try file.bytes(at: $0, count: max(min(file.byteCount - $0, 1 << 20), 0))
         }
         while let commands = try reader.next() { try commands.forEach(body) }
@@ -78,7 +78,7 @@ struct ImportReader {
             ? 0
             : file.readSnapshot { item, offset, reader in
                 progress(offset)
-                var position: ImportPosition = ImportPosition(part: part, offset: offset, index: 1)
+                var position = ImportPosition(part: part, offset: offset, index: 1)
                 switch item {
                 case .library(let source):
                     let words: [Bytes] = ["FUNCTION", "LOAD", "REPLACE"].map(Bytes.init(word:)) + [source]
@@ -118,7 +118,7 @@ struct ImportReader {
         }
         do {
             return try ChangeRequests(times: times).requests(for: command.words).enumerated().map { index, words in
-                let position: ImportPosition = ImportPosition(part: part, offset: command.offset, index: index + 1)
+                let position = ImportPosition(part: part, offset: command.offset, index: index + 1)
                 return try limits.request(words, in: ImportLimits.database(command.database), at: position)
             }
         } catch let error as RequestError {

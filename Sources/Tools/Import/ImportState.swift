@@ -10,7 +10,7 @@ struct ImportPosition: Codable, Hashable, Comparable {
     var index: Int = 0
 
     /// Marks a request that is the import's own, and bears being sent twice.
-    static let repeatable: ImportPosition = ImportPosition()
+    static let repeatable = ImportPosition()
 
     static func < (left: ImportPosition, right: ImportPosition) -> Bool {
         (left.part, left.offset, left.index) < (right.part, right.offset, right.index)
@@ -96,7 +96,7 @@ struct ImportState: Codable, Hashable {
     var listsAllHeldKeys: Bool?
     var repair: Repair?
     /// All requests up to here are done, and `database` is selected there. The markers say which later ones are.
-    var done: ImportPosition = ImportPosition()
+    var done = ImportPosition()
     var database: Int64 = 0
     /// The newest is the last.
     var layouts: [Layout] = []

@@ -30,7 +30,7 @@ final class ImportTarget {
         self.waitSeconds = waitSeconds
         do { address = try Address(text: access.endpoint) } catch { throw .usage("--endpoint: \(error)") }
         do {
-            let client: NodeClient = try NodeClient(address, access)
+            let client = try NodeClient(address, access)
             cluster = try Self.cluster(client)
             identity = ClusterIdentity(try client.status(seconds: 10))
         } catch {
@@ -46,7 +46,7 @@ final class ImportTarget {
 
     /// Accepts what the nodes accept.
     var parser: CommandParser {
-        var limits: GatewayLimits = GatewayLimits()
+        var limits = GatewayLimits()
         limits.fit(cluster.settings)
         return CommandParser(cluster.settings, limits, wallClockMicroseconds: { 0 }, random: { 0 })
     }
@@ -64,7 +64,7 @@ final class ImportTarget {
     /// One of several connections to the same node.
     func client(_ index: Int) throws(QueryError) -> NodeClient {
         while clients.count <= index {
-            let client: NodeClient = try NodeClient(address, access, replyBytesMax: 256 << 20)
+            let client = try NodeClient(address, access, replyBytesMax: 256 << 20)
             try identity.check(client, seconds: 10)
             clients.append(client)
         }
@@ -176,7 +176,7 @@ final class ImportTarget {
     func forEachPageOfKeys(in database: Database, type: String? = nil, pattern: Bytes? = nil, _ body: ([Bytes]) throws -> Void) throws {
         var options: [Bytes] = (["COUNT", "2000"] + (type.map { ["TYPE", $0] } ?? [])).map(Bytes.init(word:))
         if let pattern { options += [Bytes(word: "MATCH"), pattern] }
-        var cursor: Bytes = Bytes(word: 0)
+        var cursor = Bytes(word: 0)
         repeat {
             let reply: Reply = try ask([[Bytes(word: "SCAN"), cursor] + options], in: database)[0]
             guard reply.items.count == 2, let next = reply.items[0].bulk else {

@@ -97,7 +97,7 @@ final class ImportWriter {
         guard times.isHolding || state.isOfServer else { return }
         times.hasLateFields = times.hasLateFields || state.hasLateFields == true
         if state.band == nil, let range = state.heldRange { return times.band = range }
-        let claims: ImportClaims = try ImportClaims(target, key: state.claimsKey)
+        let claims = try ImportClaims(target, key: state.claimsKey)
         times.band = try claims.claim(for: state)
         state.claimsKey = claims.key
         state.band = times.band
@@ -205,7 +205,7 @@ final class ImportWriter {
         let layout: Int = state.layouts.count - 1
         var joined: Set<Lane> = []
         for request in requests where !request.otherKeys.isEmpty {
-            let shards: Set<Int> = Set(request.storedKeys.map(state.layouts[layout].shard))
+            let shards = Set<Int>(request.storedKeys.map(state.layouts[layout].shard))
             if shards.count > 1 { joined.formUnion(shards.map { Lane(layout: layout, shard: $0, database: request.database) }) }
         }
         return joined
@@ -291,7 +291,7 @@ final class ImportWriter {
         let before: ImportState = state
         let shards: [ShardDescription] = target.cluster.owners
         if state.layouts.last?.lowerBounds != shards.map(\.keys.lower) {
-            let name: Bytes = Bytes(word: "\(Self.markerName)\(state.id):\(state.layouts.count)")
+            let name = Bytes(word: "\(Self.markerName)\(state.id):\(state.layouts.count)")
             let markers: [Bytes] = target.keyInEachShard(named: name)
             state.layouts.append(ImportState.Layout(lowerBounds: shards.map(\.keys.lower), markers: markers))
         }

@@ -43,9 +43,9 @@ final class PrimaryGroup: Sendable {
     /// The folder that has those of the primaries.
     let folder: String
     private let count: Int
-    private let progress: Mutex<Progress> = Mutex(Progress())
-    private let changes: DispatchSemaphore = DispatchSemaphore(value: 0)
-    private let start: DispatchSemaphore = DispatchSemaphore(value: 0)
+    private let progress = Mutex<Progress>(Progress())
+    private let changes = DispatchSemaphore(value: 0)
+    private let start = DispatchSemaphore(value: 0)
 
     init(count: Int, folder: String) {
         self.count = count

@@ -100,7 +100,7 @@ struct RedisClusterImport {
             folder.removeState()
             try Self.remove(from: folder)
         }
-        let group: PrimaryGroup = PrimaryGroup(count: record.primaries.count, folder: folder.path)
+        let group = PrimaryGroup(count: record.primaries.count, folder: folder.path)
         for (index, server) in try record.primaries.map(seed.server(of:)).enumerated() {
             start(PrimaryGroup.Member(group: group, index: index), server)
         }

@@ -71,7 +71,7 @@ final class ReplicaLink: Sendable {
                     + advice)
         }
         let id: String = answer.count > 1 ? String(answer[1]) : replication.id
-        let origin: ImportState.Replication = ImportState.Replication(id: id, offset: next - 1 - spool.end)
+        let origin = ImportState.Replication(id: id, offset: next - 1 - spool.end)
         if origin != replication { try spool.save(origin: origin) }
         status.withLock { status in
             status.server = server
@@ -83,7 +83,7 @@ final class ReplicaLink: Sendable {
 
     /// A former primary goes on sending pings and the messages of Sentinels, which its promoted replica lacks.
     private func hasNoChange(inLast byteCount: Int) -> Bool {
-        var reader: CommandReader = CommandReader(name: "the source's stream", at: spool.end - byteCount, read: spool.bytes)
+        var reader = CommandReader(name: "the source's stream", at: spool.end - byteCount, read: spool.bytes)
         while let commands = try? reader.next() {
             guard commands.allSatisfy({ ["PUBLISH", "SPUBLISH"].contains($0.words[0].uppercasedText) }) else { return false }
         }

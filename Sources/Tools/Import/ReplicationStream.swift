@@ -7,7 +7,7 @@ import Synchronization
 final class ReplicationStream: Sendable {
     let client: NodeClient
     /// What has come behind the last line, or behind the snapshot.
-    private let pending: Mutex<Bytes> = Mutex([])
+    private let pending = Mutex<Bytes>([])
 
     init(_ client: NodeClient) { self.client = client }
 
@@ -39,7 +39,7 @@ final class ReplicationStream: Sendable {
     func readSnapshot(_ take: (Bytes) throws -> Void) throws {
         let header: String = try line()
         if header.hasPrefix("$EOF:") {
-            let mark: Bytes = Bytes(header.utf8.dropFirst(5))
+            let mark = Bytes(header.utf8.dropFirst(5))
             var held: Bytes = []
             repeat {
                 held += try bytes()

@@ -32,7 +32,7 @@ struct ScanFollower {
     /// Writes the last scan's file, unless that is done.
     func drain() throws {
         guard writer.state.done.part < scanCount else { return }
-        let file: SourceFile = try SourceFile(folder.snapshotPath)
+        let file = try SourceFile(folder.snapshotPath)
         try reader.read(file, part: scanCount - 1, try reader.survey(file) { _ in }, into: writer) { _ in }
         try writer.flush()
         try writer.reached(ImportPosition(part: scanCount), database: 0)
@@ -42,7 +42,7 @@ struct ScanFollower {
 
     /// Returns once the cut-over is wanted, and the source has taken no write since a scan began. `first` is that of this run's first scan.
     func follow(_ cutOver: CutOver, first: Start?) throws {
-        var digests: SourceDigests = try SourceDigests(path: folder.digestsPath(ofScan: scanCount))
+        var digests = try SourceDigests(path: folder.digestsPath(ofScan: scanCount))
         var writeMark: String? = first?.writeMark
         var schedule = ScanSchedule(at: .now)
         var busyRounds: Int = 0
@@ -53,11 +53,11 @@ struct ScanFollower {
                 if !isWanted { _ = cutOver.isDue(isQuiet: false) }
                 return schedule.isPollDue(at: .now, isCuttingOver: isWanted)
             }
-            let start: Start = Start(server)
+            let start = Start(server)
             var isQuiet: Bool = writeMark != nil && start.writeMark == writeMark
             do {
                 if !isQuiet, isWanted || start.writeMark != writeMark || schedule.isScanDue(at: start.time) {
-                    let scan: SourceScan = try SourceScan(server, since: digests, to: folder.snapshotPath)
+                    let scan = try SourceScan(server, since: digests, to: folder.snapshotPath)
                     schedule.noteScan(from: start.time, to: .now, hasChanges: scan.changeCount > 0)
                     try write(scan, begunAt: start.time)
                     digests = scan.found

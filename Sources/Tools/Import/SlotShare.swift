@@ -39,7 +39,7 @@ struct SlotShare: Codable, Hashable {
             guard ranges.count == words.count else { return nil }
             guard !ranges.isEmpty else { continue }
             let hostname: Substring? = line[1].split(separator: ",").dropFirst().first { !$0.contains("=") }
-            let primary: Primary = Primary(
+            let primary = Primary(
                 address: String(line[1].prefix { $0 != "@" }), slots: ranges, hostname: hostname.map(String.init))
             if line[0] == own[0] || line[0] == own[3] {
                 slots += ranges

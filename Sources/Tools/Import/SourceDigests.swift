@@ -34,7 +34,7 @@ struct SourceDigests {
     }
 
     private mutating func read(_ bytes: UnsafeRawBufferPointer) throws {
-        var reader: ByteReader = ByteReader(bytes)
+        var reader = ByteReader(bytes)
         runID = try reader.readCounted()
         clientID = try reader.read()
         for _ in 0..<(try reader.readVarint()) {
@@ -50,7 +50,7 @@ struct SourceDigests {
     }
 
     func save(to path: String) throws(ExitFailure) {
-        var writer: ByteWriter = ByteWriter()
+        var writer = ByteWriter()
         writer.write(counted: runID)
         writer.write(clientID)
         writer.writeVarint(UInt64(libraries.count))
@@ -67,7 +67,7 @@ struct SourceDigests {
                 writer.write(digest.expiresAt)
             }
         }
-        let file: OutputFile = try OutputFile(path, mode: 0o600)
+        let file = try OutputFile(path, mode: 0o600)
         try file.write(writer.bytes)
         try file.finish()
     }

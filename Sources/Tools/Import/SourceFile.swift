@@ -55,7 +55,7 @@ final class SourceFile: RDBSource {
     func readSnapshot(verifies: Bool = false, _ body: (RDBFileReader.Item, _ offset: Int, inout RDBFileReader) throws -> Void) throws -> Int
     {
         do {
-            var reader: RDBFileReader = try RDBFileReader(self)
+            var reader = try RDBFileReader(self)
             while case let offset = reader.offset, let item = try reader.next() { try body(item, offset, &reader) }
             let end: Int = reader.offset + (reader.version >= 5 ? 8 : 0)
             streamDatabase = reader.streamDatabase
@@ -72,7 +72,7 @@ final class SourceFile: RDBSource {
     func hasCommands(at offset: Int) throws -> Bool {
         guard offset < byteCount else { return false }
         if offset == 0 || name.hasSuffix(".aof") { return true }
-        let start: String = String(decoding: try bytes(at: offset, count: min(byteCount - offset, 16)), as: UTF8.self)
+        let start = String(decoding: try bytes(at: offset, count: min(byteCount - offset, 16)), as: UTF8.self)
         return start.hasPrefix("#TS:") || start.hasPrefix("*") && start.dropFirst().drop(while: \.isNumber).hasPrefix("\r\n$")
     }
 
@@ -102,7 +102,7 @@ final class SourceFile: RDBSource {
     }
 
     private static func single(_ path: String) throws -> SourceFile {
-        let file: SourceFile = try SourceFile(path)
+        let file = try SourceFile(path)
         let start: Bytes = try file.bytes(at: 0, count: min(file.byteCount, 4))
         guard try !file.hasSnapshot, start.first != UInt8(ascii: "*"), !start.starts(with: "#TS:".utf8) else { return file }
         let isPacked: Bool = [[0x1F, 0x8B], [0x28, 0xB5], [0xFD, 0x37], Bytes("PK".utf8), Bytes("BZh".utf8)].contains {

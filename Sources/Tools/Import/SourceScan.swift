@@ -22,7 +22,7 @@ final class SourceScan {
     /// The limit without `MEMORY USAGE`, when only the last round hints at the sizes.
     private static let unmeasuredKeysMax: Int = 32
 
-    private(set) var found: SourceDigests = SourceDigests()
+    private(set) var found = SourceDigests()
     /// Counts no keys that have expired.
     private(set) var changeCount: Int = 0
 
@@ -34,7 +34,7 @@ final class SourceScan {
     /// `PEXPIRETIME` came with Redis 7.0.
     private(set) var hasExactTimes: Bool = true
     private var canMeasure: Bool = true
-    private var progress: PeriodicLine = PeriodicLine()
+    private var progress = PeriodicLine()
 
     /// Throws `QueryError` if another attempt may succeed.
     init(_ server: SourceServer, since earlier: SourceDigests?, to path: String) throws {
@@ -47,7 +47,7 @@ final class SourceScan {
         if case .integer(let id)? = hello.drop(while: { $0.text != "id" }).dropFirst().first { found.clientID = id }
         // A replica in a Redis Cluster would redirect each read.
         _ = try client.askIfAllowed(["READONLY"])
-        let file: OutputFile = try OutputFile(path, mode: 0o600)
+        let file = try OutputFile(path, mode: 0o600)
         try readDatabases(into: file)
         try readLibraries()
         var writer: RDBFileWriter = self.writer.take() ?? RDBFileWriter(.common)
@@ -122,7 +122,7 @@ final class SourceScan {
     /// `SCAN` may name a key twice. The cluster writes sorted keys faster.
     private func names() throws -> [Bytes] {
         var names: Set<Bytes> = []
-        var cursor: Bytes = Bytes(word: 0)
+        var cursor = Bytes(word: 0)
         repeat {
             let reply: Reply = try replies(to: [[Bytes(word: "SCAN"), cursor, Bytes(word: "COUNT"), Bytes(word: 2000)]])[0]
             try require(reply, of: "SCAN")
@@ -153,7 +153,7 @@ final class SourceScan {
     }
 
     private func add(_ name: Bytes, _ payload: Bytes, expiresAt: Int64, in database: UInt64) {
-        var digest: SourceDigests.Digest = SourceDigests.Digest(checksum: Checksum.of(payload), expiresAt: expiresAt)
+        var digest = SourceDigests.Digest(checksum: Checksum.of(payload), expiresAt: expiresAt)
         defer { found.databases[database, default: [:]][name] = digest }
         if let old = earlier?.databases[database]?[name], old.checksum == digest.checksum,
             (Int128(old.expiresAt) - Int128(expiresAt)).magnitude <= (hasExactTimes ? 0 : 1000)
@@ -182,7 +182,7 @@ final class SourceScan {
         var bytes: Bytes = []
         var lostCount: Int = 0
         for database in Database.all {
-            let number: UInt64 = UInt64(database.number)
+            let number = UInt64(database.number)
             let gone: [Bytes: SourceDigests.Digest] = (earlier.databases[number] ?? [:]).filter { found.databases[number]?[$0.key] == nil }
             bytes += ImportTarget.bytes(of: gone.keys.map { [Bytes(word: "DEL"), $0] }, in: database)
             lostCount += gone.values.count { $0.expiresAt < 0 || $0.expiresAt > now }

@@ -48,7 +48,7 @@ package struct SourceServer: Sendable {
     func server(at name: String) -> SourceServer? { (try? Address(text: name)).map { SourceServer($0, access) } }
 
     func connect() throws(QueryError) -> NodeClient {
-        let client: NodeClient = try NodeClient(
+        let client = try NodeClient(
             address, access, replyBytesMax: 1 << 30, passwordHint: "Put the source's password into DECREE_SOURCE_PASSWORD.")
         do throws(QueryError) { _ = try client.ask(["PING"], timeoutSeconds: 10) } catch {
             guard error.isAnswer else { throw HandshakeFailure(address: address, access: access).explain(error, client.channelError) }
@@ -161,7 +161,7 @@ package struct SourceServer: Sendable {
             }
         }
         client.send(Reply.request(["PSYNC", id, String(offset)]))
-        let stream: ReplicationStream = ReplicationStream(client)
+        let stream = ReplicationStream(client)
         let line: String = try stream.line()
         guard line.hasPrefix("+") else {
             throw QueryError(reply: String(line.dropFirst()))
@@ -177,7 +177,7 @@ package struct SourceServer: Sendable {
             guard answer.count == 3, answer[0] == "FULLRESYNC", let offset = Int(answer[2]), 0..<1 << 62 ~= offset else {
                 throw QueryError("PSYNC is answered with \(answer.joined(separator: " "))")
             }
-            let file: OutputFile = try OutputFile(path, mode: 0o600)
+            let file = try OutputFile(path, mode: 0o600)
             var byteCount: Int = 0
             try stream.readSnapshot {
                 try file.write($0)

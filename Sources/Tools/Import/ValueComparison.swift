@@ -102,7 +102,7 @@ struct ValueComparison {
         func field(_ name: String, of reply: Reply) -> Bytes? {
             stride(from: 1, to: reply.items.count, by: 2).first { reply.items[$0 - 1].text == name }.flatMap { reply.items[$0].bulk }
         }
-        let groups: Set<[Bytes?]> = Set(stream.groups.map { [$0.name, $0.last.text] })
+        let groups = Set<[Bytes?]>(stream.groups.map { [$0.name, $0.last.text] })
         var questions: [Question] = [
             Question(words: [Bytes(word: "XINFO"), Bytes(word: "STREAM"), key]) {
                 field("last-generated-id", of: $0) == stream.last.text ? nil : "has another last ID"

@@ -102,7 +102,7 @@ final class CurrentTable {
         _ = try Deadline(nil).wait {
             let waited: Duration = ContinuousClock.now - start
             // A snapshot may have replaced the table's file.
-            let latest: StoredReplica = try StoredReplica(directory: directory)
+            let latest = try StoredReplica(directory: directory)
             replica = latest
             original = latest.tablePath
             if copy == nil { try readProgress() }
@@ -146,7 +146,7 @@ final class CurrentTable {
     private func replay(through end: Slot) throws {
         guard let replica, loggedUpTo < end else { return }
         try changeCopy { table in
-            let log: BackupLog = BackupLog(path: table.path + "-log", after: try table.position().slot, medium: Self.medium)
+            let log = BackupLog(path: table.path + "-log", after: try table.position().slot, medium: Self.medium)
             try replica.log.forEachPage(after: log.start) { (entries) throws(StorageError) in
                 let next: Slot = log.last.next
                 try log.append(entries.enumerated().prefix { $1.slot == next.advanced(by: $0) && $1.slot <= end }.map(\.element))

@@ -42,7 +42,7 @@ package struct SQLLookUp {
         var queries: [String] = []
         var rest: ArraySlice<String> = arguments[...]
         while let argument = rest.popFirst() {
-            let name: String = String(argument.drop { $0 == "-" })
+            let name = String(argument.drop { $0 == "-" })
             if name == argument {
                 queries.append(argument)
             } else if optionsWithValue.contains(name) {
@@ -61,7 +61,7 @@ package struct SQLLookUp {
             !scalar.isASCII || scalar.properties.isAlphabetic || "0123456789_$@:".unicodeScalars.contains(scalar)
         }
         var tokens: [Token] = []
-        var rest: ArraySlice<Unicode.Scalar> = ArraySlice(query.unicodeScalars)
+        var rest = ArraySlice<Unicode.Scalar>(query.unicodeScalars)
         while let first = rest.popFirst() {
             switch (first, rest.first) {
             case ("-", "-"), ("/", "*"), ("[", _): return nil
@@ -70,7 +70,7 @@ package struct SQLLookUp {
                 guard let text = take(upTo: first, from: &rest) else { return nil }
                 tokens.append(first == "'" ? .text(text) : .other)
             default:
-                var word: String = String(first)
+                var word = String(first)
                 while isInName(first), rest.first.map(isInName) == true { word.unicodeScalars.append(rest.removeFirst()) }
                 tokens.append(word.unicodeScalars.allSatisfy(\.isASCII) ? .word(word.lowercased()) : .other)
             }

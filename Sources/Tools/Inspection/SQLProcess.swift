@@ -6,7 +6,7 @@ import Synchronization
 
 /// The `sqlite3` process of `decree sql`. A signal must leave neither it nor the copies of tables behind: a long query holds up its node.
 final class SQLProcess: Sendable {
-    private let identifier: Mutex<pid_t?> = Mutex(nil)
+    private let identifier = Mutex<pid_t?>(nil)
 
     /// Until `sqlite3` runs, a signal deletes `scratch` and ends this process. From then on it only ends `sqlite3`.
     func watchSignals(deleting scratch: String) -> WatchedSignals {

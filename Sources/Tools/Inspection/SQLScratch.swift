@@ -19,7 +19,7 @@ final class SQLScratch {
             throw StorageError(.full, "\(parent) needs \(byteCount >> 19 + 1) MiB free: set TMPDIR to a directory with room")
         }
         guard fileCount > 0 || mkdir(directory, 0o700) == 0 else {
-            let cause: String = String(cString: strerror(errno))
+            let cause = String(cString: strerror(errno))
             throw StorageError(.inputOutput, "can't write to \(parent): \(cause); set TMPDIR to a writable directory")
         }
         fileCount += 1

@@ -25,8 +25,8 @@ package struct SQLShell {
         _ arguments: [String], on path: String, at point: RestorePoint, only: [String], isPartial: Bool, readsLogs: Bool
     ) throws(ExitFailure) -> Int32 {
         StandardOutput.reserveForData()
-        let scratch: SQLScratch = SQLScratch()
-        let shell: SQLProcess = SQLProcess()
+        let scratch = SQLScratch()
+        let shell = SQLProcess()
         let signals: WatchedSignals = shell.watchSignals(deleting: scratch.directory)
         defer {
             ScratchDirectory.delete(scratch.directory)
@@ -39,7 +39,7 @@ package struct SQLShell {
     private func run(_ arguments: [String], in shell: SQLProcess, readsLogs: Bool, _ scratch: SQLScratch) throws(ExitFailure) -> Int32 {
         let lookUp: SQLLookUp? = SQLLookUp(arguments: arguments).flatMap { (SQLViews.keyViews + ["writes"]).contains($0.view) ? $0 : nil }
         let named: Set<String>? = lookUp.map { [$0.view] } ?? Self.names(in: arguments)
-        let tables: SQLTables = SQLTables(source, scratch: scratch, staysOpen: named == nil)
+        let tables = SQLTables(source, scratch: scratch, staysOpen: named == nil)
         let parts: [Part] = try failing { try self.parts(for: lookUp, tables) }
         for part in parts { try failing { try (part.table.gaps + part.table.caveats()).forEach(printWarning) } }
         let (file, statements): (String?, [String]) = try failing {

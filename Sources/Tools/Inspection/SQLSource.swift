@@ -57,7 +57,7 @@ struct SQLSource {
     }
 
     private mutating func readBackup(_ path: String) throws {
-        let manifest: BackupManifest = try BackupManifest.read(path)
+        let manifest = try BackupManifest.read(path)
         manifest.warning.map(printWarning)
         for shard in manifest.shards {
             // A file that can't be read fails only the queries that need it.

@@ -63,7 +63,7 @@ struct SQLTables {
         let tables: [CurrentTable] = try caughtUp(shards, key: key)
         // A vote shows only in a table that has applied its whole log.
         var voters: [CurrentTable] = key == nil ? tables : []
-        let others: Set<String> = Set(tables.flatMap(\.undecided).flatMap(\.participants).map(\.shard)).subtracting(voters.map(\.name))
+        let others = Set<String>(tables.flatMap(\.undecided).flatMap(\.participants).map(\.shard)).subtracting(voters.map(\.name))
         if !others.isEmpty { voters += try caughtUp(source.shards().withKeys.filter { others.contains($0.name) }, key: nil) }
         let parts: [String: [OpenTransaction]] = Dictionary(voters.map { ($0.name, $0.progress.parts) }) { $1 }
         for table in tables {

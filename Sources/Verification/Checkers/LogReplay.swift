@@ -29,7 +29,7 @@ struct LogReplay: Sendable {
         let transfers = table.machine.transfers
         if let (command, outcome, hasTakenEffect) = try Self.apply(entry, at: upTo, to: &table) {
             copyProblem = copyProblem ?? CopyCheck.problem(command.mutation, outcome, under: transfers).map { "\($0) (slot \(upTo))" }
-            if let moved: MovedKeys = MovedKeys(after: command.mutation, in: table, before: transfers) { movedKeys.append(moved) }
+            if let moved = MovedKeys(after: command.mutation, in: table, before: transfers) { movedKeys.append(moved) }
             if hasTakenEffect {
                 effective.append(command)
                 if let name = command.mutation.effectName { effects[name, default: []].append(upTo) }

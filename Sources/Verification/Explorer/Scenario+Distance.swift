@@ -25,33 +25,33 @@ extension Scenario {
 
     // MARK: Early learning
 
-    static let marks: Scenario = Scenario(
+    static let marks = Scenario(
         name: "marks", summary: "n1 leads, takes two commands of n2's clients, and is read; the disks of both are slow",
         settings: .leased, timeOutsMax: nobody, commandsMax: [2, 0, 0], origins: [1], readsMax: [1, 0, 0],
         disks: [.slowInParts, .slowInParts, .immediate], times: 2...2, goals: [.earlyChoice, .waitingRead], opening: steady)
 
-    static let marksNewLeader: Scenario = Scenario(
+    static let marksNewLeader = Scenario(
         name: "marks-new-leader", summary: "no leases: n1 leads, n2 has a ballot, and each takes a command of n3's clients",
         timeOutsMax: nobody, commandsMax: [1, 1, 0], origins: [2], disks: quick, losesRefusals: true, losesHeartbeats: true,
         goals: [.earlyChoice, .newLeader], opening: rivalled)
 
-    static let marksRestart: Scenario = Scenario(
+    static let marksRestart = Scenario(
         name: "marks-restart", summary: "no leases: n1 takes a command of n3's clients; either crashes, with a slow disk; n2 stands",
         timeOutsMax: [0, 1, 0], commandsMax: [1, 0, 0], origins: [2], restartsMax: [1, 0, 1], restartsInAllMax: 1, restartsAreKnown: true,
         disks: [.slow, .immediate, .slow], losesRefusals: true, losesHeartbeats: true, goals: [.earlyChoice, .newLeader], opening: steady)
 
-    static let marksHandover: Scenario = Scenario(
+    static let marksHandover = Scenario(
         name: "marks-handover", summary: "n1 leads, takes a command of n3's clients, is read, and gives leadership away",
         settings: .leased, timeOutsMax: nobody, commandsMax: [1, 0, 0], origins: [2], readsMax: [1, 0, 0], handoversMax: [1, 0, 0],
         disks: quick, times: 2...2, losesRefusals: true, losesHeartbeats: true, goals: [.earlyChoice, .waitingRead, .newLeader],
         opening: steady)
 
-    static let marksQuiescent: Scenario = Scenario(
+    static let marksQuiescent = Scenario(
         name: "marks-quiescent", summary: "n1 and n3 are quiescent; n1 takes a command of n3's clients, and is read",
         settings: .quiescent, timeOutsMax: nobody, commandsMax: [1, 0, 0], origins: [2], readsMax: [1, 0, 0], disks: quick, times: 2...4,
         losesHeartbeats: true, goals: [.earlyChoice, .waitingRead], opening: quiescentWithoutSecond)
 
-    static let marksMembers: Scenario = Scenario(
+    static let marksMembers = Scenario(
         name: "marks-members", summary: "n1 has marked a command of n3's clients, becomes the only member, and takes another",
         settings: .leased.with(alpha: 3), timeOutsMax: nobody, commandsMax: [2, 0, 0], origins: [2], disks: quick, nextMembers: [0],
         times: 2...2, deaf: [1], losesRefusals: true, losesHeartbeats: true, goals: [.earlyChoice, .newMembers, .newLeader],
@@ -59,13 +59,13 @@ extension Scenario {
 
     // MARK: Read leases
 
-    static let holders: Scenario = Scenario(
+    static let holders = Scenario(
         name: "holders", summary: "n2 and n3 hold read leases; n1 takes a command; all are read, and every disk is slow",
         settings: .leased.everywhere, timeOutsMax: nobody, commandsMax: [1, 0, 0], streams: bothFollowers, readsMax: [1, 1, 1],
         times: 10...10, goals: [.earlyChoice, .waitingRead, .holderRead], opening: steady)
 
     /// n3 misses the first entry, so the first heartbeat begins its trial. It catches up after the second.
-    static let holderAdmission: Scenario = Scenario(
+    static let holderAdmission = Scenario(
         name: "holder-admission",
         summary: "n3 has passed its trial, gets a read lease and is read, while n1 takes a command of n2's clients",
         settings: .leased.everywhere, timeOutsMax: nobody, commandsMax: [1, 0, 0], origins: [1], streams: onlyThird,
@@ -73,51 +73,51 @@ extension Scenario {
         goals: [.admission, .earlyChoice, .holderRead],
         opening: [.prepare([0]), .settle([0, 1]), .loseAll] + heartbeatToAll + heartbeatToAll)
 
-    static let holderExcuse: Scenario = Scenario(
+    static let holderExcuse = Scenario(
         name: "holder-excuse", summary: "n1 takes a command of n2's clients, and waits for the holder n3 or excuses it; n3 is read",
         settings: .leased.everywhere, timeOutsMax: nobody, commandsMax: [1, 0, 0], origins: [1], streams: onlyThird,
         heartbeatsMax: [1, 0, 0], readsMax: [0, 0, 1], disks: quick, times: 10...12, losesHeartbeats: true,
         goals: [.excuse, .earlyChoice, .holderRead], opening: steady)
 
-    static let holderNewLeader: Scenario = Scenario(
+    static let holderNewLeader = Scenario(
         name: "holder-new-leader", summary: "n1 leads and renews n3's read lease; n3 is read; n2's prepare is on its way all the time",
         settings: .leased.everywhere, timeOutsMax: nobody, commandsMax: nobody, streams: onlyThird, readsMax: [0, 0, 1], disks: quick,
         times: 10...13, losesRefusals: true, losesHeartbeats: true, goals: [.holderRead, .newLeader],
         opening: rivalled + [.happens(.heartbeat, at: 0)])
 
-    static let holderHandover: Scenario = Scenario(
+    static let holderHandover = Scenario(
         name: "holder-handover", summary: "n2 and n3 hold read leases; n1 gives leadership to n2 while it renews n3's; n3 is read",
         settings: .leased.everywhere, timeOutsMax: [0, 1, 0], commandsMax: nobody, streams: bothFollowers, readsMax: [0, 0, 1],
         handoversMax: [1, 0, 0], disks: quick, times: 10...12, losesRefusals: true, losesHeartbeats: true,
         goals: [.holderRead, .newLeader],
         opening: steady + [.happens(.heartbeat, at: 0), .loseSentTo(1)])
 
-    static let holderRestart: Scenario = Scenario(
+    static let holderRestart = Scenario(
         name: "holder-restart", summary: "n3 holds a read lease, has a slow disk, crashes once, and is read; n1 takes a command",
         settings: .leased.everywhere, timeOutsMax: nobody, commandsMax: [1, 0, 0], streams: onlyThird, heartbeatsMax: [1, 0, 0],
         readsMax: [0, 0, 1], restartsMax: [0, 0, 1], restartsInAllMax: 1, disks: [.immediate, .immediate, .slow], times: 10...10,
         goals: [.leaseAfterRestart, .holderRead], opening: steady)
 
-    static let holderLeaderRestart: Scenario = Scenario(
+    static let holderLeaderRestart = Scenario(
         name: "holder-leader-restart",
         summary: "n3 holds a read lease and is read; n1, which renews it, crashes once; n2 asks for promises",
         settings: .leased.everywhere, timeOutsMax: [0, 1, 0], commandsMax: nobody, streams: onlyThird, readsMax: [0, 0, 1],
         restartsMax: [1, 0, 0], restartsInAllMax: 1, restartsAreKnown: true, disks: quick, times: 10...12, losesRefusals: true,
         losesHeartbeats: true, goals: [.holderRead, .newLeader], opening: rivalled + [.happens(.heartbeat, at: 0)])
 
-    static let holderQuiescent: Scenario = Scenario(
+    static let holderQuiescent = Scenario(
         name: "holder-quiescent",
         summary: "n1 and n3 are quiescent, their nodes renew n3's read lease, n3 is read; n2's prepare is on its way all the time",
         settings: .quiescent.everywhere, timeOutsMax: nobody, commandsMax: nobody, streams: onlyThird, readsMax: [0, 0, 1], disks: quick,
         times: 10...13, losesRefusals: true, losesHeartbeats: true, goals: [.nodeRenewal, .holderRead, .newLeader], opening: quiescent)
 
-    static let holderWakes: Scenario = Scenario(
+    static let holderWakes = Scenario(
         name: "holder-wakes", summary: "n1 and n3 are quiescent, their nodes renew n3's read lease, n3 is read; n1 takes a command",
         settings: .quiescent.everywhere, timeOutsMax: nobody, commandsMax: [1, 0, 0], streams: onlyThird, heartbeatsMax: [1, 0, 0],
         readsMax: [0, 0, 1], disks: quick, times: 10...12, losesHeartbeats: true, goals: [.nodeRenewal, .holderRead, .excuse],
         opening: quiescentWithoutSecond)
 
-    static let holderMembers: Scenario = Scenario(
+    static let holderMembers = Scenario(
         name: "holder-members", summary: "n3 holds a read lease and is read; n1 becomes the only member, which n2 has accepted",
         settings: .leased.everywhere.with(alpha: 2), timeOutsMax: [1, 0, 0], commandsMax: nobody, streams: onlyThird,
         heartbeatsMax: [1, 0, 0], readsMax: [0, 0, 1], disks: quick, nextMembers: [0], times: 10...12, deaf: [1], losesRefusals: true,

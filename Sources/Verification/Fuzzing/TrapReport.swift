@@ -28,7 +28,7 @@ enum TrapReport {
         var previous: [Int32: sigaction] = [:]
     }
 
-    private static let state: Mutex<State> = Mutex(State())
+    private static let state = Mutex<State>(State())
 
     static func begin(_ attempt: Attempt) {
         state.withLock { state in

@@ -18,10 +18,10 @@ final class Cluster: Sendable {
 
     let directory: String
     let nodes: [Node]
-    private let servers: LocalCluster<String> = LocalCluster()
-    private let findings: Mutex<[Finding]> = Mutex([])
+    private let servers = LocalCluster<String>()
+    private let findings = Mutex<[Finding]>([])
     /// The program that each node runs. Without an entry it is the one that was built together with these tests.
-    private let programs: Mutex<[String: String]> = Mutex([:])
+    private let programs = Mutex<[String: String]>([:])
 
     /// A failure that a test has found.
     struct Finding: Sendable {

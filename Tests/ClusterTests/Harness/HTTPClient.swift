@@ -13,7 +13,7 @@ enum HTTPClient {
     static func get(_ path: String, from address: SocketAddress, seconds: Int = 10) -> Answer? {
         var bytes: [UInt8] = []
         do throws(ClientFailure) {
-            let socket: BlockingSocket = try BlockingSocket(address, seconds: Double(seconds))
+            let socket = try BlockingSocket(address, seconds: Double(seconds))
             try socket.send(Array("GET \(path) HTTP/1.1\r\nHost: \(address)\r\nConnection: close\r\n\r\n".utf8))
             while true { bytes += try socket.receive() }
         } catch {

@@ -15,9 +15,9 @@ final class CollectionLoad: Sendable {
     private let prefixes: [String]
     /// Keys that begin so expire soon. They must not move: release 0.2.0 fails if they expire during a split.
     private let shortLivedPrefix: String
-    private let jobs: Mutex<[String: Jobs]> = Mutex([:])
+    private let jobs = Mutex<[String: Jobs]>([:])
     private let isStopping = Atomic(false)
-    private let workers: Mutex<[Worker]> = Mutex([])
+    private let workers = Mutex<[Worker]>([])
 
     private static let expiryTime = "4102444800000"
     private static let script = """

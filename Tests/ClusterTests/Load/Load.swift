@@ -22,12 +22,12 @@ final class Load: Sendable {
     private static let answerSeconds = 8.0
 
     let connect: Connect
-    private let shared: Mutex<Shared> = Mutex(Shared())
+    private let shared = Mutex<Shared>(Shared())
     private let isStopping = Atomic(false)
     /// For each shard, the number of acknowledged requests.
-    private let acknowledgedCounts: Mutex<[String: Int]> = Mutex([:])
+    private let acknowledgedCounts = Mutex<[String: Int]>([:])
     private let nextProcess = Atomic(0)
-    private let workers: Mutex<[Worker]> = Mutex([])
+    private let workers = Mutex<[Worker]>([])
 
     init(_ cluster: Cluster, clientsPerNode: Int, seed: UInt64, connect: @escaping Connect = { try RESPClient($0, seconds: $1) }) {
         self.connect = connect

@@ -14,7 +14,7 @@ final class SecondOpinionRun: Sendable {
     private let seed: UInt64
     private let stepCount = Atomic(0)
     private let isStopping = Atomic(false)
-    private let totals: Mutex<[ComparingClient.Totals]> = Mutex([])
+    private let totals = Mutex<[ComparingClient.Totals]>([])
 
     /// The shards at first, and after each split. The second split divides the shard that the first has made. Boundaries run
     /// between a family's two lists, sets, sorted sets or strings. Two families lie in one shard until a split divides them.

@@ -12,8 +12,8 @@ import NIOEmbedded
 
 /// A gateway over a table in memory. Commands and outcomes take their byte forms, as between two nodes.
 final class FuzzedNode {
-    let service: EncodingService = EncodingService()
-    private let eventLoop: EmbeddedEventLoop = EmbeddedEventLoop()
+    let service = EncodingService()
+    private let eventLoop = EmbeddedEventLoop()
     private let gateway: Gateway
     private var channel: EmbeddedChannel?
 
@@ -81,9 +81,9 @@ func isRESP(_ bytes: [UInt8]) -> Bool {
 
 final class EncodingService: CommandService {
     static let valueBytesMax: Int = 4096
-    private static let session: SessionID = SessionID(node: 1, random: 1)
+    private static let session = SessionID(node: 1, random: 1)
 
-    private(set) var table: ReferenceTable = ReferenceTable(machine: StateMachine(valueBytesMax: valueBytesMax))
+    private(set) var table = ReferenceTable(machine: StateMachine(valueBytesMax: valueBytesMax))
     /// The byte forms of everything that the gateway has asked for.
     private(set) var entries: [[UInt8]] = []
     private(set) var queries: [[UInt8]] = []

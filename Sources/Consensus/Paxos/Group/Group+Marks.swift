@@ -33,7 +33,7 @@ extension Group {
         guard leadership?.owesMarks == true, let current = leadership else { return }
         for (index, follower) in current.followers.enumerated() {
             guard let awaited = follower.awaitedMark else { continue }
-            let mark: Mark = Mark(ballot: current.ballot, upTo: min(awaited, durability.acknowledgement.upTo), holders: current.holders)
+            let mark = Mark(ballot: current.ballot, upTo: min(awaited, durability.acknowledgement.upTo), holders: current.holders)
             leadership?.mark(upTo: mark.upTo, for: index)
             send(.mark(mark), restingOn: durable, to: follower.node, &output)
         }

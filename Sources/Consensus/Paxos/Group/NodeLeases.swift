@@ -147,7 +147,7 @@ package struct NodeLeases: Hashable, Sendable {
         output.wake.sort()
         let grants: [NodeID: NodeReadGrants] = renewReadLeases(in: withHolders)
         output.messages = named.sorted { $0.key < $1.key }.map { node, groups in
-            let message: NodeHeartbeat = NodeHeartbeat(
+            let message = NodeHeartbeat(
                 sentAt: time(now), lease: settings.lease * backoff, groups: groups,
                 answeredProbe: answerProbe(of: node, arrivedBefore: firstLeaseEnd), readGrants: grants[node])
             return (.heartbeat(message), node)

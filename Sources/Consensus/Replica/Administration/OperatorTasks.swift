@@ -4,7 +4,7 @@ import DecreePaxos
 final class OperatorTasks {
     /// Called after each input to the group. The server has to carry out the group's requests before the task goes on.
     var onStep: () -> Void = {}
-    private var handovers: Handovers = Handovers()
+    private var handovers = Handovers()
     /// The completions of the tasks that have no answer yet, by a number that ascends.
     private var open: [UInt64: (AdministrationReply) -> Void] = [:]
     private var lastNumber: UInt64 = 0

@@ -8,12 +8,12 @@ final class BackupRequests {
     /// The most requests of each kind that may wait.
     private static let requestsMax: Int = 8
     /// No node has this number, so no client's read has the same identity.
-    private static let reader: NodeID = NodeID(rawValue: 0)
+    private static let reader = NodeID(rawValue: 0)
 
     private let shard: String
     private let replica: Replica
     private let snapshots: SnapshotExchange
-    private var holds: LogHolds = LogHolds()
+    private var holds = LogHolds()
     /// For each snapshot that is being made, the first slot that it may lack. A large one takes longer than a hold lasts.
     private var making: [UInt64: Slot] = [:]
     private var ends: [QueryID: (AdministrationReply) -> Void] = [:]
@@ -93,7 +93,7 @@ final class BackupRequests {
     private func findEnd(completion: @escaping (AdministrationReply) -> Void) {
         guard ends.count < Self.requestsMax else { return completion(logIsBusy) }
         lastToken += 1
-        let id: QueryID = QueryID(node: Self.reader, token: lastToken)
+        let id = QueryID(node: Self.reader, token: lastToken)
         ends[id] = completion
         replica.read(.transfers, for: id)
     }

@@ -45,7 +45,7 @@ extension LogPage: ByteForm {
         guard slot < Int64.max, let content = Entry.Content(kind: try reader.read(), payload: try reader.readCounted()) else {
             throw .malformed("an entry of the log")
         }
-        let entry: Entry = Entry(ballot: .zero, stamp: Stamp(rawValue: stamp), content: content)
+        let entry = Entry(ballot: .zero, stamp: Stamp(rawValue: stamp), content: content)
         guard try reader.read(UInt64.self) == entry.checksum(at: Slot(slot)) else { throw .malformed("the checksum of an entry") }
         return SlottedEntry(slot: Slot(slot), entry: entry)
     }

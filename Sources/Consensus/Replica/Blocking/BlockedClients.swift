@@ -16,9 +16,9 @@ final class BlockedClients {
     private let loopback: Loopback
     private let read: (Query, @escaping (Outcome?) -> Void) -> Void
 
-    private var lines: WaitingLines = WaitingLines()
-    private var reservations: Reservations = Reservations()
-    private(set) lazy var typeChecks: TypeChecks = TypeChecks(replica) { [unowned self] in answer($0, isWoken: true) }
+    private var lines = WaitingLines()
+    private var reservations = Reservations()
+    private(set) lazy var typeChecks = TypeChecks(replica) { [unowned self] in answer($0, isWoken: true) }
     /// Set after a check that the table had no time for.
     private var retryAt: Instant?
     private var isChecking = false

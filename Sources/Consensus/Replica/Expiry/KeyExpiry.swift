@@ -50,8 +50,8 @@ final class KeyExpiry {
     private let table: any TablePort
     private let timing: any TimingPort
     private let readLease: ReadLease
-    private var clock: GroupClock = GroupClock()
-    private var term: Term = Term()
+    private var clock = GroupClock()
+    private var term = Term()
     private var lastRequestAt: Instant = .zero
     /// As of the last `tick`.
     private var level: FeatureLevel = .v2
@@ -90,7 +90,7 @@ final class KeyExpiry {
 
     private func reportLead() {
         guard let shardTime, case .agreed(let wall) = wallTime() else { return }
-        let lead: Int64 = Int64(clamping: shardTime) - Int64(clamping: wall)
+        let lead = Int64(clamping: shardTime) - Int64(clamping: wall)
         if lead < ClockReset.toleratedMilliseconds / 2 { isAheadReported = false }
         guard lead > ClockReset.toleratedMilliseconds, !isAheadReported else { return }
         isAheadReported = true

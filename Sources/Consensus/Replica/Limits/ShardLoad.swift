@@ -18,7 +18,7 @@ package struct ShardLoad: Hashable, Sendable {
     package var loopback: Int = 0
     package var group: GroupLoad = .none
 
-    package static let none: ShardLoad = ShardLoad()
+    package static let none = ShardLoad()
 }
 
 extension ShardLoad {

@@ -25,7 +25,7 @@ final class ReplicaLog {
     private(set) var syncedChosenUpTo: Slot
     /// Whether this replica's own disk has room.
     private(set) var hasRoom: Bool = true
-    private(set) var catchUpCost: CatchUpCost = CatchUpCost()
+    private(set) var catchUpCost = CatchUpCost()
 
     init(_ ledger: any LedgerPort, recovered: LedgerState, tailSlots: Int, readBytesMax: Int) {
         self.ledger = ledger

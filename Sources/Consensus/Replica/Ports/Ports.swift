@@ -233,7 +233,7 @@ package struct AppliedCommand: Hashable, Sendable {
         case changes
     }
 
-    package static let step: AppliedCommand = AppliedCommand(session: .none, sequence: 0, outcome: .done, kind: .step)
+    package static let step = AppliedCommand(session: .none, sequence: 0, outcome: .done, kind: .step)
 
     package let kind: Kind
     package let session: SessionID

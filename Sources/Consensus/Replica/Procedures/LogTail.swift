@@ -10,8 +10,8 @@ import DequeModule
 final class LogTail {
     /// What outlasts a job.
     struct Memory: Sendable {
-        fileprivate var log: Log = Log()
-        fileprivate var table: StagedTable.Memory = StagedTable.Memory()
+        fileprivate var log = Log()
+        fileprivate var table = StagedTable.Memory()
 
         static var empty: Memory { Memory() }
     }

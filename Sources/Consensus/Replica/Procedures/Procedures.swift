@@ -68,7 +68,7 @@ final class Procedures {
     func applied(_ command: AppliedCommand) {
         guard command.kind == .entry else { return keysWereFreed() }
         guard replica.status.leads != nil, followLeader() else { return }
-        let id: CommandID = CommandID(session: command.session, sequence: command.sequence)
+        let id = CommandID(session: command.session, sequence: command.sequence)
         if case .failed(let failure) = command.outcome {
             // A script may have waited for the locks that a refused prepare would have taken.
             keysWereFreed()

@@ -137,7 +137,7 @@ final class SlowProcedures {
     }
 
     private func settle(_ run: Run, _ result: ProcedureResult?) {
-        let onlyTime: Preconditions = Preconditions(time: run.rows.preconditions.time)
+        let onlyTime = Preconditions(time: run.rows.preconditions.time)
         if let result, !result.isStopped {
             runAdvancedAt = replica.timing.now
             let written: [Key: FoundRow?] = Dictionary(result.written.map { ($0.key, $0.row) }) { $1 }

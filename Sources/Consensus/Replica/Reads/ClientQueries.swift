@@ -17,10 +17,10 @@ final class ClientQueries {
     private let changes: ChangeReporting
     private let clients: any ClientPort
     private let loopback: Loopback
-    private lazy var watches: WatchRequests = WatchRequests(
+    private lazy var watches = WatchRequests(
         execute: { [weak self] in self?.executor?.execute($0, isLocal: false, completion: $1) },
         deliver: { [weak self] in self?.deliver($0) })
-    private lazy var keyLists: KeyListReads = KeyListReads(
+    private lazy var keyLists = KeyListReads(
         transactions, read: { [unowned replica] in replica.read($0, for: $1, in: $2) }, deliver: { [weak self] in self?.deliver($0) })
 
     init(
@@ -52,7 +52,7 @@ final class ClientQueries {
             loopback.send(.answer(token: token, .integer(Int64(replica.status.level.rawValue))), to: origin)
         case .logEnd: backups.findEnd(for: token) { [loopback] in loopback.send($0, to: origin) }
         default:
-            let id: QueryID = QueryID(node: origin, token: token)
+            let id = QueryID(node: origin, token: token)
             if case .part(let read) = query, let holder = read.holder { transactions.renew(holder) }
             // A node repeats overdue reads. The first copy's answer serves both.
             guard !replica.reads.contains(id) else { return }
@@ -80,7 +80,7 @@ final class ClientQueries {
 
     private var blockedClientQueue: BlockedClients {
         if let blockedClients { return blockedClients }
-        let queue: BlockedClients = BlockedClients(replica, loopback: loopback) { [weak self] query, completion in
+        let queue = BlockedClients(replica, loopback: loopback) { [weak self] query, completion in
             self?.executor?.execute(.query(query), isLocal: true) { completion($0.outcome) }
         }
         blockedClients = queue

@@ -42,7 +42,7 @@ package final class OpenWrites: Sendable {
         }
     }
 
-    private let state: Mutex<State> = Mutex(State())
+    private let state = Mutex<State>(State())
 
     package init() {}
 

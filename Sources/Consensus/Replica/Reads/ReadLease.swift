@@ -25,7 +25,7 @@ package final class ReadLease: Sendable {
         var checkedAt: Instant = .zero
     }
 
-    private let state: Mutex<State> = Mutex(State())
+    private let state = Mutex<State>(State())
     private let leases: SharedLeases
 
     init(_ leases: SharedLeases) { self.leases = leases }

@@ -40,7 +40,7 @@ final class WatchRequests {
 
     /// The keys may never be free when a read comes. In the log it waits only for the commands before it.
     private func readInLog(_ keys: [[UInt8]], for id: QueryID) {
-        let read: Transaction = Transaction(conditions: [], commands: [.query(.modifiedSlots(keys: keys))])
+        let read = Transaction(conditions: [], commands: [.query(.modifiedSlots(keys: keys))])
         execute(.mutation(.transaction(read))) { [self] reply in
             guard case .outcome(.transaction(let outcomes?)) = reply, let first = outcomes.first else {
                 return deliver(Self.answer(reply, to: id))

@@ -11,7 +11,7 @@ final class TableHashExchange {
     private let table: any TablePort
     private let client: any ClientPort
     private let loopback: Loopback
-    private var votes: TableHashVotes = TableHashVotes()
+    private var votes = TableHashVotes()
     /// The peers that have asked for a hash of the rows, in the order in which the table answers.
     private var requesters: Deque<NodeID> = []
     private(set) var newest: TableHash?

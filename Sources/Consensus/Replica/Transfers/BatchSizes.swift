@@ -6,7 +6,7 @@ struct BatchSizes {
     private static let firstElementsMax: Int = 256
 
     var step: StepSize { didSet { elements.max = step.elementCount } }
-    private(set) var keys: BatchSize = BatchSize(count: 16, max: 512)
+    private(set) var keys = BatchSize(count: 16, max: 512)
     private(set) var elements: BatchSize
     /// How many elements of a new collection are read along with its key.
     let firstElementCount: Int

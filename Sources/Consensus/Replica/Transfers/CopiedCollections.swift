@@ -32,7 +32,7 @@ struct CopiedCollections {
     private var unfinished: Deque<UInt64> = []
     /// The collections whose original elements have been copied. The copy chases what writers add to them.
     private var growing: Deque<UInt64> = []
-    private var changed: UniqueQueue<ElementChange> = UniqueQueue()
+    private var changed = UniqueQueue<ElementChange>()
 
     var changedCount: Int { changed.count }
 

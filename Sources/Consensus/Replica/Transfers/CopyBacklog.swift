@@ -31,11 +31,11 @@ struct CopyBacklog {
     /// Beyond this many, changed keys are copied first, which bounds their memory.
     private static let changedKeysMax: Int = 65_536
 
-    var collections: CopiedCollections = CopiedCollections()
+    var collections = CopiedCollections()
     private var firstPass: FirstPass = .scanning(after: 0)
     /// Keys that the scan has found, and that have not been read.
     private var scannedKeys: Deque<[UInt8]> = []
-    private var changedKeys: UniqueQueue<[UInt8]> = UniqueQueue()
+    private var changedKeys = UniqueQueue<[UInt8]>()
     /// The last step has read all changed keys. Each of them might have been a large collection.
     private var hasReadChangedKeys: Bool = false
 

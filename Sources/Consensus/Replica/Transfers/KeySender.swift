@@ -39,7 +39,7 @@ package final class KeySender {
     private let holdMax: TimeSpan
     private let requests: TransferRequests
     private let reader: RowReader
-    private let pass: RowPass = RowPass()
+    private let pass = RowPass()
 
     /// Nil if no transfer has begun, as far as this node knows.
     package private(set) var stage: KeyTransfer.Stage?

@@ -8,9 +8,9 @@ final class RowPass {
         var isAsked: Bool = false
     }
 
-    private static let beyondAllRows: UInt64 = UInt64(Int64.max)
+    private static let beyondAllRows = UInt64(Int64.max)
 
-    private var end: End = End()
+    private var end = End()
 
     /// The id after which the next page begins. 0 begins a new pass. `read` reaches the shard whose rows these are.
     func position(after id: UInt64, _ read: (Query, @escaping TransferAccess.Completion) -> Void) -> UInt64 {

@@ -9,10 +9,10 @@ final class RowReader {
 
     private static let rowsPerScan: Int = 1024
 
-    var outbox: Outbox = Outbox()
+    var outbox = Outbox()
     var sizes: BatchSizes
     var throttle: WriteThrottle
-    private(set) var backlog: CopyBacklog = CopyBacklog()
+    private(set) var backlog = CopyBacklog()
     /// Keys read in all attempts.
     private(set) var keyCount: Int = 0
     /// Elements read in all attempts, of the collections that take several steps.

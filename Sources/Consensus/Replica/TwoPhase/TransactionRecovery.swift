@@ -120,7 +120,7 @@ final class TransactionRecovery {
     }
 
     private func ask(_ others: [String], about open: OpenTransaction) {
-        var votes: Votes = Votes(on: open.id, of: open.participants.map(\.shard))
+        var votes = Votes(on: open.id, of: open.participants.map(\.shard))
         votes.add(.prepared(slot: open.slot, outcomes: nil), of: shard)
         round(.ask(open.id), for: open, at: others) { [weak self] outcomes in
             for (name, outcome) in outcomes { votes.add(Vote(outcome), of: name) }

@@ -49,9 +49,9 @@ package struct ConnectionID: CheaplyHashed, Sendable {
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
     /// Stands for the node itself. Client IDs begin at 1.
-    package static let node: ConnectionID = ConnectionID(rawValue: 0)
+    package static let node = ConnectionID(rawValue: 0)
     /// Locked queries go through the log in their order, whichever connections they are from.
-    package static let loggedQueries: ConnectionID = ConnectionID(rawValue: .max)
+    package static let loggedQueries = ConnectionID(rawValue: .max)
 
     package var hashedBits: UInt64 { rawValue }
     package var isClient: Bool { self != .node && self != .loggedQueries }

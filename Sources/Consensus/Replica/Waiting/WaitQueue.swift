@@ -66,7 +66,7 @@ final class WaitQueue {
 
     /// The keys of some scripts together.
     private struct Claims {
-        var keys: Footprint = Footprint()
+        var keys = Footprint()
         /// A script that lists keys waits for all locks to end. It keeps only new locks back, since a long command may take minutes.
         var barsAllLocks: Bool = false
 
@@ -91,7 +91,7 @@ final class WaitQueue {
     private(set) var waiters: [Waiter] = []
     /// The leader's own commands have no identity, and are missing here.
     private var byID: [CommandID: Waiter] = [:]
-    private var claims: Claims = Claims()
+    private var claims = Claims()
     /// The scripts that locks have held up, directly or behind others. They keep later locks off their keys until they have run, even outside
     /// this queue. Otherwise each script of a pipeline could meet a new transaction.
     private var delayed: [CommandID: ProposalSummary] = [:]
@@ -156,7 +156,7 @@ final class WaitQueue {
     @discardableResult private func insert(_ proposal: inout Proposal, _ state: State) -> Waiter {
         proposal.number = 0
         let summary: ProposalSummary = proposal.summarize()
-        let waiter: Waiter = Waiter(proposal, summary, state, at: timing.now)
+        let waiter = Waiter(proposal, summary, state, at: timing.now)
         waiters.insert(waiter, at: waiters.lastIndex { $0.since <= waiter.since }.map { $0 + 1 } ?? 0)
         count(waiter, by: 1)
         if proposal.session != .none { byID[proposal.id] = waiter }
@@ -309,7 +309,7 @@ final class WaitQueue {
 
     var waits: [Wait] {
         waiters.map { waiter in
-            var wait: Wait = Wait(.leader, for: waiter.state.reason, age: timing.now - waiter.since, key: waiter.summary.namedKeys.first)
+            var wait = Wait(.leader, for: waiter.state.reason, age: timing.now - waiter.since, key: waiter.summary.namedKeys.first)
             wait.node = waiter.proposal.origin
             return wait
         }

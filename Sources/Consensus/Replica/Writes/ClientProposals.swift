@@ -85,7 +85,7 @@ final class ClientProposals {
     func applied(_ command: AppliedCommand, isLeader: Bool) {
         procedures?.applied(command)
         // A command of this node is answered with the outcome of its own table. Only the leader answers other nodes.
-        let origin: NodeID = NodeID(rawValue: command.session.node)
+        let origin = NodeID(rawValue: command.session.node)
         guard command.session != .none, isLeader || origin == node else { return }
         loopback.send(.outcome(session: command.session, sequence: command.sequence, command.outcome), to: origin)
     }

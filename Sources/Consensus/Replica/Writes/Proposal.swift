@@ -20,7 +20,7 @@ struct Proposal {
 
     mutating func summarize() -> ProposalSummary {
         if let summary { return summary }
-        let decoded: ProposalSummary = ProposalSummary(command)
+        let decoded = ProposalSummary(command)
         summary = decoded
         return decoded
     }
@@ -33,7 +33,7 @@ final class ProposalSummary {
     private(set) var namedKeys: [Key] = []
     private(set) var locksWholeDatabase: Bool = false
     /// Empty if the command can't change or lock a row. A script's grows by the keys that its runs meet.
-    var footprint: Footprint = Footprint()
+    var footprint = Footprint()
     /// Set for a lock or a prepare.
     private(set) var lockRequest: (id: TransactionID, isLock: Bool)?
     /// For the effects of a slow script: the rows as they will be. Nil stands for a deleted key.
@@ -51,7 +51,7 @@ final class ProposalSummary {
         guard let command = try? SessionCommand(bytes: bytes) else { return }
         previous = command.previous
         namedKeys = command.mutation.keys.all
-        let whole: Footprint = Footprint(.mutation(command.mutation))
+        let whole = Footprint(.mutation(command.mutation))
         locksWholeDatabase = whole.usesWholeDatabase
         switch command.mutation {
         case .transaction(let transaction) where transaction.isReadOnly: break

@@ -223,7 +223,7 @@ final class ProposalQueue {
     /// Ends a script's wait with this entry. It goes before the quick scripts that have not run, since those may need its keys.
     /// Returns whether there were any.
     func finish(_ waiter: WaitQueue.Waiter, with command: [UInt8], _ summary: ProposalSummary?) -> Bool {
-        var proposal: Proposal = Proposal(
+        var proposal = Proposal(
             origin: waiter.proposal.origin, session: waiter.proposal.session, sequence: waiter.proposal.sequence, command: command)
         proposal.summary = summary
         let index: Int? = runnableCount > 0 && waiter.state == .running ? queued.firstIndex { $0.call != nil } : nil

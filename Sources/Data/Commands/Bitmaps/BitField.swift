@@ -43,7 +43,7 @@ struct BitField: Hashable, Sendable {
 
     /// The value has to hold the whole field.
     func store(_ number: Int64, in value: inout StringValue) {
-        let start: Int = Int(offset) / 8
+        let start = Int(offset) / 8
         var bytes: Bytes = value.bytes(in: start..<byteCountNeeded)
         var bits = UInt64(bitPattern: number)
         for index in bytes.indices.reversed() {
@@ -89,7 +89,7 @@ struct BitFieldOperation: Hashable, Sendable {
         case fail = 2
     }
 
-    var field: BitField = BitField()
+    var field = BitField()
     var action: Action = .get
     var number: Int64 = 0
     var overflow: Overflow = .wrap

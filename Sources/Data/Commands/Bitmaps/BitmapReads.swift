@@ -26,7 +26,7 @@ struct ReadBits: ReadOperation {
 /// Counts the bits that are 1.
 struct CountBits: ReadOperation {
     var key: Key = []
-    var range: ValueRange = ValueRange()
+    var range = ValueRange()
 
     static let commands: [DataCommand] = .single(
         "bitcount", arity: -2, [.readonly], keys: .reads, .bitmap, since: "2.6.0", complexity: "O(N)",
@@ -55,7 +55,7 @@ struct CountBits: ReadOperation {
 struct FindBit: ReadOperation {
     var key: Key = []
     var isOne: Bool = true
-    var range: ValueRange = ValueRange()
+    var range = ValueRange()
 
     static let commands: [DataCommand] = .single(
         "bitpos", arity: -3, [.readonly], keys: .reads, .bitmap, since: "2.8.7", complexity: "O(N)",

@@ -4,7 +4,7 @@ package import DecreeRows
 /// Parses requests that concern keys. Connections, transactions and scripts all go through it. It changes nothing, so any thread may use it.
 package final class CommandParser: Sendable {
     /// Takes every request that any node's parser takes, and finds the same keys in it.
-    package static let unlimited: CommandParser = CommandParser(
+    package static let unlimited = CommandParser(
         keyBytesMax: .max, valueBytesMax: Int(Int32.max), commandBytesMax: .max, wallClockMicroseconds: { 0 }, random: { 0 })
 
     package let keyBytesMax: Int
@@ -85,7 +85,7 @@ package final class CommandParser: Sendable {
 }
 
 extension RequestError {
-    package static let noDatabase: RequestError = RequestError(
+    package static let noDatabase = RequestError(
         limit: "ERR DB index is out of range: there are databases 0 to \(Database.count - 1)")
 
     init(_ failure: CommandFailure) {

@@ -36,8 +36,8 @@ package struct CommandText: ExpressibleByStringInterpolation, StringInterpolatio
     }
 
     private static func quote(_ word: ArraySlice<UInt8>, into text: inout Bytes) {
-        let quote: UInt8 = UInt8(ascii: "\"")
-        let backslash: UInt8 = UInt8(ascii: "\\")
+        let quote = UInt8(ascii: "\"")
+        let backslash = UInt8(ascii: "\\")
         func isPlain(_ byte: UInt8) -> Bool { byte > 0x20 && byte < 0x7F && byte != quote && byte != backslash }
         if !word.isEmpty, word.allSatisfy(isPlain), !word.contains(UInt8(ascii: "'")) { return text.append(contentsOf: word) }
         text.append(quote)

@@ -130,18 +130,18 @@ package struct ReplyForm: Sendable {
         ReplyForm { if case .set(let isApplied, _) = $0 { isApplied ? applied : notApplied } else { nil } }
     }
 
-    package static let ok: ReplyForm = ReplyForm { if case .integer = $0 { .ok } else { $0 == .done ? .ok : nil } }
-    package static let value: ReplyForm = ReplyForm { if case .value(let value) = $0 { .string(value) } else { nil } }
+    package static let ok = ReplyForm { if case .integer = $0 { .ok } else { $0 == .done ? .ok : nil } }
+    package static let value = ReplyForm { if case .value(let value) = $0 { .string(value) } else { nil } }
     static let values: ReplyForm = .values { .strings($0) }
     static let firstValue: ReplyForm = .values { .string($0.first ?? nil) }
     static let integer: ReplyForm = .integer { .integer($0) }
     static let integers: ReplyForm = .integers { .array($0.map(Reply.number)) }
     static let firstInteger: ReplyForm = .integers { $0.count <= 1 ? .number($0.first ?? nil) : nil }
-    static let okOrNull: ReplyForm = ReplyForm { if case .set(let isApplied, _) = $0 { isApplied ? .ok : .null } else { nil } }
+    static let okOrNull = ReplyForm { if case .set(let isApplied, _) = $0 { isApplied ? .ok : .null } else { nil } }
     static let oneOrZero: ReplyForm = .applied(.integer(1), else: .integer(0))
 
     /// The cursor and the items of a scan.
-    static let page: ReplyForm = ReplyForm {
+    static let page = ReplyForm {
         if case .page(let next, let items) = $0 { .array([.text(String(next)), .strings(items)]) } else { nil }
     }
 }

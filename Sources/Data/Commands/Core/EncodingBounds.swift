@@ -1,6 +1,6 @@
 /// The parameters by which Redis chooses how it keeps a collection in memory. Here they only decide what `OBJECT ENCODING` says, on this node.
 package struct EncodingBounds: Sendable {
-    package static let standard: EncodingBounds = EncodingBounds()
+    package static let standard = EncodingBounds()
     private static let defaults: [(name: String, value: Int64)] = [
         ("hash-max-listpack-entries", 128), ("hash-max-listpack-value", 64), ("set-max-intset-entries", 512),
         ("set-max-listpack-entries", 128), ("set-max-listpack-value", 64), ("zset-max-listpack-entries", 128),

@@ -22,7 +22,7 @@ package struct KeyPositions: Hashable, Sendable {
     package var last: Int { fixed.last?.last ?? 0 }
     package var step: Int { fixed.first?.step ?? 0 }
 
-    package static let none: KeyPositions = KeyPositions(runs: [])
+    package static let none = KeyPositions(runs: [])
 
     package static func one(_ access: Access...) -> KeyPositions { run(1, 1, access) }
     package static func all(_ access: Access...) -> KeyPositions { run(1, -1, access) }

@@ -32,7 +32,7 @@ package struct OperandCoder {
     fileprivate var writer: ByteWriter?
     fileprivate var lists: Lists?
     /// For `distribute` it has only the numbers.
-    fileprivate var reader: ByteReader = ByteReader(UnsafeRawBufferPointer(start: nil, count: 0))
+    fileprivate var reader = ByteReader(UnsafeRawBufferPointer(start: nil, count: 0))
     /// The key that stands at the front of the entry, until it has been visited.
     fileprivate var firstKey: Key?
     /// How many items of each list `count` has met, or `distribute` has handed out.
@@ -247,9 +247,9 @@ package struct KeyUse: Hashable, Sendable {
 
         package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-        package static let read: Access = Access(rawValue: 1)
+        package static let read = Access(rawValue: 1)
         /// It may change the key, and shows the client nothing of the value.
-        package static let write: Access = Access(rawValue: 2)
+        package static let write = Access(rawValue: 2)
         package static let readWrite: Access = [.read, .write]
     }
 

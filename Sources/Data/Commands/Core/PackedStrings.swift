@@ -7,7 +7,7 @@ struct PackedStrings: RandomAccessCollection, Equatable, Sendable {
     private var ranges: [Range<Int>] = []
 
     init(_ strings: [Bytes] = []) {
-        var writer: ByteWriter = ByteWriter(capacity: strings.reduce(0) { $0 + $1.count + 2 })
+        var writer = ByteWriter(capacity: strings.reduce(0) { $0 + $1.count + 2 })
         ranges = strings.map { string in
             writer.write(counted: string)
             return writer.count - string.count..<writer.count

@@ -11,7 +11,7 @@ struct Dump: ReadOperation {
         "Returns the value of a key in a form that RESTORE takes, here and in Redis."
     ) { .read(Dump(key: try $0.key(1)), payload) }
 
-    private static let payload: ReplyForm = ReplyForm { outcome in
+    private static let payload = ReplyForm { outcome in
         if case .value(let value) = outcome { return .string(value.map { DumpPayload.bytes(of: .string($0)) }) }
         guard case .items(let parts) = outcome else { return nil }
         guard case .integer(let number)? = parts.first, let kind = Collection.Kind(rawValue: UInt8(clamping: number)) else { return .null }
@@ -62,7 +62,7 @@ package struct Restore: WriteOperation {
     var key: Key = []
     var timeToLive: TimeToLive = .unlimited
     var replaces: Bool = false
-    var collection: FlatCollection<PackedStrings> = FlatCollection(strings: PackedStrings())
+    var collection = FlatCollection<PackedStrings>(strings: PackedStrings())
 
     package static let commands: [DataCommand] = .single(
         "restore", arity: -4, .slowWrite, keys: .one(.overwrite, .update), .generic, categories: [.keyspace, .dangerous], since: "2.6.0",
@@ -100,7 +100,7 @@ package struct Restore: WriteOperation {
         let collection: FlatCollection<[Bytes]>
         let value: RDBValue
         do { value = try DumpPayload.value(in: request.bytes(3), bytesMax: request.parser.restoredBytesMax) } catch {
-            let refusal: RequestError = RequestError(thrown: error)
+            let refusal = RequestError(thrown: error)
             guard !replaces, !refusal.isLimit else { throw refusal }
             throw PayloadRefusal(text: refusal.text)
         }

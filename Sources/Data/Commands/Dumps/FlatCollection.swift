@@ -62,7 +62,7 @@ extension FlatCollection<[Bytes]> {
 extension FlatCollection {
     /// Whether it has a `value` that is valid. That is not built.
     var isValid: Bool {
-        var reader: FlatStreamReader<Strings.SubSequence> = FlatStreamReader(numbers: numbers[...], strings: strings[...])
+        var reader = FlatStreamReader<Strings.SubSequence>(numbers: numbers[...], strings: strings[...])
         return kind == .stream ? (try? reader.skipValidStream()) == true : countsFit && !strings.isEmpty
     }
 
@@ -109,7 +109,7 @@ struct FlatStreamReader<Strings: Swift.Collection<Bytes>> where Strings.SubSeque
 
     /// Returns whether the stream is consistent.
     mutating func skipValidStream() throws -> Bool {
-        var ends: WholeStream = try WholeStream(last: id(), removed: id(), addedCount: count(), entries: [], groups: [])
+        var ends = try WholeStream(last: id(), removed: id(), addedCount: count(), entries: [], groups: [])
         var previous: StreamID?
         for _ in 0..<(try count()) {
             let (next, fieldCount): (StreamID, UInt64) = try (id(), count())

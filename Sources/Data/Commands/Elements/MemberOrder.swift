@@ -26,7 +26,7 @@ struct MemberOrder {
         while end < count, prefix(at: end) == wanted { end += 1 }
         let otherCount: Int = end - first - (isNew ? 0 : 1)
         guard otherCount > 0 else { return first }
-        let before: ElementRange = ElementRange(from: MemberSubkey.from(UInt64(wanted) << Self.prefixShift), to: subkey)
+        let before = ElementRange(from: MemberSubkey.from(UInt64(wanted) << Self.prefixShift), to: subkey)
         return try first + rows.elements(in: before, of: collection, limit: otherCount).count
     }
 
@@ -90,7 +90,7 @@ extension OpenCollection {
         defer { header.count += 1 }
         if header.count == 0, context.isFourthLevel { header.order = [] }
         guard let text = header.order.take() else { return }
-        var order: MemberOrder = MemberOrder(text: text)
+        var order = MemberOrder(text: text)
         let hasOnlyIntegers: Bool = header.kind == .set && order.count == 0
         if hasOnlyIntegers, MemberSubkey.integer(subkey) != nil {
             if header.count < SmallCollection.integersMax { header.order = [] }
@@ -107,7 +107,7 @@ extension OpenCollection {
     /// An order that lacks the member is dropped.
     mutating func removeFromOrder(_ subkey: Bytes, in rows: some ReadableRows) throws {
         guard header.order?.isEmpty == false, let text = header.order.take() else { return }
-        var order: MemberOrder = MemberOrder(text: text)
+        var order = MemberOrder(text: text)
         let index: Int = try order.index(of: subkey, isNew: false, in: header, rows)
         guard index < order.count else { return }
         order.remove(at: index)
@@ -117,7 +117,7 @@ extension OpenCollection {
     private func orderOfIntegers(in rows: some ReadableRows) throws -> MemberOrder {
         let members: [Element] = try rows.elements(in: MemberSubkey.all, of: header, limit: Int(header.count))
         let ascending: [Int] = SmallCollection.ascendingIndexes(of: members) { MemberSubkey.integer($0.subkey) } ?? []
-        var order: MemberOrder = MemberOrder(text: [])
+        var order = MemberOrder(text: [])
         for (position, index) in ascending.enumerated().sorted(by: { $0.element < $1.element }) {
             order.insert(members[index].subkey, at: index, position: position)
         }

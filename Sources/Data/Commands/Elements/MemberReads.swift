@@ -57,7 +57,7 @@ struct MemberScan: ReadOperation {
         -> DataCommand
     {
         DataCommand(name, arity: -3, [.readonly], keys: .reads, group, tips: [.anyOutput], since: "2.8.0", summary) {
-            let cursor: MemberCursor = MemberCursor(try $0.cursor(2))
+            let cursor = MemberCursor(try $0.cursor(2))
             var scan = MemberScan(kind: kind, cursor: cursor.hash)
             var options = $0.options(from: 3)
             while let word = options.word() {

@@ -52,7 +52,7 @@ extension WriteProgress {
     fileprivate mutating func orderedPage(of set: Collection, in rows: some ReadableRows, work: Int) throws -> (
         elements: [Element], isLast: Bool
     ) {
-        let doneCount: Int = Int(clamping: numbers.first ?? 0)
+        let doneCount = Int(clamping: numbers.first ?? 0)
         var page: [Element] = []
         var position: Int = 0
         var isLast: Bool = true

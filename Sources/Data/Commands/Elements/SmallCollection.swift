@@ -55,7 +55,7 @@ extension ReadableRows {
     /// Calls `body` for each field of a hash or member of a set, until it returns false. Without `isOrdered`, a small collection comes by
     /// hashes like a large one, as entries below feature level 4 need it.
     @inline(__always) func forEachMember(of collection: Collection, isOrdered: Bool, _ body: (Element) throws -> Bool) throws {
-        var pages: ElementPages = ElementPages(MemberSubkey.all, of: collection)
+        var pages = ElementPages(MemberSubkey.all, of: collection)
         var members: [Element] = try pages.next(from: self)
         if isOrdered, collection.count <= SmallCollection.countMax, collection.order != nil || collection.kind == .set {
             while members.count < collection.count,

@@ -13,7 +13,7 @@ struct GeoOrder {
         let (radius, corners): (Double, [GeoPoint]) = Self.extent(of: area, around: center)
         let fitting: Int = (0..<32).count { radius * Double(1 << $0) < Self.mapRadius } - 1
         let nearPole: Int = [66.0, 80.0].count { abs(center.latitude) > $0 }
-        let estimate: GeoCell = GeoCell(of: center, steps: min(max(fitting - nearPole, 1), GeoCell.stepsMax))
+        let estimate = GeoCell(of: center, steps: min(max(fitting - nearPole, 1), GeoCell.stepsMax))
         let isEnough: Bool = estimate.steps == 1 || Self.neighbours(of: estimate, reach: corners[0], corners[1])
         cells = (isEnough ? estimate : GeoCell(of: center, steps: estimate.steps - 1)).surroundings(wrappingAtPoles: true).map(\.scores)
     }
@@ -55,8 +55,8 @@ struct GeoOrder {
             let size: Double = 2 * bound / Double(cell.sideCount)
             let previous: Int = (Int(index) + cell.sideCount - 1) % cell.sideCount
             let next: Int = (Int(index) + 1) % cell.sideCount
-            let start: Double = Double(previous) * size - bound
-            let end: Double = Double(next + 1) * size - bound
+            let start = Double(previous) * size - bound
+            let end = Double(next + 1) * size - bound
             return start <= lower && upper <= end
         }
         return reach(cell.column, GeoPoint.longitudeMax, southWest.longitude, northEast.longitude)

@@ -3,7 +3,7 @@ import DecreeRows
 
 /// Returns three values for each match: the member, and the bits of its score and of its distance in metres.
 struct GeoSearch: ReadOperation {
-    var query: GeoQuery = GeoQuery()
+    var query = GeoQuery()
     /// A search that has to look at more members fails with `needsProcedure`.
     var candidatesMax: Int = .max
 
@@ -55,7 +55,7 @@ struct GeoSearchStore: ComputedWrite {
     /// Whether the scores are distances in `unit`, and not positions.
     var storesDistance: Bool = false
     var unit: GeoUnit = .metres
-    var query: GeoQuery = GeoQuery()
+    var query = GeoQuery()
 
     static let commands: [DataCommand] = .single(
         "geosearchstore", arity: -8, .slowWrite, keys: .storesFromOne, .geo, since: "6.2.0", complexity: "O(N+log(M))",
@@ -99,7 +99,7 @@ struct GeoSearchStore: ComputedWrite {
 private struct GeoRequest {
     enum Syntax { case search, searchAndStore, radius, radiusByMember }
 
-    private var query: GeoQuery = GeoQuery()
+    private var query = GeoQuery()
     private var center: GeoQuery.Center?
     private var area: GeoQuery.Area?
     private var hasCount: Bool = false

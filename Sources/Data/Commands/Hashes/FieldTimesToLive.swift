@@ -212,7 +212,7 @@ struct HashSetWithTTL: WriteOperation {
     }
 
     private func conditionsHold(afterExpiryIn rows: some ReadableRows) throws -> Bool {
-        var staged: StagedRows = StagedRows(over: rows)
+        var staged = StagedRows(over: rows)
         return try conditionsHold(for: staged.openHash(key).header, in: staged)
     }
 
@@ -329,7 +329,7 @@ extension HashSetWithTTL: SlicedWrite {
     func joined(_ outcomes: [Outcome]) -> Outcome { outcomes[0] }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        let always: HashSetWithTTL = HashSetWithTTL(key: key, timeToLive: timeToLive, fieldsAndValues: fieldsAndValues)
+        let always = HashSetWithTTL(key: key, timeToLive: timeToLive, fieldsAndValues: fieldsAndValues)
         return try proceedInSlices(&progress, on: &rows, in: context, of: always) { slice, _, rows in
             // The due fields stay for now. If they are the last ones, the key would lose its TTL with them.
             try slice.conditionsHold(afterExpiryIn: rows) ? nil : slice.apply(to: &rows, in: context)

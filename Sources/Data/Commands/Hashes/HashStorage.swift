@@ -6,8 +6,8 @@ package import DecreeRows
 package enum FieldExpiry {
     private static let timeTag: UInt8 = 2
     private static let orderTag: UInt8 = 3
-    static let all: ElementRange = ElementRange(under: [orderTag])
-    static let times: ElementRange = ElementRange(under: [timeTag])
+    static let all = ElementRange(under: [orderTag])
+    static let times = ElementRange(under: [timeTag])
 
     /// Whether writing this element may give a field a TTL. An element of another kind of collection can look the same.
     package static func mayBegin(with value: Bytes, at subkey: Bytes) -> Bool { value.isEmpty && subkey.first == orderTag }

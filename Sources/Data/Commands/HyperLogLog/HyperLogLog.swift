@@ -17,7 +17,7 @@ package struct HyperLogLog: Hashable {
     }
 
     /// Each holds the longest run of zeros in the hashes that belong to it, plus one.
-    private var registers: Bytes = Bytes(repeating: 0, count: registerCount)
+    private var registers = Bytes(repeating: 0, count: registerCount)
 
     /// Returns whether that changes the estimate.
     mutating func add(_ element: UnsafeRawBufferPointer) -> Bool {
@@ -105,7 +105,7 @@ package struct HyperLogLog: Hashable {
 
 /// Redis's form: `HYLL`, how the registers are written, three unused bytes, the last estimate, and the registers.
 extension HyperLogLog {
-    private static let name: Bytes = Bytes("HYLL".utf8)
+    private static let name = Bytes("HYLL".utf8)
 
     /// Nil if the bytes have another form.
     package init?(_ bytes: Bytes) {

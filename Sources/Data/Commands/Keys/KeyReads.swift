@@ -69,10 +69,10 @@ struct GetEncoding: ReadOperation {
     var key: Key = []
     /// How many bytes of a string are needed to decide its encoding.
     var prefixLength: Int64 = embeddedBytesMax + 1
-    var hash: Listpack = Listpack()
+    var hash = Listpack()
     var intsetEntriesMax: Int64 = 0
-    var set: Listpack = Listpack()
-    var sortedSet: Listpack = Listpack()
+    var set = Listpack()
+    var sortedSet = Listpack()
     /// A number of elements. A negative bound is one of bytes: -1 stands for 4 KiB, -2 for 8, and so on.
     var listSizeMax: Int64 = 0
 
@@ -88,7 +88,7 @@ struct GetEncoding: ReadOperation {
         return .read(read, form)
     }
 
-    private static let form: ReplyForm = ReplyForm {
+    private static let form = ReplyForm {
         switch $0 {
         case .type(let name?): .text(name)
         case .value(nil): .null

@@ -196,8 +196,8 @@ package struct CopyKey: WriteOperation {
     package func text(_ quoted: Quoting) -> String { "COPY \(quoted(key)) \(quoted(destination))\(replaces ? " REPLACE" : "")" }
 
     package var redisCommand: CommandText {
-        let source: Database = Database(of: key)
-        let target: Database = Database(of: destination)
+        let source = Database(of: key)
+        let target = Database(of: destination)
         let command: CommandText = "COPY \(key: key) \(key: destination) \("REPLACE", if: replaces)"
         return source == target ? command : "SELECT \(source.number); \(command) DB \(target.number)"
     }
@@ -234,7 +234,7 @@ package struct RenameKey: WriteOperation {
     ]
 
     /// `MOVE` answers 0 also if the key does not exist.
-    private static let moved: ReplyForm = ReplyForm { $0 == .failed(.noSuchKey) ? .integer(0) : ReplyForm.oneOrZero.reply(to: $0) }
+    private static let moved = ReplyForm { $0 == .failed(.noSuchKey) ? .integer(0) : ReplyForm.oneOrZero.reply(to: $0) }
 
     package var code: OperationCode { .kind(18) }
     package var hasShortAnswer: Bool { true }
@@ -267,8 +267,8 @@ package struct RenameKey: WriteOperation {
     package func text(_ quoted: Quoting) -> String { "\(replaces ? "RENAME" : "RENAMENX") \(quoted(key)) \(quoted(destination))" }
 
     package var redisCommand: CommandText {
-        let source: Database = Database(of: key)
-        let target: Database = Database(of: destination)
+        let source = Database(of: key)
+        let target = Database(of: destination)
         guard source == target else { return "SELECT \(source.number); MOVE \(key: key) \(target.number)" }
         return "\(replaces ? "RENAME" : "RENAMENX") \(key: key) \(key: destination)"
     }
@@ -286,7 +286,7 @@ extension KeyState {
 }
 
 extension RequestError {
-    fileprivate static let sameKey: RequestError = RequestError("ERR source and destination objects are the same")
+    fileprivate static let sameKey = RequestError("ERR source and destination objects are the same")
 }
 
 extension DeleteKeys: SlicedWrite {

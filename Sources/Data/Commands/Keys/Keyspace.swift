@@ -3,7 +3,7 @@ import DecreeRows
 
 /// The commands that have no operation of their own.
 extension DataCommand {
-    static let get: DataCommand = DataCommand(
+    static let get = DataCommand(
         "get", arity: 2, .fastRead, keys: .reads, .string, since: "1.0.0", "Returns the value of a key."
     ) { .get(try $0.key(1)) }
 
@@ -57,7 +57,7 @@ extension DataCommand {
     }
 
     /// No key has an unknown type, but the cursor still moves.
-    private static let emptyPage: ReplyForm = ReplyForm {
+    private static let emptyPage = ReplyForm {
         if case .page(let next, _) = $0 { ReplyForm.page.reply(to: .page(next: next, keys: [])) } else { nil }
     }
 }

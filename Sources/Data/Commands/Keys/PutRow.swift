@@ -34,7 +34,7 @@ package struct PutRow: WriteOperation {
 
     /// The writes that turn a key's former row into the staged one. `formerID` is the collection that the key has had, if that is still there.
     package static func all(for key: Key, in rows: StagedRows, formerID: UInt64?, events: [KeyEvent]) throws -> [PutRow] {
-        var first: PutRow = PutRow(key: key, eventText: Bytes(events.map { "\($0.letter)\($0.name)" }.joined(separator: " ").utf8))
+        var first = PutRow(key: key, eventText: Bytes(events.map { "\($0.letter)\($0.name)" }.joined(separator: " ").utf8))
         let state: KeyState? = try rows.state(of: key)
         first.expiresAt = state?.expiresAt ?? 0
         switch try rows.content(of: key, state) {

@@ -94,7 +94,7 @@ struct ListFind: ReadOperation {
         return .read(find, find.count < 0 ? .firstInteger : .integers)
     }
 
-    private static let rankIsZero: RequestError = RequestError(
+    private static let rankIsZero = RequestError(
         "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list"
     )
 

@@ -25,7 +25,7 @@ struct ListPositions {
     /// The first element of a new list gets this position, so that the list can grow to both sides.
     private static let middle: UInt64 = 1 << 63
     static let step: UInt64 = 1 << 16
-    static let all: ElementRange = ElementRange(under: [1])
+    static let all = ElementRange(under: [1])
 
     static func subkey(_ position: UInt64) -> Bytes { Bytes(tag: 1, ordered: position) }
     static func position(at subkey: Bytes) -> UInt64 { subkey.orderedNumber(at: 1) }

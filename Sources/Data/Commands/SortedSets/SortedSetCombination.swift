@@ -104,7 +104,7 @@ struct SortedSetCombination: Equatable, Sendable {
 
 /// Returns members and scores, alternating, or only the number of members.
 struct SortedSetCombine: ReadOperation {
-    var combination: SortedSetCombination = SortedSetCombination()
+    var combination = SortedSetCombination()
 
     static let commands: [DataCommand] = [
         command(.union, complexity: "O(N*log(N))", "Returns what is in any of the sorted sets."),
@@ -152,7 +152,7 @@ struct SortedSetCombine: ReadOperation {
 /// Returns how many members it has stored.
 struct SortedSetStoreCombined: WriteOperation {
     var destination: Key = []
-    var combination: SortedSetCombination = SortedSetCombination()
+    var combination = SortedSetCombination()
 
     static let commands: [DataCommand] = [
         command(.union, since: "2.0.0", complexity: "O(N*log(N))", "Stores the union of sorted sets."),

@@ -9,13 +9,13 @@ package struct SortedSetAdd: WriteOperation {
 
         init(rawValue: Int64) { self.rawValue = rawValue }
 
-        static let onlyNew: Options = Options(rawValue: 1)
-        static let onlyExisting: Options = Options(rawValue: 2)
-        static let onlyGreater: Options = Options(rawValue: 4)
-        static let onlyLess: Options = Options(rawValue: 8)
-        static let countsChanged: Options = Options(rawValue: 16)
+        static let onlyNew = Options(rawValue: 1)
+        static let onlyExisting = Options(rawValue: 2)
+        static let onlyGreater = Options(rawValue: 4)
+        static let onlyLess = Options(rawValue: 8)
+        static let countsChanged = Options(rawValue: 16)
         /// Adds to the score, and returns the sum.
-        static let increments: Options = Options(rawValue: 32)
+        static let increments = Options(rawValue: 32)
 
         /// Takes these words for as long as one of them comes next.
         init(taking words: KeyValuePairs<StaticString, Options>, from arguments: inout CommandOptions) {
@@ -246,7 +246,7 @@ struct SortedSetPop: PopOperation {
 /// Returns how many members it has removed.
 struct SortedSetRemoveRange: SteppedWrite {
     var key: Key = []
-    var range: SortedSetRange = SortedSetRange()
+    var range = SortedSetRange()
 
     static let commands: [DataCommand] = [
         command(by: .rank, since: "2.0.0", "Removes the members in a range of ranks."),

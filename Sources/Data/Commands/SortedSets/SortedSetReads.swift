@@ -46,7 +46,7 @@ struct SortedSetRank: ReadOperation {
 /// Counts the members in a range, from the ranks of its ends.
 struct SortedSetCount: ReadOperation {
     var key: Key = []
-    var range: SortedSetRange = SortedSetRange()
+    var range = SortedSetRange()
 
     static let commands: [DataCommand] = [
         command("zcount", by: .score, since: "2.0.0", "Counts the members in a range of scores."),
@@ -75,7 +75,7 @@ struct SortedSetCount: ReadOperation {
 /// Returns members and scores, alternating.
 struct SortedSetReadRange: ReadOperation {
     var key: Key = []
-    var range: SortedSetRange = SortedSetRange()
+    var range = SortedSetRange()
 
     static let commands: [DataCommand] = [
         command("zrange", by: nil, since: "1.2.0", "Returns the members in a range."),
@@ -124,7 +124,7 @@ struct SortedSetReadRange: ReadOperation {
 struct SortedSetStoreRange: WriteOperation {
     var destination: Key = []
     var source: Key = []
-    var range: SortedSetRange = SortedSetRange()
+    var range = SortedSetRange()
 
     static let commands: [DataCommand] = .single(
         "zrangestore", arity: -5, .slowWrite, keys: .storesFromOne, .sortedSet, since: "6.2.0", complexity: "O(log(N)+M)",

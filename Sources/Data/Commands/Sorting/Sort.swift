@@ -172,7 +172,7 @@ struct Sort: ReadOperation {
 /// Stores the result of a `Sort` as a list. Returns its length.
 struct SortInto: WriteOperation {
     var destination: Key = []
-    var sort: Sort = Sort()
+    var sort = Sort()
 
     var code: OperationCode { .collection(5) }
     var keyPatterns: [Bytes] { sort.keyPatterns }

@@ -26,7 +26,7 @@ struct SortSteps {
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows) throws -> Outcome? {
         guard source.kind != .hash, source.kind != .stream else { throw WrongKind() }
-        var list: OpenCollection = OpenCollection(draft: progress, .list, for: destination, in: &rows)
+        var list = OpenCollection(draft: progress, .list, for: destination, in: &rows)
         let isFirstPhase: Bool = progress.phase == 1
         let bytesMax: Int = max(progress.room, 0) * Work.bytesOfUnit
         let (page, isLast): ([Element], Bool) = try nextPage(&progress, of: list.header, rows)
@@ -75,7 +75,7 @@ struct SortSteps {
             let range: ElementRange = source.kind == .list ? ListPositions.all : MemberSubkey.all
             return try progress.page(of: range, source, in: rows, work: Work.write + (sort.weightPattern.isEmpty ? 0 : 2 * Work.lookUp))
         }
-        var range: ElementRange = ElementRange(under: [Self.tag])
+        var range = ElementRange(under: [Self.tag])
         range.isReversed = (isSorted || source.kind == .list) && sort.isDescending
         return try progress.page(
             of: range, list, in: rows, work: 2 * Work.write + sort.resultPatterns.count * (2 * Work.lookUp + Work.write))
@@ -101,7 +101,7 @@ struct SortSteps {
     {
         try list.remove(sorted, from: &rows)
         guard sort.kept(of: Int(clamping: source.count)).contains(progress.count) else { return .wrote(byteCount: 0) }
-        let before: Int = Int(clamping: progress.numbers.first ?? 0)
+        let before = Int(clamping: progress.numbers.first ?? 0)
         var results: [Bytes] = []
         var byteCount: Int = before
         let fits: Bool = try sort.forEachResult(of: sorted.value, in: rows, context) { result in

@@ -63,10 +63,10 @@ package struct TimeShift {
 
     private func shifted(_ element: Element) -> Bytes {
         if StreamSubkey.isConsumer(element.subkey) {
-            let old: StreamConsumer = StreamConsumer(bytes: element.value)
+            let old = StreamConsumer(bytes: element.value)
             return StreamConsumer(seenAt: earlier(old.seenAt), activeAt: earlier(old.activeAt), pendingCount: old.pendingCount).bytes
         }
-        var delivery: StreamDelivery = StreamDelivery(bytes: element.value)
+        var delivery = StreamDelivery(bytes: element.value)
         delivery.time = earlier(delivery.time)
         return delivery.bytes
     }

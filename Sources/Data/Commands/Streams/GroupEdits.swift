@@ -135,7 +135,7 @@ struct ConsumerChange: WriteOperation {
     ]
 
     private static func parse(_ request: CommandRequest, removes: Bool) throws -> ParsedCommand {
-        let change: ConsumerChange = try ConsumerChange(
+        let change = try ConsumerChange(
             key: request.key(2), removes: removes, group: request.value(3), consumer: request.value(4))
         return .write(change, ReplyForm.integer.naming(group: change.group, of: change.key))
     }

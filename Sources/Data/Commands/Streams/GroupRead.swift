@@ -81,8 +81,8 @@ package struct GroupRead: WriteOperation {
     private func deliverPage(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
         progress.room -= OpenGroup.pendingWork
         let index: Int = progress.phase - 1
-        let start: Int = Int(clamping: progress.numbers[0])
-        guard var open: OpenGroup = try OpenGroup(group, at: keys[index], in: rows) else { return .failed(.noGroup) }
+        let start = Int(clamping: progress.numbers[0])
+        guard var open = try OpenGroup(group, at: keys[index], in: rows) else { return .failed(.noGroup) }
         let after: StreamID = readsPending ? StreamID(progress.numbers[1], progress.numbers[2]) : open.state.last
         let wanted: Int64 = (count ?? .max) - Int64(progress.outcomes.count - start)
         let page: Page = try page(after: after, atMost: wanted, of: open.stream.header, &progress, rows, in: context)
@@ -118,7 +118,7 @@ package struct GroupRead: WriteOperation {
         after id: StreamID, atMost wanted: Int64, of stream: Collection, _ progress: inout WriteProgress, _ rows: some ReadableRows,
         in context: OperationContext
     ) throws -> Page {
-        var page: Page = Page(last: id)
+        var page = Page(last: id)
         var byteCount: Int = progress.count
         guard let first: StreamID = id.next else { return page }
         let range: ElementRange = readsPending ? StreamSubkey.pending(of: group, consumer, from: first) : StreamSubkey.entries(first, .last)

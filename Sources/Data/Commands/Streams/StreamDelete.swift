@@ -58,10 +58,10 @@ struct StreamDelete: SteppedWrite {
 
     /// `numbers` are the effects so far.
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        guard var stream: OpenCollection = try OpenCollection(existing: key, .stream, in: rows) else {
+        guard var stream = try OpenCollection(existing: key, .stream, in: rows) else {
             return .integers(ids.map { _ in Effect.notFound.rawValue })
         }
-        let references: StreamReferences = try StreamReferences(policy, of: stream.header, in: rows)
+        let references = try StreamReferences(policy, of: stream.header, in: rows)
         let work: Int = Work.lookUp + Work.write + references.work + (group == nil ? 0 : OpenGroup.pendingWork)
         for id in ids.dropFirst(progress.numbers.count).prefix(progress.affordable(work)) {
             progress.numbers.append(UInt64(bitPattern: try remove(id, from: &stream, references, in: &rows).rawValue))

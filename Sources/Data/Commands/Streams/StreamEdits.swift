@@ -14,7 +14,7 @@ struct StreamAdd: SteppedWrite {
     var onlyIfExists: Bool = false
     var givenPart: GivenPart = .nothing
     var id: StreamID = .zero
-    var trimming: StreamTrimming = StreamTrimming()
+    var trimming = StreamTrimming()
     /// Fields and values, alternating.
     var fields: [Bytes] = []
 

@@ -2,7 +2,7 @@ import DecreeRESP
 import DecreeRows
 
 extension StreamID {
-    static let invalid: RequestError = RequestError("ERR Invalid stream ID specified as stream command argument")
+    static let invalid = RequestError("ERR Invalid stream ID specified as stream command argument")
 
     /// `milliseconds[-sequence]`
     init(parsing text: some StringProtocol, defaultSequence: UInt64 = 0) throws(RequestError) {

@@ -107,7 +107,7 @@ struct StreamReadOptions {
     private static let repetitionsMax: Int = 16
 
     /// `XREAD` has only the keys, the count and the IDs.
-    private(set) var read: GroupRead = GroupRead()
+    private(set) var read = GroupRead()
     private var timeoutMilliseconds: Int64?
 
     init(_ request: CommandRequest, isForGroup: Bool) throws(RequestError) {
@@ -166,7 +166,7 @@ struct StreamReadOptions {
 }
 
 extension KeyPositions {
-    static let streams: KeyPositions = KeyPositions(runs: [
+    static let streams = KeyPositions(runs: [
         Run(first: 1, last: 0, step: 1, access: [.readOnly, .access], isAfterStreams: true)
     ])
 }

@@ -49,7 +49,7 @@ struct StreamReferences {
 extension OpenCollection {
     /// False if the group does not exist, or the entry is not pending in it.
     mutating func acknowledge(_ id: StreamID, for group: Bytes, in rows: inout some Rows) throws -> Bool {
-        guard var open: OpenGroup = try OpenGroup(group, of: self, in: rows), try open.removePending(id, from: &rows) else { return false }
+        guard var open = try OpenGroup(group, of: self, in: rows), try open.removePending(id, from: &rows) else { return false }
         open.state.pendingCount = open.state.pendingCount.reduced(by: 1)
         try open.save(in: &rows)
         self = open.stream

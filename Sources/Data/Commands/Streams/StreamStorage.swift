@@ -26,10 +26,10 @@ extension Collection {
 
 /// The subkeys of a stream's elements. Ranges of IDs include both ends.
 enum StreamSubkey {
-    static let entries: ElementRange = ElementRange(under: [1])
-    static let groups: ElementRange = ElementRange(under: [2])
+    static let entries = ElementRange(under: [1])
+    static let groups = ElementRange(under: [2])
     /// The consumers of all groups, and then the groups' pending entries.
-    static let consumersAndDeliveries: ElementRange = ElementRange(from: [3], to: [5])
+    static let consumersAndDeliveries = ElementRange(from: [3], to: [5])
 
     static func isConsumer(_ subkey: Bytes) -> Bool { subkey.first == 3 }
 

@@ -4,7 +4,7 @@ import DecreeRows
 /// Removes the oldest entries. Returns how many.
 struct StreamTrim: SteppedWrite {
     var key: Key = []
-    var trimming: StreamTrimming = StreamTrimming()
+    var trimming = StreamTrimming()
 
     static let commands: [DataCommand] = .single(
         "xtrim", arity: -4, [.write], keys: .deletes, .stream, tips: [.anyOutput], since: "5.0.0", complexity: "O(N)",
@@ -114,7 +114,7 @@ struct StreamTrimming: Equatable {
         _ rows: inout some Rows
     ) throws -> Bool {
         let header: Collection = stream.header
-        let references: StreamReferences = try StreamReferences(policy, of: header, in: rows)
+        let references = try StreamReferences(policy, of: header, in: rows)
         let passesOver: Bool = !hasAdded || header.streamState.addedCount.isMultiple(of: passInterval(references))
         var oldest: [(id: StreamID, entry: ElementRemoval)] = []
         let isLast: Bool = try progress.scan(range, of: header, in: rows, work: Work.write + references.work) { entry in

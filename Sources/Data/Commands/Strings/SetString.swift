@@ -89,7 +89,7 @@ package struct SetString: WriteOperation {
         var set = SetString(key: try request.key(1), value: try request.value(2))
         if let comparison {
             guard options.condition == .always else { throw .syntax }
-            let compared: CompareAndSet = CompareAndSet(
+            let compared = CompareAndSet(
                 key: set.key, value: set.value, comparison: comparison, returnsPrevious: options.returnsPrevious,
                 timeToLive: options.timeToLive ?? .unlimited)
             return .write(compared, options.returnsPrevious ? previous : .okOrNull)
@@ -119,7 +119,7 @@ package struct SetString: WriteOperation {
         return options
     }
 
-    private static let previous: ReplyForm = ReplyForm { if case .set(_, let previous) = $0 { .string(previous) } else { nil } }
+    private static let previous = ReplyForm { if case .set(_, let previous) = $0 { .string(previous) } else { nil } }
 
     package static let kindWithTTL: UInt8 = 19
 

@@ -60,7 +60,7 @@ struct SetStringsWithTTL: WriteOperation {
     func text(_ quoted: Quoting) -> String { "MSETEX " + quoted(pairs.map(\.key)) }
 
     private func set(_ pair: SetStrings.Pair) -> SetString {
-        let set: SetString = SetString(key: pair.key, value: pair.value, timeToLive: timeToLive)
+        let set = SetString(key: pair.key, value: pair.value, timeToLive: timeToLive)
         return set.keepingAnyTTL ?? set
     }
 
@@ -75,7 +75,7 @@ extension SetStringsWithTTL: SlicedWrite {
     var itemWork: Int { Work.lookUp + Work.write }
 
     func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        let always: SetStringsWithTTL = SetStringsWithTTL(pairs: pairs, timeToLive: timeToLive)
+        let always = SetStringsWithTTL(pairs: pairs, timeToLive: timeToLive)
         return try proceedInSlices(&progress, on: &rows, in: context, of: always) { slice, _, rows in
             try slice.conditionHolds(in: rows) ? nil : .set(isApplied: false, previous: nil)
         }

@@ -50,7 +50,7 @@ struct GetLength: ReadOperation {
 /// Returns a part of a value. Nil only if the key does not exist.
 struct GetRange: ReadOperation {
     var key: Key = []
-    var range: ValueRange = ValueRange()
+    var range = ValueRange()
 
     static let commands: [DataCommand] = [
         command("getrange", since: "2.4.0", "Returns a part of a value."),

@@ -69,7 +69,7 @@ struct GetDigest: ReadOperation {
     }
 
     fileprivate static func digest(of value: Bytes) -> Bytes {
-        let digits: Bytes = Bytes(String(XXH3.of(value), radix: 16).utf8)
+        let digits = Bytes(String(XXH3.of(value), radix: 16).utf8)
         return Bytes(repeating: UInt8(ascii: "0"), count: digitCount - digits.count) + digits
     }
 }
@@ -78,7 +78,7 @@ struct GetDigest: ReadOperation {
 struct CompareAndSet: WriteOperation {
     var key: Key = []
     var value: Bytes = []
-    var comparison: ValueComparison = ValueComparison()
+    var comparison = ValueComparison()
     var returnsPrevious: Bool = false
     var timeToLive: TimeToLive = .unlimited
 
@@ -110,13 +110,13 @@ struct CompareAndSet: WriteOperation {
 /// Deletes a string if a `ValueComparison` holds. Returns 1 if it did.
 struct CompareAndDelete: WriteOperation {
     var key: Key = []
-    var comparison: ValueComparison = ValueComparison()
+    var comparison = ValueComparison()
 
     static let commands: [DataCommand] = .single(
         "delex", arity: -2, .fastRemoval, keys: .deletes, .string, since: "8.4.0", "Deletes a key if its value meets a condition."
     ) { try parse($0) }
 
-    private static let form: ReplyForm = ReplyForm.integer.explaining(
+    private static let form = ReplyForm.integer.explaining(
         .wrongKind, as: "ERR Key should be of string type if conditions are specified")
 
     /// `DELEX key [IFEQ value | IFNE value | IFDEQ digest | IFDNE digest]`

@@ -86,7 +86,7 @@ struct CommandProgress: Hashable, Sendable {
     /// For a transaction: how many of its commands are done, and their outcomes unless it has a script's reply.
     var doneCount: Int = 0
     var outcomes: [Outcome] = []
-    var write: WriteProgress = WriteProgress(room: 0)
+    var write = WriteProgress(room: 0)
 }
 
 /// The byte form: the last step u64, big-endian; the time u64; the count of done commands as a varint; their outcomes; the write's progress.

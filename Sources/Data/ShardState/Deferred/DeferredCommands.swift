@@ -26,13 +26,13 @@ package struct DeferredCommands: Sendable {
     private var running: [DeferredCommand] = []
     /// Ascending by slot.
     private var waiting: [DeferredCommand] = []
-    private var waitingFootprint: Footprint = Footprint()
+    private var waitingFootprint = Footprint()
     /// It follows from `waiting` and the locks, so the table does not store it.
     private var lockWaiters = LockWaiters()
     private var byteCount: Int = 0
     /// False while it is known that all waiting commands have to go on waiting.
     private var mayRelease: Bool = false
-    var outcomes: DeferredOutcomes = DeferredOutcomes()
+    var outcomes = DeferredOutcomes()
     /// Commands wait for their locks as they do for running commands.
     package internal(set) var parts = TransactionParts()
     /// The sum of all finished clock resets.

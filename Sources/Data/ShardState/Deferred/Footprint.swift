@@ -6,9 +6,9 @@ package struct Footprint: Hashable, Sendable {
     private(set) var reads: KeySet = []
     private(set) var writes: KeySet = []
     /// A bit for each database that those keys lie in.
-    private var databases: Databases = Databases()
+    private var databases = Databases()
     /// A bit for each database of which any key may be concerned.
-    private var wholeDatabases: Databases = Databases()
+    private var wholeDatabases = Databases()
     /// A bit for each database whose flushed rows are being deleted. Only reads of a whole database could tell. No lock has such a bit.
     private var flushedDatabases: UInt32 = 0
 
@@ -34,7 +34,7 @@ package struct Footprint: Hashable, Sendable {
     package init(_ keys: some Sequence<Key>, isExclusive: Bool) { for key in keys { if isExclusive { write(key) } else { read(key) } } }
 
     package static func allKeys(isExclusive: Bool) -> Footprint {
-        var footprint: Footprint = Footprint()
+        var footprint = Footprint()
         footprint.wholeDatabases = Databases(read: allDatabases, written: isExclusive ? allDatabases : 0)
         return footprint
     }
@@ -92,7 +92,7 @@ package struct Footprint: Hashable, Sendable {
 
     /// What is left to lock for a transaction that has the locks `held`.
     func subtracting(_ held: Footprint) -> Footprint {
-        var rest: Footprint = Footprint()
+        var rest = Footprint()
         for key in reads where !held.uses(key) { rest.read(key) }
         for key in writes where !held.writes(key) { rest.write(key) }
         let own: Databases = held.wholeDatabases

@@ -5,7 +5,7 @@ package struct KeyBounds: Hashable, Sendable {
     package let lower: [UInt8]
     package let upper: [UInt8]?
 
-    package static let all: KeyBounds = KeyBounds(lower: [], upper: nil)
+    package static let all = KeyBounds(lower: [], upper: nil)
 
     package init(lower: [UInt8], upper: [UInt8]?) {
         self.lower = lower

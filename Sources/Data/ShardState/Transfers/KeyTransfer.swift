@@ -92,7 +92,7 @@ extension KeyTransfer.Link {
     }
 
     package init?(number: Int64) {
-        let shard: UInt32 = UInt32(truncatingIfNeeded: number)
+        let shard = UInt32(truncatingIfNeeded: number)
         guard let link = [Self.first, .split(to: shard), .mergeInto(shard), .mergeFrom(shard)].first(where: { $0.number == number }) else {
             return nil
         }

@@ -90,7 +90,7 @@ extension KeyTransfers {
         // A split would still empty this shard. And its keys must have no gap: a command with a pattern names only the two ends of its range.
         let lowest: [UInt8]? = all.filter(\.hasArrived).map(\.keys.lower).min { $0.precedes($1) }
         guard incoming?.hasArrived == true, keys.upper == lowest else { return .failed(.keysElsewhere) }
-        var copy: KeyTransfer.Copy = KeyTransfer.Copy()
+        var copy = KeyTransfer.Copy()
         copy.rowsBefore = existing?.copy.rowsBefore ?? largestID
         copy.sizes = Array(repeating: 0, count: Database.count)
         self[link] = KeyTransfer(link, keys: keys, attempt: attempt, stage: .copying, copy: copy)

@@ -23,7 +23,7 @@ package struct PartRead: Hashable, Sendable {
     /// The first read, if this one checks it.
     package var since: Moment?
     /// Further reads, as of the same slot.
-    package var transaction: Transaction = Transaction(conditions: [], commands: [])
+    package var transaction = Transaction(conditions: [], commands: [])
     /// Of collections of `keys`.
     package var pages: [ElementPage] = []
     /// TTLs may count from the answer's time, so the leader has to give it. The byte form lacks this, since only a leader gets that.

@@ -97,11 +97,11 @@ struct Participant {
         deferred.parts[id] = TransactionPart(
             open: OpenTransaction(id: id, state: .committed, slot: part.open.slot, participants: slots, locks: Footprint()))
         let workMax: UInt16 = command.workMax ?? .max
-        let effects: SessionCommand = SessionCommand(
+        let effects = SessionCommand(
             session: command.session, sequence: command.sequence, answeredBelow: 0, mutation: .transaction(part.effects), time: part.time,
             answerBytesMax: part.answerBytesMax, workMax: workMax, rules: part.rules)
         // It counts as begun, so each write reports its own events. The writes may be those of several clients.
-        var run: CommandRun = CommandRun(effects, slot: slot, CommandProgress(time: part.time, lastStep: slot), room: Int(workMax))
+        var run = CommandRun(effects, slot: slot, CommandProgress(time: part.time, lastStep: slot), room: Int(workMax))
         if let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report) { return outcome }
         deferred.add(DeferredCommand(effects, slot: slot, run.progress))
         return .failed(.deferred)

@@ -32,7 +32,7 @@ package struct OpenTransaction: Hashable, Sendable {
 package struct TransactionPart: Hashable, Sendable {
     package internal(set) var open: OpenTransaction
     /// What the commit carries out.
-    var effects: Transaction = Transaction(conditions: [], commands: [])
+    var effects = Transaction(conditions: [], commands: [])
     /// The log's time and the limit on answers under which the results were fixed.
     package internal(set) var time: UInt64 = 0
     var answerBytesMax: UInt32 = 0
@@ -59,7 +59,7 @@ extension TransactionPart: ByteForm {
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
-        let id: TransactionID = try TransactionID(from: &reader)
+        let id = try TransactionID(from: &reader)
         guard let state = OpenTransaction.State(rawValue: try reader.read()) else { throw .malformed("the state of a transaction") }
         open = OpenTransaction(
             id: id, state: state, slot: try reader.read(), participants: try reader.readList(PreparedSlot.init(from:)),

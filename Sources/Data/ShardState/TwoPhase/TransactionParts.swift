@@ -25,7 +25,7 @@ package struct TransactionParts: Sendable {
     private var byID: [TransactionID: TransactionPart] = [:]
     /// A refusal that needs no record for each transaction: none with a number up to this one is locked or prepared any more.
     package private(set) var floor: UInt64
-    private(set) var locks: LockCounts = LockCounts()
+    private(set) var locks = LockCounts()
     private var stalled: Set<TransactionID> = []
     /// The parts that have changed during the present entry.
     private var touched: [TransactionID] = []
@@ -84,7 +84,7 @@ package struct TransactionParts: Sendable {
     /// A part changes only together with its state.
     package func takeChanges(since written: inout Written) -> Changes {
         let former: Written = exchange(&written, with: Written(self))
-        let ids: Set<TransactionID> = Set(former.states.keys).union(byID.keys)
+        let ids = Set<TransactionID>(former.states.keys).union(byID.keys)
         let changed: [TransactionID] = ids.filter { former.states[$0] != written.states[$0] }.sorted()
         return Changes(parts: changed.map { ($0, byID[$0]) }, floor: floor == former.floor ? nil : floor)
     }

@@ -26,7 +26,7 @@ package struct BackupTable: Sendable {
     /// Makes the file of a shard that has applied nothing.
     package func makeEmpty(for owner: ReplicaOwner) throws(StorageError) {
         try medium.fileSystem.delete(path)
-        let state: TableState = TableState(owner: owner, incarnation: Incarnation(random: 1, isWitness: false), generation: 1)
+        let state = TableState(owner: owner, incarnation: Incarnation(random: 1, isWitness: false), generation: 1)
         try SnapshotFile.makeEmpty(path, state, medium)
     }
 
@@ -34,7 +34,7 @@ package struct BackupTable: Sendable {
     package func copy(from source: String) throws(StorageError) {
         try medium.fileSystem.delete(path)
         let group: GroupRecord? = try Reading.file(source, .table) { (connection) throws(StorageError) in
-            let backup: TableBackup = try TableBackup(of: connection, to: path, vfs: medium.vfs)
+            let backup = try TableBackup(of: connection, to: path, vfs: medium.vfs)
             while try !backup.step() {}
             return try GroupRecord.read(connection)
         }
@@ -116,9 +116,9 @@ package struct BackupTable: Sendable {
     }
 
     private static func apply(_ mutation: Mutation, to table: inout OpenTable) throws(StorageError) -> SlottedEntry {
-        let command: SessionCommand = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation)
-        let entry: Entry = Entry(ballot: .zero, stamp: table.applied.appliedStamp, content: .command(command.bytes))
-        let row: SlottedEntry = SlottedEntry(slot: table.applied.appliedUpTo.next, entry: entry)
+        let command = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation)
+        let entry = Entry(ballot: .zero, stamp: table.applied.appliedStamp, content: .command(command.bytes))
+        let row = SlottedEntry(slot: table.applied.appliedUpTo.next, entry: entry)
         try table.replay([row])
         return row
     }
@@ -149,7 +149,7 @@ package struct BackupTable: Sendable {
         throws(StorageError)
     {
         guard let state = try TableState.read(reader()) else { throw StorageError(.damaged, "\(path) has no state row") }
-        var group: GroupRecord = try GroupRecord.read(reader())
+        var group = try GroupRecord.read(reader())
         // The table has to be closed before its write-ahead log can go.
         func apply() throws(StorageError) {
             let sums = PageSums(PageMap(unknownBytes: try medium.fileSystem.byteCount(of: path) ?? 0))

@@ -146,7 +146,7 @@ final class LogSegments {
     }
 
     private static func bytes(_ numbers: [UInt64]) -> [UInt8] {
-        var writer: ByteWriter = ByteWriter()
+        var writer = ByteWriter()
         for number in numbers { writer.write(number) }
         return writer.bytes
     }

@@ -15,7 +15,7 @@ package struct RestoreMark {
 
     private let path: String
     private let directory: String
-    private let fileSystem: FileSystem = FileSystem()
+    private let fileSystem = FileSystem()
 
     /// False after an error too, which the caller meets when it reads the directory. A start calls `checkIsAbsent`.
     package static func stands(in directory: String) -> Bool { (try? FileLookup.exists("\(directory)/\(name)")) == true }

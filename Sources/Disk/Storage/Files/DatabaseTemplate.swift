@@ -13,8 +13,8 @@ struct DatabaseTemplate: Sendable {
     /// The two version numbers in SQLite's header, which are 2 for a file with a write-ahead log (<https://www.sqlite.org/fileformat2.html>).
     private static let formatVersionOffsets: [Int] = [18, 19]
 
-    private static let ledger: Result<DatabaseTemplate, StorageError> = Result { () throws(StorageError) in try DatabaseTemplate(.ledger) }
-    private static let table: Result<DatabaseTemplate, StorageError> = Result { () throws(StorageError) in try DatabaseTemplate(.table) }
+    private static let ledger = Result<DatabaseTemplate, StorageError> { () throws(StorageError) in try DatabaseTemplate(.ledger) }
+    private static let table = Result<DatabaseTemplate, StorageError> { () throws(StorageError) in try DatabaseTemplate(.table) }
 
     /// Makes the file at `path` if there is none. A crash leaves the whole file or none. Its name is durable with its first commit, for which
     /// SQLite syncs the directory. Returns the bytes that it has written.
@@ -60,11 +60,11 @@ struct DatabaseTemplate: Sendable {
     }
 
     private init(_ kind: DatabaseKind) throws(StorageError) {
-        let connection: Connection = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
+        let connection = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
         try connection.execute(kind.creationPragmas)
         try connection.execute(try Self.script(kind))
         let bytes: [UInt8] = try connection.serialized()
-        let placeholder: [UInt8] = [UInt8](Self.timePlaceholder.utf8)
+        let placeholder = [UInt8](Self.timePlaceholder.utf8)
         timeOffsets = bytes.indices.filter { bytes[$0] == placeholder[0] && bytes[$0...].starts(with: placeholder) }
         self.bytes = bytes
         definitions = try Self.definitions(in: connection)
@@ -72,7 +72,7 @@ struct DatabaseTemplate: Sendable {
 
     /// The result of all migrations as one script. The migrations themselves would leave free pages, and the time of day in them.
     private static func script(_ kind: DatabaseKind) throws(StorageError) -> String {
-        let model: Connection = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
+        let model = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
         try Schema.migrate(model, kind, from: 0)
         try model.execute("UPDATE migrations SET applied_at = '\(timePlaceholder)'")
         func texts(_ sql: String) throws(StorageError) -> [String] { try model.rows(sql) { $0.text(0) } }
@@ -88,7 +88,7 @@ struct DatabaseTemplate: Sendable {
 
     /// The time is that of the VFS, so that a simulation repeats byte for byte.
     private func dated(vfs: String?) throws(StorageError) -> [UInt8] {
-        let clock: Connection = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0, vfs: vfs)
+        let clock = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0, vfs: vfs)
         let time: String = try clock.text("SELECT \(Schema.now)") ?? ""
         var dated: [UInt8] = bytes
         for start in timeOffsets {

@@ -14,9 +14,9 @@ package struct StorageMedium: Sendable {
     /// Without it each table keeps to `limits.cachedBytesMax` alone.
     let cacheBudget: CacheBudget?
     /// The tables of a node share one.
-    package var batchPace: BatchPace = BatchPace()
+    package var batchPace = BatchPace()
     package var writeBudget = WriteBudget(memoryLimit: nil)
-    package var expiredTotals: ExpiredTotals = ExpiredTotals()
+    package var expiredTotals = ExpiredTotals()
     package var snapshotRegistry = SnapshotRegistry()
     /// Without one, each check runs to its end.
     package var checkSupervisor: CheckSupervisor?

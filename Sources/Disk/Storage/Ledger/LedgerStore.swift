@@ -182,7 +182,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         if let hasRoom { tell(hasRoom: hasRoom) }
         guard let milliseconds else { return }
         let named = obstacle.named { fileSystem.lockHolders(of: path) }
-        let stall: StorageStall = StorageStall(path: path, milliseconds: milliseconds, obstacle: named)
+        let stall = StorageStall(path: path, milliseconds: milliseconds, obstacle: named)
         state.withLock { $0.reports.stall = stall }
         handlers.stalled(stall)
     }

@@ -20,7 +20,7 @@ package final class BackupRows {
         let state: TableState = try SnapshotContents(path: path, vfs: nil).state
         let isCurrent: Bool =
             try Schema.check(Database.connect(path, .immutable, vfs: nil), .table) == DatabaseKind.table.migrations.count
-        let fileSystem: FileSystem = FileSystem()
+        let fileSystem = FileSystem()
         if !isCurrent {
             try fileSystem.delete(scratchPath)
             try fileSystem.copy(path, to: scratchPath)
@@ -39,7 +39,7 @@ package final class BackupRows {
             var slot: UInt64 = state.appliedUpTo.rawValue
             while machine.deferred.wantsStep {
                 slot += 1
-                let step: SessionCommand = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .step(workMax: .max))
+                let step = SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: .step(workMax: .max))
                 _ = try machine.apply(step, slot: slot, stamp: state.stamp.rawValue, to: &rows)
             }
         } catch {

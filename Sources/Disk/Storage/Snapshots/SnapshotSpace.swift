@@ -11,7 +11,7 @@ package final class SnapshotRegistry: Sendable {
     }
 
     /// Files are deleted under this lock, so that no thread finds the disk full while another one frees it.
-    fileprivate let state: Mutex<State> = Mutex(State())
+    fileprivate let state = Mutex<State>(State())
 
     package init() {}
 }

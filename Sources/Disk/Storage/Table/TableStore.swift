@@ -17,7 +17,7 @@ package final class TableStore: TablePort, Sendable {
     let damage: TableDamage
     private let viewReader: ViewReader
     private let reportsChanges = Atomic(false)
-    private let appliedKeyCount: Atomic<UInt64> = Atomic(0)
+    private let appliedKeyCount = Atomic<UInt64>(0)
     private let hasAppliedRange: Atomic<Bool>
     /// Whether a flush for `makeDurable` is under way.
     private let isFlushing = Atomic(false)

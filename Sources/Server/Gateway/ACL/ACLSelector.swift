@@ -9,7 +9,7 @@ struct ACLSelector: Hashable, Sendable {
         let glob: Glob
         var use: KeyUse.Access
 
-        static let all: KeyPattern = KeyPattern(text: "*", glob: Glob(Array("*".utf8)), use: .readWrite)
+        static let all = KeyPattern(text: "*", glob: Glob(Array("*".utf8)), use: .readWrite)
 
         var rule: String { (use == .readWrite ? "~" : use == .read ? "%R~" : "%W~") + text }
     }
@@ -26,7 +26,7 @@ struct ACLSelector: Hashable, Sendable {
     /// Nil allows all.
     private var databases: Set<Int64>?
 
-    static let everything: ACLSelector = ACLSelector(
+    static let everything = ACLSelector(
         commands: allCommands, commandRules: ["+@all"], keys: [.all], allowsAllKeys: true, channels: ["*"])
 
     /// Commands, keys and channels in the form of Redis.
@@ -47,7 +47,7 @@ struct ACLSelector: Hashable, Sendable {
     /// A rule that releases below feature level 4 can't read: it has a first argument, or a subcommand that they do not know.
     var fourthLevelRule: String? {
         commandRules.first { rule in
-            let subject: String = String(rule.dropFirst())
+            let subject = String(rule.dropFirst())
             return Self.commandAndArgument(in: subject) != nil || Self.fourthLevelCommands.contains(subject)
         }
     }
@@ -128,7 +128,7 @@ struct ACLSelector: Hashable, Sendable {
     /// Nil unless `subject` is a command without subcommands, followed by a bar.
     private static func commandAndArgument(in subject: String) -> (name: String, argument: Bytes)? {
         guard let bar = subject.firstIndex(of: "|"), !subject.hasPrefix("@"), !ForeignCommands.contains(subject) else { return nil }
-        let name: String = String(subject[..<bar])
+        let name = String(subject[..<bar])
         guard CommandTable.named(name)?.subcommands.isEmpty ?? ForeignCommands.contains(name) else { return nil }
         return (name, Bytes(subject[bar...].utf8.dropFirst()))
     }

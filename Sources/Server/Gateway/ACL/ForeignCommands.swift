@@ -1,7 +1,7 @@
 /// The commands and categories of Redis 8.8 and Valkey 9.1 that Decree lacks. A rule may name them, and changes nothing then. Any other
 /// unknown name is a typing error.
 enum ForeignCommands {
-    private static let names: Set<Substring> = Set(
+    private static let names = Set<Substring>(
         """
         arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring arscan arseek
         arset client|capa client|import-source clusterscan cluster|cancelslotmigrations cluster|flushslot cluster|getslotmigrations

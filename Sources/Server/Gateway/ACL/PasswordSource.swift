@@ -13,7 +13,7 @@ package enum PasswordSource: Hashable, Sendable {
 
     /// Nil for any other rule.
     init?(rule: String) throws(RuleProblem) {
-        let value: String = String(rule.drop { $0 != "=" }.dropFirst())
+        let value = String(rule.drop { $0 != "=" }.dropFirst())
         switch rule.prefix(while: { $0 != "=" }).lowercased() {
         case "password-env":
             guard !value.isEmpty, value.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") }) else {

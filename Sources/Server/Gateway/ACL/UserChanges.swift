@@ -34,7 +34,7 @@ package struct UserChanges: Codable, Hashable, Sendable {
         case .reload: lines = [:]
         case .delete(let names):
             guard !names.contains("default") else { throw RequestError("ERR The 'default' user cannot be removed") }
-            let found: Set<String> = Set(names.filter { users[$0] != nil })
+            let found = Set<String>(names.filter { users[$0] != nil })
             for name in found { lines[name] = files[name] == nil ? nil : "" }
             reply = .integer(Int64(found.count))
         case .set(let name, let rules):

@@ -5,7 +5,7 @@ package struct Users: Sendable {
     package let isOpen: Bool
 
     /// Everybody is `default`, which needs no password and may do everything.
-    package static let everybody: Users = Users(
+    package static let everybody = Users(
         ["default": User(UserDefinition(name: "default", isOn: true, hasNoPassword: true, root: .everything))], isOpen: true)
 
     private init(_ byName: [String: User], isOpen: Bool) {

@@ -42,7 +42,7 @@ final class TrackedCommand {
         guard client.tracking != nil else { return [] }
         var changed: [Key] = readKeys.isEmpty ? [] : gateway.shared.clients.withLock { $0.tracking.hasRead(client.id, readKeys) }
         if let scriptMark { changed += gateway.hasRead(scriptKeys, since: scriptMark, client) }
-        let told: Set<Key> = Set(held.flatMap { $0 ?? [] })
+        let told = Set<Key>(held.flatMap { $0 ?? [] })
         changed.removeAll(where: told.contains)
         return held + (changed.isEmpty ? [] : [changed])
     }

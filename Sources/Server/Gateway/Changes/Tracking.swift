@@ -36,15 +36,15 @@ struct Tracking {
         }
     }
 
-    private var readers: KeyReaders = KeyReaders()
+    private var readers = KeyReaders()
     private var broadcasts: [UInt64: [[UInt8]]] = [:]
     /// As each client has begun to track.
     private(set) var modes: [UInt64: Mode] = [:]
     /// The users of those clients that may not use all keys.
     private var restrictions: [UInt64: User] = [:]
 
-    var ownWrites: OwnWrites = OwnWrites()
-    var recent: RecentChanges = RecentChanges()
+    var ownWrites = OwnWrites()
+    var recent = RecentChanges()
     /// The clients with `NOLOOP`, by their trackers.
     private(set) var writers: [UInt64: UInt64] = [:]
 

@@ -5,7 +5,7 @@ import NIOCore
 
 /// `CLIENT`: commands about the connections of this node.
 enum ClientCommands {
-    static let container: CommandSpecification = CommandSpecification(
+    static let container = CommandSpecification(
         container: "client", .connection, since: "2.4.0", "A container for client connection commands.", subcommands)
 
     private static let subcommands: [CommandSpecification] = [

@@ -9,7 +9,7 @@ import Synchronization
 
 /// `CONFIG`. The settings of the cluster file must be the same on all nodes, so they can only be read here.
 enum ConfigCommands {
-    static let container: CommandSpecification = CommandSpecification(
+    static let container = CommandSpecification(
         container: "config", .server, since: "2.0.0", "A container for settings commands.", subcommands)
 
     private static let subcommands: [CommandSpecification] = [

@@ -7,7 +7,7 @@ import DecreeShardState
 
 /// `DECREE`: the administration of shards and of the cluster's map.
 enum DecreeCommands {
-    static let container: CommandSpecification = CommandSpecification(
+    static let container = CommandSpecification(
         container: "decree", .server, since: "7.2.0", "A container for Decree's own commands.", subcommands)
 
     private static let subcommands: [CommandSpecification] = [

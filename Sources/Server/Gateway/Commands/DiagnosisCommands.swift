@@ -32,7 +32,7 @@ enum DiagnosisCommands {
             "latency|histogram", arity: -2, .administrative, .server, tips: ofEachNode, since: "7.0.0", complexity: "O(N)",
             "Returns for each command how many calls took at most 1, 2, 4 … microseconds."
         ) { arguments, _, gateway in
-            let names: Set<String> = Set((2..<arguments.count).map { arguments.text($0).lowercased() })
+            let names = Set<String>((2..<arguments.count).map { arguments.text($0).lowercased() })
             return .gathering { reply in
                 gateway.gather {
                     $0.clock.totals

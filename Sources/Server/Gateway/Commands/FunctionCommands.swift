@@ -88,12 +88,12 @@ enum FunctionCommands {
     /// Names the library or function for which a load was refused. Nil if the stored libraries no longer have it.
     static func conflict(of loaded: [FunctionLibrary], with stored: [Bytes?], _ policy: LibraryChange.Policy, isRestore: Bool) -> String? {
         func text(_ name: Bytes) -> String { String(decoding: name, as: UTF8.self) }
-        let names: Set<Bytes> = Set(loaded.map(\.name))
+        let names = Set<Bytes>(loaded.map(\.name))
         let existing: [FunctionLibrary] = stored.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }
         if policy == .append, let library = existing.first(where: { names.contains($0.name) }) {
             return isRestore ? "ERR Library \(text(library.name)) already exists" : "ERR Library '\(text(library.name))' already exists"
         }
-        let taken: Set<String> = Set(existing.filter { !names.contains($0.name) }.flatMap(\.functions).map { text($0.name).lowercased() })
+        let taken = Set<String>(existing.filter { !names.contains($0.name) }.flatMap(\.functions).map { text($0.name).lowercased() })
         let functions: [String] = loaded.flatMap(\.functions).map { text($0.name) }
         return functions.first { taken.contains($0.lowercased()) }.map { "ERR Function \($0) already exists" }
     }

@@ -8,7 +8,7 @@ enum IntrospectionCommands {
     private static let namesMax = 256
     private static var tooManyNames: Action { .error("ERR more than \(namesMax) arguments; without a name all commands are returned") }
 
-    static let command: CommandSpecification = CommandSpecification(
+    static let command = CommandSpecification(
         "command", arity: -1, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "2.8.13",
         complexity: "O(N)", "Returns detailed information about all commands.", subcommands: subcommands
     ) { _, _, _ in .reply(.array(CommandTable.all.map(\.information))) }

@@ -125,6 +125,6 @@ enum ScriptCommands {
         return ProcedureRequest(words: words, source: source, keys: keys)
     }
 
-    private static let name: Bytes = Bytes("EVALSHA".utf8)
-    private static let readOnlyName: Bytes = Bytes("EVALSHA_RO".utf8)
+    private static let name = Bytes("EVALSHA".utf8)
+    private static let readOnlyName = Bytes("EVALSHA_RO".utf8)
 }

@@ -12,7 +12,7 @@ enum SentinelCommands {
     /// What an answer commits all Sentinels to.
     private enum Subject { case nothing, primary, replicas }
 
-    static let container: CommandSpecification = CommandSpecification(
+    static let container = CommandSpecification(
         container: "sentinel", .server, since: "2.8.4", "A container for the questions that clients ask a Sentinel.", subcommands)
 
     private static let noSuchPrimary: Reply = .error("ERR No such master with that name")

@@ -3,12 +3,12 @@ import DecreeRESP
 
 /// The subcommands of `CLIENT` for client-side caching.
 enum TrackingCommands {
-    static let tracking: CommandSpecification = CommandSpecification(
+    static let tracking = CommandSpecification(
         "client|tracking", arity: -3, .anytime, .connection, since: "6.0.0", "Tells the client when a key changes that it has read.",
         handler: track)
 
     /// `CLIENT CACHING <YES | NO>`
-    static let caching: CommandSpecification = CommandSpecification(
+    static let caching = CommandSpecification(
         "client|caching", arity: 3, .anytime, .connection, since: "6.0.0",
         "Says whether the client keeps what the next command reads."
     ) { arguments, client, _ in
@@ -28,12 +28,12 @@ enum TrackingCommands {
         return .reply(.ok)
     }
 
-    static let getRedirect: CommandSpecification = CommandSpecification(
+    static let getRedirect = CommandSpecification(
         "client|getredir", arity: 2, .anytime, .connection, since: "6.0.0",
         "Returns which client is told of changed keys instead of this one."
     ) { _, client, _ in .reply(redirect(of: client)) }
 
-    static let trackingInfo: CommandSpecification = CommandSpecification(
+    static let trackingInfo = CommandSpecification(
         "client|trackinginfo", arity: 2, .anytime, .connection, since: "6.2.0",
         "Returns what the connection has said about tracking."
     ) { _, client, gateway in
@@ -123,13 +123,13 @@ enum TrackingCommands {
 
     /// Without a prefix, all keys are meant.
     private static func joined(_ earlier: [[UInt8]], _ prefixes: [[UInt8]]) throws(RequestError) -> [[UInt8]] {
-        let known: Set<[UInt8]> = Set(earlier)
+        let known = Set<[UInt8]>(earlier)
         let all: [[UInt8]] = prefixes.isEmpty && earlier.isEmpty ? [[]] : earlier + prefixes.filter { !known.contains($0) }
         // If any two prefixes overlap, two neighbours in this order do. To compare all pairs would stall the event loop.
         let order: [Int] = all.indices.sorted { all[$0].lexicographicallyPrecedes(all[$1]) }
         for (shorter, longer) in zip(order, order.dropFirst()) where all[longer].starts(with: all[shorter]) {
-            let new: String = String(decoding: all[max(shorter, longer)], as: UTF8.self)
-            let old: String = String(decoding: all[min(shorter, longer)], as: UTF8.self)
+            let new = String(decoding: all[max(shorter, longer)], as: UTF8.self)
+            let old = String(decoding: all[min(shorter, longer)], as: UTF8.self)
             let (one, two, which) = min(shorter, longer) < earlier.count ? (new, old, "an existing") : (old, new, "another provided")
             throw RequestError(
                 "ERR Prefix '\(one)' overlaps with \(which) prefix '\(two)'. Prefixes for a single client must not overlap.")

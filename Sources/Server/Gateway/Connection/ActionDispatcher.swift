@@ -112,7 +112,7 @@ struct ActionDispatcher {
     private func block(_ request: BlockedRequest) -> Progress {
         // A blocked client gives its shard nothing to do.
         guard let sequence = reserve(.alone, as: .other, request.formAfterWaiting, isWork: false) else { return .waits }
-        let command: BlockedCommand = BlockedCommand(request, gateway: gateway) { [handler] result in
+        let command = BlockedCommand(request, gateway: gateway) { [handler] result in
             handler.waiting.endBlocking()
             switch result {
             case .success(let reply): handler.completed(sequence, reply, isQuery: false)
@@ -124,7 +124,7 @@ struct ActionDispatcher {
 
     private func collectKeys(matching pattern: [UInt8], in database: Database, _ sequence: Int) {
         let isWanted: () -> Bool = { [handler] in handler.isOpen }
-        let collection: KeysCollection = KeysCollection(
+        let collection = KeysCollection(
             gateway: gateway, pattern: pattern, in: database, isLocal: client.readsLocally, isWanted: isWanted
         ) { [handler] in handler.completed(sequence, ReplyRing.Answer.reply($0), isQuery: true) }
         collection.begin()
@@ -211,7 +211,7 @@ struct ActionDispatcher {
     private func reserve(_ order: PipelineOrder.Kind, as kind: CommandKind, _ form: ReplyForm, isWork: Bool = true) -> Int? {
         guard handler.order.begin(order, sequence: replies.ring.nextSequence) else { return nil }
         let work: Int = isWork ? handler.reader.current.work + (kind == .script ? Admission.scriptWork : 0) : 0
-        let command: CommandUnderway = CommandUnderway(
+        let command = CommandUnderway(
             startedAt: handler.reader.current.startedAt, kind: kind, ordinal: client.lastCommand?.ordinal ?? 0, shard: nil, work: work,
             request: handler.reader.current.takeCopy())
         if kind == .read { handler.order.readBegan(ordinal: command.ordinal) }

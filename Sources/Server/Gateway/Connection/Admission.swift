@@ -21,7 +21,7 @@ final class Admission {
     struct Share {
         fileprivate var work: Int = 0
         /// The commands that have gone to no single shard, or not yet.
-        fileprivate var unrouted: Load = Load()
+        fileprivate var unrouted = Load()
         /// The next command will probably go there too.
         fileprivate var lastShard: Int?
     }
@@ -32,7 +32,7 @@ final class Admission {
 
     private let workMax: Int
     private var byShard: [Load] = []
-    private var total: Load = Load()
+    private var total = Load()
     /// Those that have work under way.
     private var connectionCount: Int = 0
 

@@ -22,7 +22,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     let gateway: Gateway
     let reader: RequestReader
     let replies: ReplyWriter
-    private(set) lazy var reads: ImmediateReads = ImmediateReads(gateway, replies: replies) { [unowned self] in
+    private(set) lazy var reads = ImmediateReads(gateway, replies: replies) { [unowned self] in
         updateMemoryAccount()
         return hasRoom(for: $0)
     }
@@ -32,18 +32,18 @@ package final class ClientHandler: ChannelDuplexHandler {
     private(set) var connection: ConnectionID = .node
     private(set) var flow: ClientFlow
     var order = PipelineOrder()
-    var waiting: WaitingRequests = WaitingRequests()
+    var waiting = WaitingRequests()
     /// The rest of the input is for another node.
     private(set) var isRelaying: Bool = false
     private var relay: NodeRelay?
 
     /// Nil once the connection has released its resources.
     private var context: ChannelHandlerContext?
-    private var schedule: ProcessingSchedule = ProcessingSchedule()
+    private var schedule = ProcessingSchedule()
     private var account: MemoryAccount
     /// The channel has asked to read, and backpressure has held that request back.
     private var isReadHeldBack: Bool = false
-    private let stall: StallWatch = StallWatch()
+    private let stall = StallWatch()
     private let isOnlyHandler: Bool
     let entrance: Entrance
 
@@ -204,7 +204,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         defer { schedule.isTakingRequests = false }
         reader.current.startedAt = gateway.eventLoop.now
         flow.beginBatch()
-        let dispatcher: ActionDispatcher = ActionDispatcher(handler: self, client: interpreter.client)
+        let dispatcher = ActionDispatcher(handler: self, client: interpreter.client)
         let reads: ImmediateReads = reads
         reads.forgetLease()
         var isWaiting: Bool = waiting.next != nil
@@ -300,7 +300,7 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     /// Reports the connection's buffered requests and replies to the node's totals.
     private func updateMemoryAccount() {
-        var held: HeldBytes = HeldBytes()
+        var held = HeldBytes()
         if isOpen {
             if replies.heldBytes + expectedBytes > SharedBound.uncountedBytes {
                 held.replies = replies.heldBytes
@@ -408,7 +408,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     // MARK: - Messages from other clients
 
     func push(_ message: Reply) {
-        var bytes: ByteBuffer = ByteBuffer()
+        var bytes = ByteBuffer()
         bytes.write(message, as: client?.version ?? .resp2)
         push(bytes)
     }

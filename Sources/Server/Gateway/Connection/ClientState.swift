@@ -12,7 +12,7 @@ final class ClientState {
     let remoteAddress: String
     let localAddress: String
     let entrance: Entrance
-    var sentinel: SentinelRoles.ConnectionState = SentinelRoles.ConnectionState()
+    var sentinel = SentinelRoles.ConnectionState()
 
     let connectedAt: NIODeadline
     var lastRequestAt: NIODeadline

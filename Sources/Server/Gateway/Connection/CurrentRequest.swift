@@ -6,7 +6,7 @@ struct CurrentRequest {
     var startedAt: NIODeadline = .uptimeNanoseconds(0)
     /// The request's work in the units of `Admission`. For `EXEC`, the work of its whole transaction.
     private(set) var work: Int = 0
-    private var copies: RequestCopies = RequestCopies()
+    private var copies = RequestCopies()
     private var copy: RequestCopies.Handle?
 
     mutating func countWork(of arguments: Arguments, byteCount: Int, isInTransaction: Bool) {

@@ -50,7 +50,7 @@ struct LongWork {
         let form: ReplyForm = slot.form
         let version: ProtocolVersion = slot.version
         let encode: @Sendable () -> ByteBuffer = {
-            var bytes: ByteBuffer = ByteBuffer()
+            var bytes = ByteBuffer()
             bytes.write(answer, in: form, as: version)
             return bytes
         }

@@ -5,7 +5,7 @@ struct MemoryAccount {
     /// A reply that must reach the client has found no room, so the connection has to close.
     var isOverLimit: Bool = false
     /// The bytes that the node's totals include for this connection.
-    private(set) var counted: HeldBytes = HeldBytes()
+    private(set) var counted = HeldBytes()
 
     init(estimate: ReplyEstimate) { self.estimate = estimate }
 

@@ -6,10 +6,10 @@ import NIOCore
 ///
 /// This is a class because a command may close its own connection, which discards the input, while its request is being interpreted.
 final class RequestReader {
-    var current: CurrentRequest = CurrentRequest()
+    var current = CurrentRequest()
 
     private let gateway: Gateway
-    private var input: ByteBuffer = ByteBuffer()
+    private var input = ByteBuffer()
     private var scanner: RequestScanner
     /// The long request at the start of the input, once the worker has parsed it.
     private var parsed: ParsedRequest?
@@ -72,7 +72,7 @@ final class RequestReader {
 
     /// Returns true if the worker parses the request. The request stays in the input, and is checked and counted only when it is taken.
     private func beginParsing(for client: ClientState, _ handler: ClientHandler) -> Bool {
-        guard parsed == nil, let work: LongWork = LongWork(gateway) else { return false }
+        guard parsed == nil, let work = LongWork(gateway) else { return false }
         isParsing = work.parse(input, scanner, of: client) { [self] request in
             parsed = request
             isParsing = false

@@ -100,7 +100,7 @@ final class ServerInfo {
     }
 
     private func ownSections(_ loops: [LoopNumbers], _ gateway: Gateway) -> Sections {
-        let seconds: String = String(gateway.wallClockMicroseconds() / 1_000_000)
+        let seconds = String(gateway.wallClockMicroseconds() / 1_000_000)
         return [
             ("Server", serverFields(loops, gateway)),
             ("Clients", clientFields(loops, gateway)),

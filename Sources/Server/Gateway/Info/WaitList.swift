@@ -23,7 +23,7 @@ enum WaitList {
     /// Nil unless the connection is blocked, or has requests that it can't take.
     private static func wait(of handler: ClientHandler) -> Wait? {
         guard let client = handler.client else { return nil }
-        let age: TimeSpan = TimeSpan(nanoseconds: (handler.gateway.eventLoop.now - client.lastRequestAt).nanoseconds)
+        let age = TimeSpan(nanoseconds: (handler.gateway.eventLoop.now - client.lastRequestAt).nanoseconds)
         if let blocked = handler.waiting.blocked {
             return Wait(.connection, for: .elements, age: age, key: blocked.keys.first, connection: client.connection)
         }

@@ -3,15 +3,15 @@ import DecreeRows
 /// The patterns that have subscribers, by their literal prefixes or suffixes. So a channel is compared only with those that begin or end as
 /// it does.
 struct PatternIndex {
-    private var byPrefix: PatternsByStart = PatternsByStart()
-    private var bySuffix: PatternsByStart = PatternsByStart()
+    private var byPrefix = PatternsByStart()
+    private var bySuffix = PatternsByStart()
 
     mutating func insert(_ pattern: Bytes) { change(pattern) { $0.insert(pattern, $1, at: $2) } }
     mutating func remove(_ pattern: Bytes) { change(pattern) { index, _, start in index.remove(pattern, at: start) } }
 
     /// The longer one of the two leaves fewer candidates.
     private mutating func change(_ pattern: Bytes, _ body: (inout PatternsByStart, Glob, Bytes) -> Void) {
-        let glob: Glob = Glob(pattern)
+        let glob = Glob(pattern)
         let prefix: Bytes = glob.literalPrefix
         let suffix: Bytes = glob.reversedLiteralSuffix
         if prefix.count >= suffix.count { body(&byPrefix, glob, prefix) } else { body(&bySuffix, glob, suffix) }

@@ -22,7 +22,7 @@ enum SubscriptionKind: UInt8, Hashable, Sendable {
 struct Subscriptions {
     /// No entry is without subscribers.
     private var topics: [SubscriptionKind: [Bytes: Subscribers]] = [:]
-    private var patterns: PatternIndex = PatternIndex()
+    private var patterns = PatternIndex()
     private var localTopicCounts: [SubscriptionKind: Int] = [:]
     /// The topics whose new counts the other nodes have yet to be sent. Nil while nothing takes them.
     private var changed: Set<Topic>?

@@ -13,15 +13,15 @@ final class CommandSpecification: Sendable {
         let rawValue: UInt8
 
         /// The command takes effect at once, even after `MULTI`.
-        static let isNeverQueued: Traits = Traits(rawValue: 1)
+        static let isNeverQueued = Traits(rawValue: 1)
         /// A subscriber may send the command in RESP2, where it can't tell other replies from messages.
-        static let servesSubscribers: Traits = Traits(rawValue: 2)
+        static let servesSubscribers = Traits(rawValue: 2)
         /// ACLs check the first argument as a channel, or all arguments as channels or patterns.
-        static let namesOneChannel: Traits = Traits(rawValue: 4)
-        static let namesChannels: Traits = Traits(rawValue: 8)
-        static let namesPatterns: Traits = Traits(rawValue: 16)
+        static let namesOneChannel = Traits(rawValue: 4)
+        static let namesChannels = Traits(rawValue: 8)
+        static let namesPatterns = Traits(rawValue: 16)
         /// `GET`, whose reply is the string at its only argument.
-        static let returnsString: Traits = Traits(rawValue: 32)
+        static let returnsString = Traits(rawValue: 32)
     }
 
     let description: CommandDescription
@@ -39,7 +39,7 @@ final class CommandSpecification: Sendable {
     /// Numbers all commands and subcommands, for the statistics.
     let ordinal: Int = CommandSpecification.madeCount.add(1, ordering: .relaxed).oldValue
 
-    private static let madeCount: Atomic<Int> = Atomic(0)
+    private static let madeCount = Atomic<Int>(0)
 
     init(_ data: DataCommand) {
         (description, self.data, scriptRole) = (data.description, data, .data(data))

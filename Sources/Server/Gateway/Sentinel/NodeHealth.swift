@@ -59,7 +59,7 @@ struct NodeHealth {
         // A shard that is down for all nodes is no reason to move clients.
         worseSince = current.contains { $0.serves && $0.gapCount < seen.gapCount } ? worseSince ?? now : nil
 
-        var direct: Set<NodeID> = Set(current.filter(\.serves).map(\.node) + (seen.hasMajority ? older : []))
+        var direct = Set<NodeID>(current.filter(\.serves).map(\.node) + (seen.hasMajority ? older : []))
         let vouched: [NodeID] = current.flatMap(\.serving).filter { $0 != seen.own.id && reports[$0]?.serves != false }
         let peers: Set<NodeID> = direct.union(vouched)
         if isWithMajority, !seen.isStopping, now - (worseSince ?? now) < Self.gapTimeMax { direct.insert(seen.own.id) }
@@ -92,7 +92,7 @@ struct NodeHealth {
         let silent: [NodeDescription] = peers.filter { !seen.reached.contains($0.id) }
         let recent: [NodeDescription] = silent.filter { reachedAt[$0.id].map { lostAt - $0 <= Self.cutTime } ?? false }
         let candidates: [NodeDescription] = recent.count >= majority ? recent : recent + silent.filter { !recent.contains($0) }
-        let round: Int = Int((now - lostAt).nanoseconds / Self.rotationInterval.nanoseconds)
+        let round = Int((now - lostAt).nanoseconds / Self.rotationInterval.nanoseconds)
         guard candidates.count > majority, round > 0 else { return candidates }
         // A host's own primary has had the first turn. It may be dead too.
         return [candidates[round % (candidates.count - majority + 1)]]

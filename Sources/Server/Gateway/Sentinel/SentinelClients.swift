@@ -30,7 +30,7 @@ package struct SentinelClients {
     package func shareHosts() { gateway.shared.sentinel.withLock { $0.owesEverything = true } }
 
     func received(_ bytes: Bytes) {
-        let message: SentinelMessage = SentinelMessage(bytes)
+        let message = SentinelMessage(bytes)
         change { $0.received(message) }
     }
 
@@ -81,7 +81,7 @@ package struct SentinelClients {
             gateway.sharedStateChanged()
         }
         if let before, let after, after != before || effects.changesRoles || !effects.formerPrimaries.isEmpty {
-            let events: SentinelEvents = SentinelEvents(before: before, after: after, formerPrimaries: effects.formerPrimaries)
+            let events = SentinelEvents(before: before, after: after, formerPrimaries: effects.formerPrimaries)
             gateway.onEveryLoop { $0.sentinelClients.tellClients(events) }
         }
         return value

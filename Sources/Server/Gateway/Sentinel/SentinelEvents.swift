@@ -15,7 +15,7 @@ struct SentinelEvents: Sendable {
     /// `assignment` is the present one of the client's host.
     func messages(for client: ClientState, _ assignment: PrimaryAssignment?) -> [Reply] {
         guard !before.isStarting else { return [] }
-        let topology: ClientTopology = ClientTopology(after, assignment, for: client)
+        let topology = ClientTopology(after, assignment, for: client)
         var events: [Event] = abandoned(by: client, assignment).map {
             ("+switch-master", "\(after.cluster) \(Self.words(topology.member($0).client)) \(Self.words(topology.primary.client))")
         }
@@ -48,7 +48,7 @@ struct SentinelEvents: Sendable {
     }
 
     private func messages(of event: Event, for client: ClientState) -> [Reply] {
-        let channel: Bytes = Bytes(event.channel.utf8)
+        let channel = Bytes(event.channel.utf8)
         var messages: [Reply] = []
         if client.subscriptions[.channel]?.contains(channel) == true {
             messages.append(.push([.text("message"), .bulk(channel), .text(event.text)]))

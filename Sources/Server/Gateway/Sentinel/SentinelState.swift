@@ -6,7 +6,7 @@ import NIOCore
 struct SentinelState {
     /// What the latest change asks of the node.
     struct Effects {
-        var message: SentinelMessage = SentinelMessage()
+        var message = SentinelMessage()
         /// For the hosts whose assignments have changed.
         var formerPrimaries: [String: NodeDescription] = [:]
         var changesRoles: Bool = false
@@ -22,14 +22,14 @@ struct SentinelState {
     /// The caller sets both clocks before each change. `wallTime` is in microseconds since 1970.
     var now: NIODeadline = .distantPast
     var wallTime: UInt64 = 0
-    var effects: Effects = Effects()
+    var effects = Effects()
     /// A peer may have missed messages, or restarted.
     var owesEverything: Bool = false
     private(set) var view: SentinelView?
-    private(set) var hosts: SentinelHosts = SentinelHosts()
+    private(set) var hosts = SentinelHosts()
     /// When the lease of each audience of `SentinelRoles` ends, and each one that keeps a host away from its home.
     private(set) var leases: [String: NIODeadline] = [:]
-    private(set) var health: NodeHealth = NodeHealth()
+    private(set) var health = NodeHealth()
     private var owesReport: Bool = false
     private var hadCutLink: Bool = false
     private var repeatsAt: NIODeadline = .distantPast
@@ -132,7 +132,7 @@ struct SentinelState {
     }
 
     private mutating func assign(_ node: NodeID, to host: String, home: NodeID) {
-        let assignment: PrimaryAssignment = PrimaryAssignment(
+        let assignment = PrimaryAssignment(
             node: node, home: home, epoch: hosts[host].map { $0.epoch &+ 1 } ?? 0, time: wallTime)
         store(assignment, for: host)
         effects.message.hosts.append((host, assignment))

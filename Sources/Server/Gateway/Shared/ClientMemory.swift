@@ -7,8 +7,8 @@ final class ClientMemory: Sendable {
     /// Requests that wait behind these replies.
     let requests: SharedBound
     private let outputBytesMax: Int
-    private let unfinished: Atomic<Int> = Atomic(0)
-    private let untaken: Atomic<Int> = Atomic(0)
+    private let unfinished = Atomic<Int>(0)
+    private let untaken = Atomic<Int>(0)
 
     init(_ limits: GatewayLimits) {
         outputBytesMax = limits.outputBytesMax

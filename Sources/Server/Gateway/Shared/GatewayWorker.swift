@@ -8,7 +8,7 @@ package final class GatewayWorker: Sendable {
     package typealias Executor = @Sendable (any EventLoop, @escaping @Sendable () -> Void) -> Void
 
     private let execute: Executor
-    private let jobCount: Atomic<Int> = Atomic(0)
+    private let jobCount = Atomic<Int>(0)
 
     /// Each job holds a request or an answer. Beyond this many, the event loops do the work themselves, which slows the clients down.
     private static let jobsMax: Int = 16
@@ -17,7 +17,7 @@ package final class GatewayWorker: Sendable {
 
     /// One that has a thread of its own.
     package convenience init() {
-        let queue: DispatchQueue = DispatchQueue(label: "decree.gateway")
+        let queue = DispatchQueue(label: "decree.gateway")
         self.init { queue.async(execute: $1) }
     }
 
@@ -27,7 +27,7 @@ package final class GatewayWorker: Sendable {
     func run<Value: Sendable>(for eventLoop: any EventLoop, _ work: @escaping @Sendable () -> Value, completion: @escaping (Value) -> Void)
     {
         // The loop takes the completion out, so that no other thread releases what it holds.
-        let waiting: NIOLoopBoundBox<((Value) -> Void)?> = NIOLoopBoundBox(completion, eventLoop: eventLoop)
+        let waiting = NIOLoopBoundBox<((Value) -> Void)?>(completion, eventLoop: eventLoop)
         jobCount.add(1, ordering: .relaxed)
         execute(eventLoop) { [self] in
             let value: Value = work()

@@ -31,18 +31,18 @@ package final class SharedGateway: Sendable {
     let clientCount = Atomic(0)
     /// Scripts of this node's clients that are not answered yet.
     let scriptsUnderway = Atomic(0)
-    let relayCount: Atomic<Int> = Atomic(0)
+    let relayCount = Atomic<Int>(0)
     let slowLog = Mutex(SlowLog())
     let aclLog = Mutex(ACLLog())
-    let latencyEvents: Mutex<LatencyEvents> = Mutex(LatencyEvents())
-    let sentinel: Mutex<SentinelState> = Mutex(SentinelState())
+    let latencyEvents = Mutex<LatencyEvents>(LatencyEvents())
+    let sentinel = Mutex<SentinelState>(SentinelState())
     /// The latest answer of this datacenter's replicas. All are 0 before the first one.
-    let keyCounts: Mutex<KeyCounts> = Mutex(KeyCounts())
+    let keyCounts = Mutex<KeyCounts>(KeyCounts())
     /// Whether any of these answers has counted a hash with expiring fields.
-    let hasSeenFieldTTLs: Atomic<Bool> = Atomic(false)
+    let hasSeenFieldTTLs = Atomic<Bool>(false)
     /// Whether the client port takes TLS.
-    let offersTLS: Atomic<Bool> = Atomic(false)
-    let trafficRate: Mutex<TrafficRate> = Mutex(TrafficRate())
+    let offersTLS = Atomic<Bool>(false)
+    let trafficRate = Mutex<TrafficRate>(TrafficRate())
     let lastArrival = Mutex<Int64>(0)
     let memory: ClientMemory
     /// Without one, the event loops do all the work.

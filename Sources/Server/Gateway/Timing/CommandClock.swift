@@ -62,7 +62,7 @@ final class CommandClock {
 
     private func noteLatency(_ nanoseconds: Int64) {
         guard slowLog.latencyMilliseconds > 0, nanoseconds / 1_000_000 >= slowLog.latencyMilliseconds else { return }
-        let second: Int64 = Int64(wallClockMicroseconds() / 1_000_000)
+        let second = Int64(wallClockMicroseconds() / 1_000_000)
         shared.latencyEvents.withLock { $0.add(second: second, milliseconds: nanoseconds / 1_000_000) }
     }
 

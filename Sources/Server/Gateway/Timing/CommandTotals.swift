@@ -98,7 +98,7 @@ struct CommandTotals {
     private func microseconds(ofShare share: Double, command: Int) -> Double {
         var rank: Double = share * Double(totals[command].count)
         for power in 0..<Self.bucketCount {
-            let count: Double = Double(buckets[command * Self.bucketCount + power])
+            let count = Double(buckets[command * Self.bucketCount + power])
             let upperBound: Int = 1 << power
             if rank <= count { return Double(upperBound) / 2 * (1 + rank / count) }
             rank -= count

@@ -21,7 +21,7 @@ struct RecentRate {
 
     /// Of the last second. The part of it that lies in an older window counts in proportion.
     func value(at now: NIODeadline) -> Int {
-        let age: Double = Double((now - start).nanoseconds) / Double(Self.window.nanoseconds)
+        let age = Double((now - start).nanoseconds) / Double(Self.window.nanoseconds)
         return age < 1 ? count + Int(Double(earlierCount) * (1 - age)) : Int(Double(count) * max(2 - age, 0))
     }
 }

@@ -38,7 +38,7 @@ final class RequestCopies {
             var position: Int = start
             for index in shown {
                 let argument: UnsafeRawBufferPointer = arguments[index]
-                let beginning: UnsafeRawBufferPointer = UnsafeRawBufferPointer(rebasing: argument.prefix(Self.argumentBytesMax))
+                let beginning = UnsafeRawBufferPointer(rebasing: argument.prefix(Self.argumentBytesMax))
                 buffer.storeBytes(of: UInt32(argument.count), toByteOffset: position, as: UInt32.self)
                 UnsafeMutableRawBufferPointer(rebasing: buffer[(position + 4)...]).copyMemory(from: beginning)
                 position += 4 + beginning.count

@@ -6,13 +6,13 @@ struct TrafficRate {
 
     private(set) var input: Double = 0
     private(set) var output: Double = 0
-    private var last: GatewayCounters = GatewayCounters()
+    private var last = GatewayCounters()
     private var lastUptime: TimeAmount = .zero
 
     mutating func update(_ counters: GatewayCounters, uptime: TimeAmount) {
         let interval: TimeAmount = uptime - lastUptime
         guard interval >= Self.intervalMin else { return }
-        let seconds: Double = Double(interval.nanoseconds) / 1e9
+        let seconds = Double(interval.nanoseconds) / 1e9
         // After `CONFIG RESETSTAT` the counters begin at 0.
         func rate(_ bytes: UInt64, _ earlier: UInt64) -> Double { Double(bytes < earlier ? bytes : bytes - earlier) / 1024 / seconds }
         input = rate(counters.inputBytes, last.inputBytes)

@@ -74,7 +74,7 @@ struct TransactionExecutor {
         let own: [QueuedTransaction.Part?] = requests.map(\.own)
         let keys: [Key] = queued.keys + client.watched.map(\.key)
         let isLocal: Bool = gateway.service.placement(of: queued.keys) == .oneShard
-        var procedure: Procedure = Procedure(
+        var procedure = Procedure(
             watched: client.watched, requests: requests.map(\.words),
             sources: queued.sources, database: client.database, isTransaction: true, replyVersion: UInt8(client.version.rawValue),
             keys: isLocal ? queued.keys.prefix(1) + client.watched.map(\.key) : keys, user: client.restrictedName)

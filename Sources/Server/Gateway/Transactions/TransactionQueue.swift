@@ -43,7 +43,7 @@ struct TransactionQueue {
     }
 
     private func append(_ command: CommandSpecification, _ arguments: Arguments) throws(RequestError) {
-        let copy: CopiedArguments = CopiedArguments(arguments)
+        let copy = CopiedArguments(arguments)
         switch command.scriptRole {
         case .evaluate(let reference)?:
             let request: ProcedureRequest = try ScriptCommands.request(arguments, reference, client, gateway)
@@ -54,7 +54,7 @@ struct TransactionQueue {
             try checkOwned(keys)
             client.transaction?.append(copy, keys: keys, isScript: true)
         case .select?:
-            let database: Database = try Database(selectedBy: arguments)
+            let database = try Database(selectedBy: arguments)
             client.transaction?.append(copy, keys: [])
             client.transaction?.database = database
             if database != client.database { client.transaction?.needsFourthLevel = true }

@@ -7,7 +7,7 @@ package struct NodePreview {
     package let node: NodeDescription
 
     package init(configurationPath: String, nodeName: String, directory: String) throws(ExitFailure) {
-        let configuration: NodeConfiguration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
+        let configuration = try NodeConfiguration(path: configurationPath, nodeName: nodeName, directory: directory)
         cluster = configuration.cluster
         node = configuration.node
     }

@@ -42,7 +42,7 @@ package struct StartCheck {
     /// Also finds what does not keep a node from starting, but others from accepting it. Without `nodeName`, that covers all files on this machine.
     package mutating func addAccess(configurationPath: String, nodeName: String?) async {
         guard let cluster = try? ClusterFile.cluster(at: configurationPath) else { return }
-        let access: AccessFindings = AccessFindings(cluster: cluster, configurationPath: configurationPath)
+        let access = AccessFindings(cluster: cluster, configurationPath: configurationPath)
         findings += access.ofPlaceholders()
         guard let nodeName else { return findings += await access.ofAllNodes() }
         guard let node = cluster.node(named: nodeName) else { return }

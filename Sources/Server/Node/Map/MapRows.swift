@@ -28,7 +28,7 @@ enum MapRows {
             guard let value = after[name] else { return .mutation(.write(DeleteKeys(keys: [Array(name.utf8)]))) }
             return .mutation(.write(SetString(key: Array(name.utf8), value: Array(value.utf8))))
         }
-        let epoch: ExpectedRow = ExpectedRow(
+        let epoch = ExpectedRow(
             key: Array(epochKey.utf8), content: before[epochKey].map { .string(Array($0.utf8)) }, expiresAt: nil)
         return .mutation(.transaction(Transaction(conditions: [], expected: [epoch], commands: commands)))
     }

@@ -19,7 +19,7 @@ struct MapTable: Sendable {
 
     /// Nil while the table is empty.
     func read() async throws(ExitFailure) -> ClusterMap? {
-        var read: MapRead = MapRead(known: nil, isLocal: false)
+        var read = MapRead(known: nil, isLocal: false)
         while true {
             let reply: ServiceReply = await runtime.execute(.map(read.command, isLocal: read.isLocal))
             if case .done(let map) = try read.received(reply, noteBackup: runtime.facts.noteBackup) { return map }
@@ -36,7 +36,7 @@ struct MapTable: Sendable {
         guard age < runtime.facts.backupAge?.milliseconds ?? .max else { return }
         let now = WallClock.microseconds() / 1000
         let time = now - min(age, now)
-        let write: SetString = SetString(key: Array(MapRows.backupKey.utf8), value: Array(String(time).utf8))
+        let write = SetString(key: Array(MapRows.backupKey.utf8), value: Array(String(time).utf8))
         let reply: ServiceReply = await runtime.execute(.map(.mutation(.write(write)), isLocal: false))
         if case .failed = reply { throw MapRows.failure(reply) }
         runtime.facts.noteBackup(until: time)
@@ -50,7 +50,7 @@ struct MapTable: Sendable {
     /// A compare-and-swap. The error says whether it may have happened.
     func replaceUsers(_ former: String?, with next: String) async -> Result<Bool, RequestError> {
         let key: Key = Array(Self.usersKey.utf8)
-        let transaction: Transaction = Transaction(
+        let transaction = Transaction(
             conditions: [], expected: [ExpectedRow(key: key, content: former.map { .string(Array($0.utf8)) }, expiresAt: nil)],
             commands: [.mutation(.write(SetString(key: key, value: Array(next.utf8))))])
         switch await runtime.execute(.map(.mutation(.transaction(transaction)), isLocal: false)) {
@@ -61,7 +61,7 @@ struct MapTable: Sendable {
 
     /// Reports the map once a second, until the task is cancelled. Writes `first` into an empty table.
     func watch(beginningWith first: ClusterMap, found: @Sendable (ClusterMap) -> Void) async {
-        var poller: MapPoller = MapPoller(beginningWith: first)
+        var poller = MapPoller(beginningWith: first)
         var step: MapPoller.Step = poller.poll()
         while true {
             switch step {

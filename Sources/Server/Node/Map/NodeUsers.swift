@@ -130,7 +130,7 @@ actor NodeUsers {
         changes = next
         log.notice("the users have been changed by an ACL command")
         do throws(ExitFailure) {
-            let file: OutputFile = try OutputFile(path, mode: 0o600)
+            let file = try OutputFile(path, mode: 0o600)
             try file.write(Array(CheckedJSON.adding(to: stored).utf8))
             try file.finish()
         } catch { log.error("after a restart this node would have former users until it reads the map: \(error)") }
@@ -146,7 +146,7 @@ actor NodeUsers {
         if isNew, await !refresh(isLocal: false) || changes.version > 0 {
             return .refused("TRYAGAIN this node has only just got to know its users")
         }
-        let table: MapTable = MapTable(runtime)
+        let table = MapTable(runtime)
         for _ in 0..<Self.attemptsMax {
             let stored: String?
             do { stored = try await table.users(isLocal: false) } catch { return .refused("UNAVAILABLE \(error)") }

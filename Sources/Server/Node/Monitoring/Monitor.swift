@@ -37,7 +37,7 @@ final class Monitor {
     private var collected: EventLoopFuture<NodeReport>
     /// The last check of readiness. Requests share it while it runs, and for the rest of `reportAge`.
     private var checked: (future: EventLoopFuture<Obstacles>, sharedUntil: NIODeadline)?
-    private var gate: ServiceGate = ServiceGate()
+    private var gate = ServiceGate()
     private var isStopped = false
     private var latestPicture: (future: EventLoopFuture<ClusterPicture>, askedAt: NIODeadline)?
     private var history = TrafficHistory()

@@ -24,7 +24,7 @@ struct MonitoringPort {
         let node = configuration.node
         guard let address = node.http else { return nil }
         server = HTTPServer()
-        let peers: PeerNames = PeerNames(configuration.cluster)
+        let peers = PeerNames(configuration.cluster)
         (self.peers, access) = (peers, Self.access(parts, peers))
         let eventLoop = server.eventLoop
         monitor = .makeBoxSendingValue(

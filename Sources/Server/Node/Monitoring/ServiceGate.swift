@@ -24,7 +24,7 @@ package struct ServiceGate {
     package mutating func obstacles(_ status: StatusDocument, _ gaps: Readiness.Gaps) -> [String] {
         let groups: [StatusDocument.Shard] = status.shards + [status.map?.replica].compactMap(\.self)
         // No read tests the map, or a shard whose keys are still in another one. A non-member never knows a leader.
-        let working: Set<String> = Set(groups.filter { $0.leader != nil || $0.role == "stranger" }.map(\.name))
+        let working = Set<String>(groups.filter { $0.leader != nil || $0.role == "stranger" }.map(\.name))
             .subtracting(gaps.shards.map(\.name))
         for name in working { workedAt[name] = status.uptimeSeconds }
         let connected: [String] = status.peers.filter(\.hasStreams).map(\.node)

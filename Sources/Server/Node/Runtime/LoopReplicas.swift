@@ -46,13 +46,13 @@ final class LoopReplicas {
     }
 
     func makeHost() -> ShardHost {
-        var limits: ShardLimits = ShardLimits()
+        var limits = ShardLimits()
         limits.logTailSlots = parts.groups.cluster.settings.logSlots
         var group = DecreePaxos.Settings()
         let share = parts.storage.writeBudget.fixedShare
         group.retainedBytesMax = min(group.retainedBytesMax, share)
         group.laggingBytesMax = 4 * share
-        let host: ShardHost = ShardHost(
+        let host = ShardHost(
             node: parts.node.id, table: shards.table, groupSettings: group, limits: limits, port: self, otherLoops: shards)
         shards.host = host
         return host
@@ -74,7 +74,7 @@ final class LoopReplicas {
 
     /// The result may be called on any thread, and runs `completion` on this loop.
     private func onLoop<Value: Sendable>(_ completion: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {
-        let bound: NIOLoopBound<(Value) -> Void> = NIOLoopBound(completion, eventLoop: eventLoop)
+        let bound = NIOLoopBound<(Value) -> Void>(completion, eventLoop: eventLoop)
         return { [eventLoop] value in eventLoop.execute { bound.value(value) } }
     }
 }
@@ -88,9 +88,9 @@ extension LoopReplicas: HostPort {
 
     func makeServer(_ ordinal: Int, settings: ShardServer.Settings, client: ClientPort.Factory) -> ShardServer? {
         guard let replica = parts.storage.replica(ofShard: ordinal) else { return nil }
-        let timing: LoopTiming = LoopTiming(round: round, alarm: alarm)
+        let timing = LoopTiming(round: round, alarm: alarm)
         timings[ordinal] = timing
-        let server: ShardServer = ShardServer(
+        let server = ShardServer(
             settings: settings, recovered: replica.state, appliedUpTo: replica.appliedUpTo, rolledUpTo: replica.rolledUpTo,
             aloneSince: closedAt[ordinal] ?? parts.storage.lockedAt, ledger: replica.ledger, table: replica.table,
             snapshots: replica.snapshots,
@@ -115,7 +115,7 @@ extension LoopReplicas: HostPort {
     }
 
     func makeAccess(settings: ShardServer.Settings) -> ShardAccess {
-        let timing: LoopTiming = LoopTiming(round: round, alarm: alarm)
+        let timing = LoopTiming(round: round, alarm: alarm)
         accessTimings.append(timing)
         let shard = ShardAccess(settings: settings, network: network, timing: timing)
         timing.endIteration = { [unowned shard] in shard.endIteration() }

@@ -4,8 +4,8 @@ import NIOCore
 /// only after all of the loop's own work. Confined to the event loop.
 final class LoopRound {
     private let eventLoop: NIOIsolatedEventLoop
-    private var requests: CircularBuffer<LoopTiming> = CircularBuffer()
-    private var followUps: CircularBuffer<() -> Void> = CircularBuffer()
+    private var requests = CircularBuffer<LoopTiming>()
+    private var followUps = CircularBuffer<() -> Void>()
     private var isScheduled: Bool = false
     private var isRunning: Bool = false
 

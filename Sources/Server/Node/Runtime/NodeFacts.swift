@@ -6,7 +6,7 @@ import Synchronization
 final class NodeFacts: Sendable {
     /// Tells this start of the node from any other: 40 hexadecimal digits.
     let runID: String = (0..<40).map { _ in String(Int.random(in: 0..<16), radix: 16) }.joined()
-    private let newestBackup: Mutex<UInt64?> = Mutex(nil)
+    private let newestBackup = Mutex<UInt64?>(nil)
     private let currentUsers: Mutex<Users>
 
     init(users: Users) { currentUsers = Mutex(users) }

@@ -110,7 +110,7 @@ final class NodeRuntimeHandle: Sendable {
     /// Adopts changed nodes and shards while the node serves. Calls must not overlap each other or `stop`.
     func use(_ cluster: ClusterDescription, fileText: String) async {
         guard let former = groups.withLock({ $0 }) else { return }
-        let adoption: MapAdoption = MapAdoption(from: former, to: cluster, at: parts.node.id)
+        let adoption = MapAdoption(from: former, to: cluster, at: parts.node.id)
         for step in adoption.steps {
             switch step {
             case .prepare: await onEveryLoop { $0.prepare(adoption.groups, fileText: fileText) }

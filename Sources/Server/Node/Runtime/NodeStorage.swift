@@ -38,8 +38,8 @@ final class NodeStorage: Sendable {
         let mailboxes: [StorageMailbox]
         let cacheBudget: CacheBudget
         let writeBudget = WriteBudget(memoryLimit: MemoryLimit.ofProcess.byteCount)
-        let batchPace: BatchPace = BatchPace()
-        let expiredTotals: ExpiredTotals = ExpiredTotals()
+        let batchPace = BatchPace()
+        let expiredTotals = ExpiredTotals()
         let snapshotRegistry = SnapshotRegistry()
         let checks = TableChecks()
         let log: Logger

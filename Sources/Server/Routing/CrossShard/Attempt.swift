@@ -92,12 +92,12 @@ final class Attempt {
         voting = participants
         let waiting: String? = mayWait && locked.allSatisfy { $0 < participants.last ?? "" } ? participants.last : nil
         abort(in: locked.filter { parts[$0] == nil })
-        var votes: Votes = Votes(on: id, of: participants)
+        var votes = Votes(on: id, of: participants)
         var outcomes: [String: [Outcome]] = [:]
         var answered: [String] = []
         var doubt: ServiceReply?
         for case (let shard, let part?) in participants.map({ ($0, parts[$0]) }) {
-            let prepare: PrepareRequest = PrepareRequest(
+            let prepare = PrepareRequest(
                 id: id, participants: participants, mayWait: shard == waiting, ranges: part.ranges, transaction: part.transaction)
             links.write(.prepare(prepare), to: shard) { [self] reply in
                 let vote: Vote? = Self.vote(in: reply)

@@ -29,7 +29,7 @@ enum BatchKind {
 extension [Command] {
     var batched: Command {
         guard count > 1 else { return self[0] }
-        let whole: Transaction = Transaction(conditions: [], commands: flatMap { $0.asTransaction?.commands ?? [] })
+        let whole = Transaction(conditions: [], commands: flatMap { $0.asTransaction?.commands ?? [] })
         return if case .query = self[0] { .query(.transaction(whole)) } else { .mutation(.transaction(whole)) }
     }
 
@@ -38,7 +38,7 @@ extension [Command] {
         guard count > 1, case .outcome(.transaction(let all?)) = reply else { return map { _ in reply } }
         var rest: ArraySlice<Outcome> = all[...]
         return map { command in
-            let own: [Outcome] = [Outcome](rest.prefix(command.asTransaction?.commands.count ?? 0))
+            let own = [Outcome](rest.prefix(command.asTransaction?.commands.count ?? 0))
             rest = rest.dropFirst(own.count)
             return .outcome(command.outcome(ofParts: own))
         }

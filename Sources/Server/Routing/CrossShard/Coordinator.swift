@@ -47,12 +47,12 @@ final class Coordinator {
     let clock: RouterClock
     let links: ShardLinks
     let decisions: Decisions
-    var counts: TransactionCounts = TransactionCounts()
+    var counts = TransactionCounts()
     private unowned let router: Router
     private let identity: UInt64
     private var lastNumber: UInt64 = 0
-    private let lines: KeyLines = KeyLines()
-    private lazy var libraryChanges: LibraryChanges = LibraryChanges(self)
+    private let lines = KeyLines()
+    private lazy var libraryChanges = LibraryChanges(self)
     /// By ascending numbers, so that they tick in the order of their starts.
     private var tasks: [UInt64: any CoordinatedTask] = [:]
     private var lastTask: UInt64 = 0
@@ -90,7 +90,7 @@ final class Coordinator {
         guard case .mutation(let mutation) = command else {
             return CrossShardCommand(command, of: connection, self, completion: completion).begin()
         }
-        let write: KeyLines.Write = KeyLines.Write(mutation, of: connection, layout(), arrivedAt: clock.now(), completion: completion)
+        let write = KeyLines.Write(mutation, of: connection, layout(), arrivedAt: clock.now(), completion: completion)
         if isReader(command) { startReader(write) } else { enterLines(write) }
     }
 
@@ -114,7 +114,7 @@ final class Coordinator {
     }
 
     private func start(_ batch: KeyLines.Batch) {
-        let command: CrossShardCommand = CrossShardCommand(batch.commands.batched, of: batch.connection, self) { [self] in
+        let command = CrossShardCommand(batch.commands.batched, of: batch.connection, self) { [self] in
             lines.finish(batch, with: $0)
         }
         command.onSilence = { [self] in lines.release(batch) }
@@ -138,7 +138,7 @@ final class Coordinator {
 
     /// If the script turns out to write, its calls go back into the lines. Otherwise each would queue for locks in the log, ahead of plain commands.
     private func startReader(_ write: KeyLines.Write) {
-        let command: CrossShardCommand = CrossShardCommand(
+        let command = CrossShardCommand(
             .mutation(write.mutation), of: write.connection, self, completion: write.completion)
         command.onWriting = { [self] in enterLines(write) }
         command.begin()

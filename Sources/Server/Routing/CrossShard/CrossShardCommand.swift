@@ -84,7 +84,7 @@ final class CrossShardCommand: CoordinatedTask {
         if onSilence != nil, Set(keys.compactMap(attempt.layout.holder)).contains(where: coordinator.links.isSilent) { onSilence.take()?() }
         guard let view else { return }
         if isScript, coordinator.clock.now() - startedAt >= coordinator.timeMax {
-            let time: Int = Int(coordinator.timeMax.milliseconds)
+            let time = Int(coordinator.timeMax.milliseconds)
             view.abandon(.final(.scriptError("ERR the script has run for \(time) ms with its reads of other shards: nothing was written")))
         } else if isKilled {
             view.abandon(.final(.scriptError(Procedure.killedText)))
@@ -99,7 +99,7 @@ final class CrossShardCommand: CoordinatedTask {
         guard !returnsToLines() else { return }
         attemptCount += 1
         waitsFor = .shards
-        let attempt: Attempt = Attempt(coordinator)
+        let attempt = Attempt(coordinator)
         self.attempt = attempt
         if command.usedKeys.isEmpty { keys.insert(attempt.layout.firstKey) }
         attempt.layout.locate(concernsAllKeys ? nil : keys) { [self] failure in
@@ -134,7 +134,7 @@ final class CrossShardCommand: CoordinatedTask {
         let transactions: [String: Transaction] = parts.transactions
         lock(locksFirst ? transactions.mapValues { Footprint(.query(.transaction($0))) } : [:], attempt) { [self] in
             let reads: [String: PartRead] = transactions.mapValues { transaction in
-                var read: PartRead = PartRead()
+                var read = PartRead()
                 read.holder = attempt.hasLocks ? attempt.id : nil
                 read.transaction = transaction
                 read.keys = Command.query(.transaction(transaction)).keys.all
@@ -168,7 +168,7 @@ final class CrossShardCommand: CoordinatedTask {
     private func run(_ attempt: Attempt) {
         let named: [Key] = command.usedKeys
         // A script with `onWriting` starts again before it writes.
-        let view: CrossShardView = CrossShardView(
+        let view = CrossShardView(
             attempt, coordinator.links, firstKey: named.first, mayGuess: isScript, isForWrite: mayWrite && onWriting == nil)
         self.view = view
         // No thread waits for the keys that the command names, or that earlier attempts have used.

@@ -63,7 +63,7 @@ final class CrossShardView: ProcedureRows {
     private var byKey: [Key: Found] = [:]
     /// A run knows a collection by its index here, from 1.
     private var collections: [(shard: String, id: UInt64, key: Key)] = []
-    private var readAhead: ReadAhead = ReadAhead()
+    private var readAhead = ReadAhead()
     private var readCount: Int = 0
     private var byteCount: Int = 0
     /// Rows that a real run may never use have their own budget, so that they can't fail it.
@@ -187,7 +187,7 @@ final class CrossShardView: ProcedureRows {
             shown = FoundRow(content: .collection(collection), expiresAt: row?.expiresAt)
         }
         let time: UInt64 = (shards[shard]?.moment ?? answer.moment).time
-        let found: Found = Found(
+        let found = Found(
             key: key, row: row, stamp: answer.stamps[index],
             shown: FetchedRow(row: shown, time: time, elements: [Element](answer.rows[index].elements)))
         byKey[key] = found
@@ -317,7 +317,7 @@ final class CrossShardView: ProcedureRows {
     }
 
     private func read(of keys: [Key], wantsRows: Bool = false, _ queries: Query...) -> PartRead {
-        var read: PartRead = PartRead()
+        var read = PartRead()
         read.holder = attempt.hasLocks ? attempt.id : nil
         read.keys = keys
         read.wantsRows = wantsRows
@@ -408,7 +408,7 @@ final class CrossShardView: ProcedureRows {
         for name in Set(shards.keys).union(commands.keys) {
             let expected: [ExpectedRow] =
                 shards[name]?.found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) } ?? []
-            let effects: Transaction = Transaction(
+            let effects = Transaction(
                 conditions: conditions[name] ?? [], expected: expected, commands: commands[name] ?? [], reply: [])
             parts[name] = (effects.with(preconditions: shards[name]?.preconditions ?? Preconditions(time: 0)), ranges[name] ?? [])
         }

@@ -28,7 +28,7 @@ final class Decisions {
     func commit(_ id: TransactionID, _ slots: [PreparedSlot], keys: [String: [Key]], then: @escaping (String, ServiceReply) -> Void) {
         gather(slots.count) { index, done in
             let shard: String = slots[index].shard
-            let own: Pending = Pending()
+            let own = Pending()
             for key in keys[shard] ?? [] { pending[key] = own }
             links.write(.commit(id, slots), to: shard) { [self] reply in
                 for key in keys[shard] ?? [] where pending[key] === own { pending[key] = nil }

@@ -140,7 +140,7 @@ final class KeyLines {
 
     private func admit(_ first: Write) {
         guard isNext(first, in: nil) else { return }
-        let batch: Batch = Batch()
+        let batch = Batch()
         var next: Write? = first
         var byteCount: Int = 0
         while let write = next {

@@ -47,7 +47,7 @@ final class LibraryChanges: CoordinatedTask {
             return taskNumber.take().map(coordinator.end) ?? ()
         }
         startedAt = first.arrivedAt
-        let attempt: Attempt = Attempt(coordinator)
+        let attempt = Attempt(coordinator)
         self.attempt = attempt
         let key: Key = attempt.layout.firstKey
         attempt.layout.locate([key]) { [self] failure in

@@ -94,7 +94,7 @@ final class PipelineRun {
     /// Nil if the command can't share a transaction with the earlier batches.
     private func batch(of index: Int, in shards: Set<String>, joining earlier: [Batch], _ layout: ShardLayout) -> Batch? {
         let command: Command = commands[index].command
-        var batch: Batch = Batch(
+        var batch = Batch(
             members: [index], shards: shards, kind: BatchKind.of(command, layout),
             isDoubtful: shards.contains(where: coordinator.links.isSilent), byteCount: command.byteCount)
         if batch.kind == .reads, let whole = command.asTransaction {
@@ -140,7 +140,7 @@ final class PipelineRun {
         }
         guard batch.isMixed, batch.kind != .reads else { return send() }
         // A prepare for a shard that is down would keep the keys of all members locked, also of those that do not use that shard.
-        let holders: Set<String> = Set(command.usedKeys.compactMap(coordinator.layout().holder))
+        let holders = Set<String>(command.usedKeys.compactMap(coordinator.layout().holder))
         coordinator.links.check(holders.sorted(), asksAll: true) { [self] failure in
             if let failure { finish(batch, with: failure, startedAt: startedAt) } else { send() }
         }

@@ -36,7 +36,7 @@ final class ShardLinks {
     /// Any read that names a transaction renews it. The answer also shows that the shard is not silent, while a request waits there.
     func renew(_ id: TransactionID, at shard: String) {
         guard !isSilent(shard) || links[shard]?.openRenewalCount == 0 else { return }
-        var renewal: PartRead = PartRead()
+        var renewal = PartRead()
         renewal.holder = id
         links[shard, default: Link()].openRenewalCount += 1
         read(renewal, at: shard) { [self] _ in links[shard]?.openRenewalCount -= 1 }

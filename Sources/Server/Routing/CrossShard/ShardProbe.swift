@@ -17,7 +17,7 @@ final class ShardProbe: CoordinatedTask {
     var startedAt: Instant { write.arrivedAt }
 
     var wait: Wait {
-        var wait: Wait = Wait(
+        var wait = Wait(
             .coordinator, for: .silentShard, age: coordinator.clock.now() - startedAt, key: write.keys.first, connection: write.connection)
         wait.shard = write.shards.filter(coordinator.links.isSilent).min()
         return wait

@@ -8,7 +8,7 @@ extension KeyRoutes {
     /// Sends a read along each route that may lead to one of these shards. `completion` gets those of the shards whose routes gave no answer in time.
     func probe(_ doubted: Set<ShardID>, within timeout: TimeSpan, _ clock: RouterClock, completion: @escaping (Set<ShardID>) -> Void) {
         let probed: [Route] = routes.filter { !doubted.isDisjoint(with: $0.holders) }
-        var unanswered: Set<Int> = Set(probed.indices)
+        var unanswered = Set<Int>(probed.indices)
         var isFinished: Bool = false
         func finish() {
             guard !isFinished else { return }

@@ -85,7 +85,7 @@ final class KeyRoutes {
         let busy: [ArrivingShard] = earlier.compactMap(\.arriving).filter { !$0.isIdle }
         guard stretch.holders.count > 1 || !busy.isEmpty else { return Route(keys: stretch.keys, holders: stretch.holders, arriving: nil) }
         let lineage: [ShardID] = stretch.holders.reversed()
-        let arriving: ArrivingShard = ArrivingShard(
+        let arriving = ArrivingShard(
             firstKey: stretch.keys.lower, lineage: lineage.map { cluster.history[$0]?.name ?? "" },
             holders: lineage.map { id in { [unowned self] in known(id) } }, earlier: busy, timeMax: timeMax, clock: clock)
         return Route(keys: stretch.keys, holders: stretch.holders, arriving: arriving)

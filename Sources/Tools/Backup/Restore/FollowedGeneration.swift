@@ -37,7 +37,7 @@ package struct FollowedGeneration {
                 throw ExitFailure.inputOutput(
                     "\(damaged) has a damaged line; --until \(TimeText.of(manifest.until)) does without it")
             }
-            let copy: GenerationCopy = try GenerationCopy(manifest, in: directory, medium: .operatingSystem(), salvages: salvages)
+            let copy = try GenerationCopy(manifest, in: directory, medium: .operatingSystem(), salvages: salvages)
             if let held = copy.manifest { all.insert(FollowedGeneration(held, in: directory), at: 0) }
             guard let shortfall = copy.shortfall else { continue }
             let time: String? = copy.manifest.map { TimeText.of($0.until) }

@@ -31,7 +31,7 @@ package struct KeyHolders {
     package init(_ transfers: [String: KeyTransfers], laggingIn cluster: ClusterDescription) {
         self.init(transfers)
         for stretch in cluster.history.stretches {
-            let keys: KeyBounds = KeyBounds(stretch.keys)
+            let keys = KeyBounds(stretch.keys)
             var isReceived: Bool = false
             var isHeld: Bool = false
             for shard in stretch.holders.reversed().compactMap({ cluster.history[$0] }) {
@@ -63,7 +63,7 @@ package struct KeyHolders {
                 "two tables have the keys from \(KeyText.quoted(latter.lower)) on, which were moving then: name another instant")
         }
         for origin in cluster.shards + cluster.removedShards where origin.source == nil && !allowsGaps {
-            let first: KeyBounds = KeyBounds(cluster.history.firstRange(of: origin))
+            let first = KeyBounds(cluster.history.firstRange(of: origin))
             let missing: [KeyBounds] = (known + (ranges[origin.name] ?? [])).reduce([first]) { rest, range in
                 rest.flatMap { $0.subtracting(range) }
             }
@@ -87,14 +87,14 @@ package struct KeyHolders {
                 KeyTransfer($0.link, keys: $0.keys, attempt: min($0.attempt, 1), stage: $0.hasArrived ? .finished : $0.stage)
             }
         }
-        let names: Set<String> = Set(cluster.shards.map(\.name))
+        let names = Set<String>(cluster.shards.map(\.name))
         return ranges.allSatisfy { names.contains($0.key) || $0.value.isEmpty } && agreeOnRemovedShards(with: cluster)
             && cluster.shards.allSatisfy { transfers[$0.name].map(outline) == outline(KeyTransfers(finished: $0, in: cluster.history)) }
     }
 
     /// A table remembers each shard with which it has exchanged keys. If the file did not, a new shard could take that name, and get no keys.
     func agreeOnRemovedShards(with cluster: ClusterDescription) -> Bool {
-        let others: Set<UInt32> = Set((cluster.shards + cluster.removedShards.filter(\.isCalledOff)).map(\.id.rawValue))
+        let others = Set<UInt32>((cluster.shards + cluster.removedShards.filter(\.isCalledOff)).map(\.id.rawValue))
         func links(_ transfers: KeyTransfers) -> [KeyTransfer.Link: KeyBounds] {
             Dictionary(transfers.all.map { ($0.link, $0.keys) }) { $1 }.filter { link, _ in
                 switch link {

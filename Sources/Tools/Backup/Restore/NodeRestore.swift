@@ -67,9 +67,9 @@ package struct NodeRestore {
         _ = try plain.map { (path) throws(ExitFailure) in try RestorePlan(backup: path, cluster: cluster, node: node.id) }
         try failing {
             // The lock creates the directory, and keeps nodes out of it meanwhile.
-            let lock: NodeLock = try NodeLock(directory: directory)
+            let lock = try NodeLock(directory: directory)
             defer { lock.release() }
-            let mark: RestoreMark = try RestoreMark(directory: directory)
+            let mark = try RestoreMark(directory: directory)
             do {
                 defer { try? FileManager.default.removeItem(atPath: scratch) }
                 if plain == nil {
@@ -86,15 +86,15 @@ package struct NodeRestore {
     }
 
     private func restore(_ backup: String, _ report: (String) -> Void) throws {
-        let plan: RestorePlan = try RestorePlan(backup: backup, cluster: cluster, node: node.id)
+        let plan = try RestorePlan(backup: backup, cluster: cluster, node: node.id)
         plan.notes.forEach(report)
         try plan.checkFiles()
-        let ranges: RangeCheck = RangeCheck(cluster, shards: try storedKeys(of: backup, plan))
+        let ranges = RangeCheck(cluster, shards: try storedKeys(of: backup, plan))
         try ranges.requireAllReceivers()
         try ranges.run().forEach(report)
         for item in plan.items {
             invariant(cluster.nodes(of: item.shard).contains(node.id), "a node gets only the replicas that the cluster file gives it")
-            let replica: ReplicaDirectory = try ReplicaDirectory(
+            let replica = try ReplicaDirectory(
                 nodeDirectory: directory, owner: ReplicaOwner(cluster, node, item.shard),
                 makesWitness: item.shard.witnesses.contains(node.id))
             // The copy of a backup in one file has the hashes of its users until it becomes a table.

@@ -23,11 +23,11 @@ enum Resharding {
         let feeds: [ShardFeed] = try cluster.shards.map { try ShardFeed("\(directory)/\($0.name).sqlite", stamp: stamp) }
         var times: [String: UInt64] = [:]
         var libraries: [FunctionLibrary]?
-        var progress: PeriodicLine = PeriodicLine()
+        var progress = PeriodicLine()
         // The newest table comes first, and gives the libraries.
         for (name, _) in stamps.sorted(by: { ($1.value, $0.key) < ($0.value, $1.key) }) {
             guard let path = sources[name], let ranges = holders.ranges[name], !ranges.isEmpty else { continue }
-            let rows: BackupRows = try BackupRows(path: path, scratchPath: "\(directory)/\(name).upgraded")
+            let rows = try BackupRows(path: path, scratchPath: "\(directory)/\(name).upgraded")
             times[name] = rows.time
             try requireOneTime(times)
             // A shard that has only just begun may lack them.
@@ -44,7 +44,7 @@ enum Resharding {
         }
         let time: UInt64 = times.values.max() ?? 0
         for (shard, feed) in zip(cluster.shards, feeds) {
-            let owner: ReplicaOwner = ReplicaOwner(
+            let owner = ReplicaOwner(
                 cluster: cluster.name, nodeName: "", node: NodeID(rawValue: 1), shardName: shard.name, shard: shard.id)
             try feed.finish(owner, libraries: libraries ?? [], time: time, KeyTransfers(finished: shard, in: cluster.history))
         }
@@ -111,7 +111,7 @@ private final class ShardFeed {
         try log.append(
             mutations.enumerated().map { index, mutation in
                 let slot: Slot = log.last.advanced(by: index + 1)
-                let command: SessionCommand = SessionCommand(
+                let command = SessionCommand(
                     session: SessionID(rawValue: 1), sequence: slot.rawValue, answeredBelow: slot.rawValue, mutation: mutation)
                 return SlottedEntry(slot: slot, entry: Entry(ballot: .zero, stamp: stamp, content: .command(command.bytes)))
             })

@@ -63,7 +63,7 @@ struct RestoreCut {
     /// It may have the keys of the earlier ones too.
     private func lastNeeded(of spare: [ShardDescription]) -> ShardID? {
         let needed: [ShardID] = spare.filter { !laterShardsHaveKeys(of: $0) }.map(\.id)
-        let earlier: Set<ShardID> = Set(cluster.history.stretches.flatMap { $0.holders.filter(needed.contains).dropLast() })
+        let earlier = Set<ShardID>(cluster.history.stretches.flatMap { $0.holders.filter(needed.contains).dropLast() })
         return needed.last { !earlier.contains($0) }
     }
 

@@ -44,7 +44,7 @@ package struct RestorePlan: Hashable, Sendable {
     /// The name of the backup's cluster, and the paths of its tables by their shards' names. It reads all of them.
     static func checkedTables(of path: String, report: (String) -> Void) throws(ExitFailure) -> (String, [String: String]) {
         if let file = try singleFile(path) { return (file.owner.cluster, [file.owner.shardName: path]) }
-        let manifest: BackupManifest = try BackupManifest.read(path)
+        let manifest = try BackupManifest.read(path)
         manifest.warning.map(report)
         for shard in manifest.shards { try check("\(path)/\(shard.file)", shard) }
         return (manifest.cluster, Dictionary(manifest.shards.map { ($0.name, "\(path)/\($0.file)") }) { $1 })
@@ -58,7 +58,7 @@ package struct RestorePlan: Hashable, Sendable {
             items = try Self.items(of: file, at: path, cluster, node)
             name = file.owner.cluster
         } else {
-            let manifest: BackupManifest = try BackupManifest.read(path)
+            let manifest = try BackupManifest.read(path)
             name = manifest.cluster
             notes += manifest.warning.map { [$0] } ?? []
             items = cluster.shards.filter { $0.nodes?.contains(node) ?? true }.flatMap { shard in

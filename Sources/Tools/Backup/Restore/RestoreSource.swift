@@ -90,7 +90,7 @@ package struct RestoreSource {
         guard path != nil || FileLookup.mayExist(own) else {
             throw .configuration("\(directory) has no \(SavedClusterFile.name): name the new cluster's file with --config")
         }
-        let file: ParsedFile = try ParsedFile(path: path ?? own)
+        let file = try ParsedFile(path: path ?? own)
         guard path == nil, case .nodes(let paths) = kind else { return (file, path ?? own) }
         return (try failing { try StoppedNodes.presentFile(file, among: paths) }, own)
     }
@@ -120,7 +120,7 @@ package struct RestoreSource {
     {
         try BackupOutput.write(to: out) { directory in
             try ScratchDirectory.withBackup(at: paths[0], in: directory, salvages: salvages) { first in
-                let source: RestoreSource = try RestoreSource(
+                let source = try RestoreSource(
                     [first] + paths.dropFirst(), point: point, salvages: salvages, requiring: requiredKeys)
                 let file: ParsedFile = try source.clusterFile(configurationPath).file
                 try OutputFile.write(SavedClusterFile.text(of: file), to: "\(directory)/\(SavedClusterFile.name)")
@@ -151,11 +151,11 @@ package struct RestoreSource {
                 for suffix in ["", "-log"] { try fileSystem.delete(Self.scratchPath(shard, in: directory) + suffix) }
             }
             let shards: [BackupManifest.Shard] = try cluster.shards.map { shard in
-                let table: BackupTable = BackupTable(path: "\(directory)/\(shard.name).sqlite", medium: .operatingSystem())
+                let table = BackupTable(path: "\(directory)/\(shard.name).sqlite", medium: .operatingSystem())
                 try fileSystem.sync(table.path)
                 return try BackupManifest.shard(shard.name, keys: shard.keys.text, slot: try table.position().slot, cut: nil, in: directory)
             }
-            var manifest: BackupManifest = BackupManifest(
+            var manifest = BackupManifest(
                 cluster: past.clusterName, takenAt: Date().formatted(.iso8601), version: Version.text, shards: shards)
             manifest.incomplete = past.incomplete.isEmpty ? nil : past.incomplete
             try manifest.write(in: directory, users: users)
@@ -184,7 +184,7 @@ package struct RestoreSource {
         ) throws
             -> PastTables
         {
-            let rewind: Rewind = try Rewind(shards, of: former, to: point, logsMayLag: nodes != nil, allowsGaps: salvages)
+            let rewind = try Rewind(shards, of: former, to: point, logsMayLag: nodes != nil, allowsGaps: salvages)
             if case .until(let time) = point { report("the restore goes back to \(TimeText.of(time))") }
             try point.sharedEntryWarning(in: shards).map(report)
             let used: [LoggedShard] = shards.filter { rewind.cut[$0.name] != nil }
@@ -228,7 +228,7 @@ package struct RestoreSource {
                 ? generation.salvagedShards(found: &found, path: path) : generation.shards(medium: .operatingSystem(), path: path)
             return try rewind(shards, of: former, named: generation.manifest.cluster, followedUntil: generation.manifest.until)
         case .nodes(let paths):
-            let nodes: StoppedNodes = try StoppedNodes(paths, given: cluster(), salvages: salvages)
+            let nodes = try StoppedNodes(paths, given: cluster(), salvages: salvages)
             defer { withExtendedLifetime(nodes) {} }
             var shards = try nodes.shards(found: &found, report: report) { Self.scratchPath($0, in: directory) }
             if point == .end, !nodes.salvaged.isEmpty {
@@ -264,7 +264,7 @@ package struct RestoreSource {
         for shard in shards where try point.namesEntry(after: rewind.ends[shard.name], in: shard) { openEnds[shard.name] = nil }
         let minorities: [String] = try nodes.withoutMajority(upTo: openEnds)
         let lost = nodes.salvages ? nodes.cluster.owners.map(\.name).filter { rewind.cut[$0] == nil } : []
-        var incomplete: Set<String> = Set(minorities + rewind.absent + nodes.salvaged + lost)
+        var incomplete = Set<String>(minorities + rewind.absent + nodes.salvaged + lost)
         for name in lost { report("\(name): ITS KEYS ARE LOST, unless a former shard still has them: no directory has a table of it") }
         for name in nodes.salvaged where !lost.contains(name) {
             report(
@@ -306,7 +306,7 @@ package struct RestoreSource {
             report("\(shard.name): the clocks have gone back, so slot \(cut) and some before it may be later than that")
         }
         guard let next = try row(cut.next) else { return }
-        let now: UInt64 = UInt64(Date().timeIntervalSince1970 * 1000)
+        let now = UInt64(Date().timeIntervalSince1970 * 1000)
         if shard.times.upperBound(of: next) != nil || shard.times.of(next) > now + EntryTimes.skewMillisecondsMax {
             report("\(shard.name): WRITES MAY BE MISSING: a leader's clock may have been ahead at slot \(cut.next); if so, use --before")
         }

@@ -24,7 +24,7 @@ package struct Rewind {
     package init(
         _ shards: [LoggedShard], of cluster: ClusterDescription, to point: RestorePoint, logsMayLag: Bool = false, allowsGaps: Bool = false
     ) throws {
-        let found: RestoreCut = try RestoreCut(shards, of: cluster, to: point, logsMayLag: logsMayLag)
+        let found = try RestoreCut(shards, of: cluster, to: point, logsMayLag: logsMayLag)
         let rollForward: RollForward = found.rollForward
         ends = found.ends
         absent = found.absent

@@ -47,7 +47,7 @@ struct StoppedNodes {
         }
         let map: ClusterMap? = try Self.newestMap(of: paths)
         withoutMap = map == nil ? [] : try paths.filter { try MapCopy.read($0) == nil }
-        let names: Set<String> = Set(all.map(\.owner.shardName) + damaged.keys)
+        let names = Set<String>(all.map(\.owner.shardName) + damaged.keys)
         let isGiven: Bool = map?.epoch ?? 0 <= ClusterMap.firstEpoch && Set(given.shards.map(\.name)) == names
         let cluster: ClusterDescription = try (isGiven ? nil : map)?.rows.cluster(source: "the map") ?? given
         if let unknown = names.subtracting((cluster.shards + cluster.removedShards).map(\.name)).min() {
@@ -67,7 +67,7 @@ struct StoppedNodes {
                     + "If none has it, restore a backup, or save the other shards with --salvage"
             )
         }
-        let begun: Set<String> = Set(replicas.map(\.name))
+        let begun = Set<String>(replicas.map(\.name))
         leftOut = all.filter { $0.genesis.isEmpty && begun.contains($0.owner.shardName) }
         (self.cluster, name) = (cluster, all.first?.owner.cluster ?? cluster.name)
     }
@@ -98,7 +98,7 @@ struct StoppedNodes {
 
     /// A replica that can't be read may have writes that the others lack.
     private static func requireReadable(_ directory: String) throws {
-        let files: FileManager = FileManager.default
+        let files = FileManager.default
         guard let names = try? files.contentsOfDirectory(atPath: directory) else {
             throw ExitFailure.inputOutput("can't read \(directory): is it there, and a directory?")
         }

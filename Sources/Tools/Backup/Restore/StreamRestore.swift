@@ -6,7 +6,7 @@ import Foundation
 package enum StreamRestore {
     /// `prepare` gets the path of the unpacked backup. If that or the stream fails, the directory is left as it was.
     package static func run(into directory: String, salvages: Bool, prepare: (String) throws -> NodeRestore) throws(ExitFailure) {
-        let stream: StandardStream = try StandardStream.input()
+        let stream = try StandardStream.input()
         try RestorePlan.checkIsFree(directory)
         let restore: NodeRestore = try failing { try unpack(stream, in: directory, salvages: salvages, prepare) }
         defer { deleteFiles(in: directory) }
@@ -23,9 +23,9 @@ package enum StreamRestore {
     {
         let isNew: Bool = !FileLookup.mayExist(directory)
         let wasMarked: Bool = RestoreMark.stands(in: directory)
-        let lock: NodeLock = try NodeLock(directory: directory)
+        let lock = try NodeLock(directory: directory)
         defer { lock.release() }
-        let mark: RestoreMark = try RestoreMark(directory: directory)
+        let mark = try RestoreMark(directory: directory)
         deleteFiles(in: directory)
         do {
             guard mkdir(folder(in: directory), 0o700) == 0 else { throw OutputFile.failure("make", folder(in: directory)) }

@@ -32,7 +32,7 @@ package struct BackupExport {
             }
         }
         guard out == StandardStream.path else { return try export(to: out) }
-        let stream: StandardStream = try StandardStream.takeOutput()
+        let stream = try StandardStream.takeOutput()
         // Any key may be refused, and a stream can't be taken back.
         try ScratchDirectory.with { directory in
             try export(to: "\(directory)/dump.rdb")

@@ -63,7 +63,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
     /// The size and the hash of a shard's file. It reads the whole file, a piece at a time.
     static func measure(_ path: String) throws(ExitFailure) -> (byteCount: UInt64, hash: UInt64) {
         guard let file = FileHandle(forReadingAtPath: path) else { throw OutputFile.failure("open", path) }
-        var checksum: ChecksumStream = ChecksumStream()
+        var checksum = ChecksumStream()
         var byteCount: UInt64 = 0
         do {
             while let piece = try file.read(upToCount: 256 << 10), !piece.isEmpty {

@@ -10,7 +10,7 @@ enum BackupOutput {
     /// `fill` writes the backup into the directory that it gets. If that fails, `out` is left as it was.
     static func write(to out: String, _ fill: (String) throws -> Void) throws {
         guard out == StandardStream.path else { return try write(directory: out, fill) }
-        let stream: StandardStream = try StandardStream.takeOutput()
+        let stream = try StandardStream.takeOutput()
         try ScratchDirectory.with { directory in
             try fill(directory)
             try TarWriter.pack(directory, into: stream)

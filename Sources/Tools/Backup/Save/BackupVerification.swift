@@ -90,7 +90,7 @@ package struct BackupVerification {
             let path: String = "\(directory)/\(FollowManifest.name)"
             fail(Self.isFile(path) && !FollowManifest.isCutShort(in: directory) ? "DAMAGED" : "INCOMPLETE", "\(path) can't be read")
         }
-        let copy: GenerationCopy = try GenerationCopy(listed, in: directory, medium: medium)
+        let copy = try GenerationCopy(listed, in: directory, medium: medium)
         if let shortfall = copy.shortfall {
             fail(copy.isDamaged ? "DAMAGED" : "INCOMPLETE", "\(directory) does not reach \(TimeText.of(listed.until)): \(shortfall)")
         }

@@ -97,7 +97,7 @@ package struct ClusterBackup {
 
     /// The files get their names once all of them are finished.
     private func copy(_ status: ClusterStatus, in directory: String, to path: @escaping (String) -> String) throws -> Copies {
-        let shards: ShardCopies = ShardCopies(source, status, endpoint: access.endpoint, medium: medium) { path($0) + ".part" }
+        let shards = ShardCopies(source, status, endpoint: access.endpoint, medium: medium) { path($0) + ".part" }
         let copies: [ShardCopies.Copy] = try shards.take(needsLeaders: needsLeaders)
         defer { for name in status.shardNames { try? medium.fileSystem.delete(path(name) + ".part") } }
         let users: SavedUsers? = try failing { try fetchUsers(scratchPath: path(ClusterDescription.mapName) + ".users.part") }
@@ -113,7 +113,7 @@ package struct ClusterBackup {
     }
 
     private func fetchUsers(scratchPath: String) throws -> SavedUsers? {
-        var download: UsersDownload = UsersDownload(source, scratchPath: scratchPath)
+        var download = UsersDownload(source, scratchPath: scratchPath)
         var reason: String = "the cluster has no map yet"
         do { try download.catchUp(with: try source.status()) } catch let error as ExitFailure where error.isUnavailable {
             guard !needsLeaders else { throw ExitFailure.unavailable("\(error); --without-majority saves the keys without the users") }

@@ -97,7 +97,7 @@ final class ConnectedNodes: BackupSource {
     }
 
     private func gather(from node: String) throws(ExitFailure) -> ClusterStatus {
-        let status: ClusterStatus = try ClusterStatus.gather(from: access.at(node))
+        let status = try ClusterStatus.gather(from: access.at(node))
         guard let identity else { return status }
         guard identity.name == status.cluster, node == endpoint || confirmed[node] != nil || identity.fits(ClusterIdentity(status)) else {
             throw .unavailable("\(node) leads to another cluster now, named \(status.cluster)")
@@ -150,7 +150,7 @@ final class ConnectedNodes: BackupSource {
         let deadline: DispatchTime = .now() + .seconds(seconds)
         while true {
             let isLast: Bool = .now() >= deadline
-            let result: Result<Reply, QueryError> = Result { () throws(QueryError) in try client.answer(by: .now() + .seconds(1)) }
+            let result = Result<Reply, QueryError> { () throws(QueryError) in try client.answer(by: .now() + .seconds(1)) }
             guard case .failure(let error) = result, error.kind == .silence, !isLast else { return result }
             try meanwhile()
         }

@@ -50,7 +50,7 @@ package final class ContinuousBackup {
             throw ExitFailure.configuration("\(out) has \(other): name a new directory, or one that --follow has made")
         }
         do {
-            let lock: NodeLock = try NodeLock(directory: out)
+            let lock = try NodeLock(directory: out)
             defer { lock.release() }
             printNow("using \(status.title(access))")
             try resume(status)
@@ -181,7 +181,7 @@ package final class ContinuousBackup {
         let watch: ListingWatch? = ListingWatch(directory)
         if watch == nil { printNow("inotify can't watch \(directory), so its newest files may grow while you copy them") }
         let copyCount: () -> Int = { watch?.count() ?? 0 }
-        let follower: LogFollower = LogFollower(manifest, in: directory, source, status, medium: .operatingSystem(), copyCount: copyCount) {
+        let follower = LogFollower(manifest, in: directory, source, status, medium: .operatingSystem(), copyCount: copyCount) {
             [source] status, followed in
             let state: [String] = status.newestShards.flatMap { [$0.name, $0.keys] } + [String(status.newestMap?.epoch ?? 0)]
             if let known, known.state == state { return known.cluster }
@@ -197,7 +197,7 @@ package final class ContinuousBackup {
                 throw ExitFailure.configuration("\(error); --follow needs a user with +decree|config")
             }
         }
-        var download: UsersDownload = UsersDownload(source, scratchPath: "\(directory)/\(ClusterDescription.mapName).part")
+        var download = UsersDownload(source, scratchPath: "\(directory)/\(ClusterDescription.mapName).part")
         follower.complete = { manifest, status in
             manifest.clusterFile = text
             do { try download.catchUp(with: status) } catch let error as ExitFailure where error.isUnavailable {

@@ -61,8 +61,8 @@ package struct FollowManifest: Codable, Hashable, Sendable {
 
     func log(of shard: Shard, in directory: String, _ medium: StorageMedium, copyCount: @escaping () -> Int = { 0 }) -> BackupLog {
         let prefix: String = "\(directory)/\(shard.name)"
-        let start: Slot = Slot(shard.slot)
-        let end: Slot = Slot(shard.end)
+        let start = Slot(shard.slot)
+        let end = Slot(shard.end)
         guard round == nil else { return BackupLog(segments: prefix, after: start, through: end, medium: medium, copyCount: copyCount) }
         return BackupLog(path: prefix + ".log.sqlite", after: start, through: end, isDurable: true, medium: medium)
     }

@@ -20,7 +20,7 @@ final class ListingWatch {
         while case let byteCount = read(descriptor, &words, 4 * words.count), byteCount > 0 {
             var index: Int = 0
             while index < byteCount / 4 {
-                let nameBytes: Int = Int(words[index + 3])
+                let nameBytes = Int(words[index + 3])
                 // Reads of files have names. An overflow of the queue has none, and may hide a listing.
                 if nameBytes == 0 { listingCount += 1 }
                 index += 4 + nameBytes / 4

@@ -74,9 +74,9 @@ package final class LogFollower {
                 add(name)
                 continue
             }
-            var shard: FollowManifest.Shard = FollowManifest.Shard(name: name, genesis: status.geneses(of: name).first)
+            var shard = FollowManifest.Shard(name: name, genesis: status.geneses(of: name).first)
             let path: String = FollowManifest.tablePath(of: name, in: directory)
-            let snapshot: SnapshotDownload = try SnapshotDownload.copy(
+            let snapshot = try SnapshotDownload.copy(
                 name, of: status, askingFirst: endpoint, to: path + ".part", source, medium,
                 began: {
                     shard.slot = $0.slot.rawValue
@@ -181,7 +181,7 @@ package final class LogFollower {
     /// Nodes with older files choose other entries for the same slots. Nil if new entries can't count until that is known.
     private func hasLostEnd(of shard: FollowManifest.Shard) throws -> Bool? {
         if status.hasLost(slot: shard.end, of: shard.name) { return true }
-        let end: Slot = Slot(shard.end)
+        let end = Slot(shard.end)
         let connectionCount: Int = source.connectionCount
         guard shard.end > 0, comparedAt[shard.name] != connectionCount, status.shardNames.contains(shard.name),
             let download = logs[shard.name]
@@ -189,7 +189,7 @@ package final class LogFollower {
         if let chosen = try download.chosenEntry(at: end) {
             // A file that can't be read is found by `damage`.
             if let own = try? download.log.entry(at: end), own != chosen { return true }
-            let table: BackupTable = BackupTable(path: FollowManifest.tablePath(of: shard.name, in: directory), medium: medium)
+            let table = BackupTable(path: FollowManifest.tablePath(of: shard.name, in: directory), medium: medium)
             if shard.end == shard.slot, let stamp = try? table.position().stamp, stamp != chosen.stamp { return true }
         } else if !download.hasCompacted(through: end) {
             return download.log.last > end ? nil : false
@@ -210,7 +210,7 @@ package final class LogFollower {
 
     /// Lets the entries count that have been fetched since the last round.
     private func count(_ log: BackupLog, at index: Int) throws(StorageError) {
-        let first: Slot = Slot(manifest.shards[index].end).next
+        let first = Slot(manifest.shards[index].end).next
         if first <= log.last, log.lastStamp.rawValue > source.wallMilliseconds + EntryTimes.skewMillisecondsMax {
             try log.add(EntryTimes.Correction(slots: first...log.last, time: min(manifest.until, source.wallMilliseconds)))
         }
@@ -234,8 +234,8 @@ package final class LogFollower {
             var isEmptied: Bool = shard.isCalledOff
             if let index = manifest.shards.firstIndex(where: { $0.name == shard.name }), let log = logs[shard.name]?.log {
                 let own: FollowManifest.Shard = manifest.shards[index]
-                let table: BackupTable = BackupTable(path: FollowManifest.tablePath(of: own.name, in: directory), medium: medium)
-                let steps: MoveLog = try MoveLog(log, before: own.slot == 0 ? KeyTransfers() : try table.transfers())
+                let table = BackupTable(path: FollowManifest.tablePath(of: own.name, in: directory), medium: medium)
+                let steps = try MoveLog(log, before: own.slot == 0 ? KeyTransfers() : try table.transfers())
                 isEmptied = isEmptied || steps.hasMerged
                 if isEmptied { try count(log, at: index) }
             }

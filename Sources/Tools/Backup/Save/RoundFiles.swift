@@ -34,7 +34,7 @@ struct RoundFiles {
     private var current: OpenFile?
 
     private static let roundsPerFileMax: UInt64 = 600
-    private static let lineFeed: UInt8 = UInt8(ascii: "\n")
+    private static let lineFeed = UInt8(ascii: "\n")
 
     init(in directory: String, _ fileSystem: any StorageFileSystem) {
         self.directory = directory
@@ -45,7 +45,7 @@ struct RoundFiles {
     mutating func append(_ manifest: FollowManifest, number: UInt64, copyCount: () -> Int) throws {
         // The names of new segments have to be durable before a round counts them.
         try fileSystem.syncDirectory(directory)
-        var file: OpenFile = OpenFile(first: number, copyCount: copyCount())
+        var file = OpenFile(first: number, copyCount: copyCount())
         if let current, current.copyCount == file.copyCount, number < current.first + Self.roundsPerFileMax { file = current }
         let line: [UInt8] = try Self.line(from: file.last, to: manifest)
         if file.byteCount == 0 { try fileSystem.delete(path(file.first)) }
@@ -80,7 +80,7 @@ struct RoundFiles {
     /// A last line that is cut short is no damage.
     private func read(_ first: UInt64) throws(StorageError) -> (rounds: [FollowManifest], isDamaged: Bool) {
         let bytes: [UInt8] = try fileSystem.read(path(first), at: 0, count: Int(try fileSystem.byteCount(of: path(first)) ?? 0))
-        let decoder: JSONDecoder = JSONDecoder()
+        let decoder = JSONDecoder()
         var rounds: [FollowManifest] = []
         for line in bytes.split(separator: Self.lineFeed, omittingEmptySubsequences: false).dropLast() {
             guard CheckedJSON.isSound(line) else { return (rounds, true) }
@@ -94,10 +94,10 @@ struct RoundFiles {
     }
 
     private static func line(from former: FollowManifest?, to manifest: FollowManifest) throws -> [UInt8] {
-        let encoder: JSONEncoder = JSONEncoder()
+        let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
         let before: [String: UInt64] = former?.ends ?? [:]
-        let step: Step = Step(until: manifest.until, ends: manifest.ends.filter { before[$0.key] != $0.value })
+        let step = Step(until: manifest.until, ends: manifest.ends.filter { before[$0.key] != $0.value })
         let text: Data = try former.map(step.applied) == manifest ? encoder.encode(step) : encoder.encode(manifest)
         return Array(CheckedJSON.adding(to: String(decoding: text, as: UTF8.self)).utf8) + [lineFeed]
     }

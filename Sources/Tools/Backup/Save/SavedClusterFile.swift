@@ -14,7 +14,7 @@ package enum SavedClusterFile {
     static func fetch(_ status: ClusterStatus, _ source: any BackupSource) throws -> Result<ParsedFile, QueryError> {
         let shards: [[String]] = status.newestShards.map { [$0.name, $0.keys] }
         let nodes: [ClusterStatus.Answer] = status.nodes.filter { $0.status != nil }
-        var reason: QueryError = QueryError("no node's file has these shards")
+        var reason = QueryError("no node's file has these shards")
         for node in nodes.sorted(by: { $0.status?.map?.epoch ?? 0 > $1.status?.map?.epoch ?? 0 }) {
             switch try source.ask(node.client, ["CONFIG"], seconds: 5, meanwhile: {}) {
             case .success(let reply):

@@ -10,7 +10,7 @@ import Foundation
 /// What `ACL SETUSER` and `ACL DELUSER` have changed, on its way from one cluster's map to another's. It has the hashes of passwords, so only
 /// the owner may read its file.
 package struct SavedUsers {
-    private var changes: UserChanges = UserChanges()
+    private var changes = UserChanges()
 
     package static let name: String = "users.json"
 
@@ -53,7 +53,7 @@ package struct SavedUsers {
     package init?(backup path: String) throws {
         var isDirectory: ObjCBool = false
         if FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory), isDirectory.boolValue {
-            let manifest: BackupManifest = try BackupManifest.read(path)
+            let manifest = try BackupManifest.read(path)
             guard let version = manifest.usersVersion else { return nil }
             guard version > 0 else { return }
             changes = try SavedUsers(in: path).changes
@@ -73,7 +73,7 @@ package struct SavedUsers {
         }
         for path in directories.map({ "\($0)/\(ReplicaPaths.mapFolder)" }) where ReplicaPaths.isReplica(path) {
             do {
-                let replica: StoredReplica = try StoredReplica(directory: path)
+                let replica = try StoredReplica(directory: path)
                 try take(table: replica.tablePath)
                 try replica.log.forEachPage { take($0) }
             } catch { report("the last change of the users may be missing: \(error)") }
@@ -104,7 +104,7 @@ package struct SavedUsers {
     private mutating func take(_ next: UserChanges) { if next.version > version { changes = next } }
 
     package func write(in directory: String, named name: String = SavedUsers.name) throws(ExitFailure) {
-        let file: OutputFile = try OutputFile("\(directory)/\(name)", mode: names.isEmpty ? 0o644 : 0o600)
+        let file = try OutputFile("\(directory)/\(name)", mode: names.isEmpty ? 0o644 : 0o600)
         try file.write(Array(CheckedJSON.adding(to: JSONText.of(changes)).utf8))
         try file.finish()
     }

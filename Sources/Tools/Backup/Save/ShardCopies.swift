@@ -76,7 +76,7 @@ package final class ShardCopies {
     // MARK: Snapshots
 
     private func copySnapshot(of shard: StatusDocument.Shard) throws -> Copy {
-        let snapshot: SnapshotDownload = try SnapshotDownload.copy(
+        let snapshot = try SnapshotDownload.copy(
             shard.name, of: status, askingFirst: endpoint, to: path(shard.name), source, medium,
             began: { if status.backupNeedsLog(of: shard.name) { follow(shard.name, after: $0.slot, at: $0.node) } }, meanwhile: keepUp)
         return Copy(shard: shard, cut: snapshot.slot)
@@ -87,7 +87,7 @@ package final class ShardCopies {
     private func follow(_ shard: String, after slot: Slot, at node: String) {
         // A node that has not answered may be back, and lead.
         let hosts: [String] = status.replicas(of: shard).map(\.node.client) + status.nodes.filter { $0.status == nil }.map(\.client)
-        let log: BackupLog = BackupLog(path: path(shard) + "-log", after: slot, medium: medium)
+        let log = BackupLog(path: path(shard) + "-log", after: slot, medium: medium)
         logs[shard] = LogDownload(shard, into: log, from: [node] + hosts.filter { $0 != node }, source)
     }
 
@@ -148,7 +148,7 @@ package final class ShardCopies {
     }
 
     private func rollForward(_ copies: inout [Copy], _ shards: [RollForward.Shard], needsWhole: Bool) throws {
-        let rollForward: RollForward = try RollForward(shards)
+        let rollForward = try RollForward(shards)
         guard rollForward.cut.isWhole || !needsWhole else {
             throw ExitFailure.inputOutput(
                 "a snapshot has a transaction that another shard's log lacks: check decree status, and run this again")

@@ -52,7 +52,7 @@ struct SnapshotDownload {
         var retried: Set<String> = []
         while let node = pending.popFirst() {
             do {
-                let snapshot: SnapshotDownload = try SnapshotDownload(
+                let snapshot = try SnapshotDownload(
                     shard, at: node, atLeast: status.chosenMax(shard), source, meanwhile: meanwhile)
                 source.report("\(shard): slot \(snapshot.slot), \(snapshot.byteCount) bytes, from \(node)")
                 began(snapshot)
@@ -70,7 +70,7 @@ struct SnapshotDownload {
 
     /// It calls `meanwhile` after each piece too.
     private func copy(to path: String, _ fileSystem: any StorageFileSystem, meanwhile: () throws -> Void) throws {
-        var checksum: ChecksumStream = ChecksumStream()
+        var checksum = ChecksumStream()
         var offset: UInt64 = 0
         try fileSystem.delete(path)
         while offset < byteCount {

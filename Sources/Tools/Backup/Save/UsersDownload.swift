@@ -28,7 +28,7 @@ struct UsersDownload {
     /// Gets all changes that were acknowledged before `status`. Does nothing if the cluster has no map yet.
     mutating func catchUp(with status: ClusterStatus) throws {
         let status: ClusterStatus = status.withMap
-        let chosen: Slot = Slot(status.chosenMax(Self.map))
+        let chosen = Slot(status.chosenMax(Self.map))
         guard chosen > .none else {
             guard status.newestMap?.epoch ?? 0 > 0 else { return }
             throw ExitFailure.unavailable("no replica of the map answers, which has the users of ACL SETUSER")
@@ -59,7 +59,7 @@ struct UsersDownload {
         guard mkdir(scratchPath, 0o700) == 0 else { throw OutputFile.failure("make", scratchPath) }
         defer { try? FileManager.default.removeItem(atPath: scratchPath) }
         let path: String = scratchPath + "/table.part"
-        let snapshot: SnapshotDownload = try SnapshotDownload.copy(
+        let snapshot = try SnapshotDownload.copy(
             Self.map, of: status, askingFirst: "", to: path, source, .operatingSystem(), began: { _ in }, meanwhile: {})
         var found: SavedUsers = users ?? SavedUsers()
         try found.take(table: path)

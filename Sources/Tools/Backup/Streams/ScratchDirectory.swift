@@ -9,7 +9,7 @@ import Synchronization
 /// A private directory for the files of a stream or of an unfinished backup. They are as large as the data, so they are deleted also when a signal ends the process.
 package enum ScratchDirectory {
     package static let prefix: String = "decree.scratch."
-    private static let paths: Mutex<Set<String>> = Mutex([])
+    private static let paths = Mutex<Set<String>>([])
 
     package static func with<Value>(in parent: String? = nil, _ body: (String) throws -> Value) throws -> Value {
         let path: String = try make(in: parent ?? defaultParent)
@@ -35,7 +35,7 @@ package enum ScratchDirectory {
         throws -> Value
     {
         guard path == StandardStream.path else { return try body(path) }
-        let stream: StandardStream = try StandardStream.input()
+        let stream = try StandardStream.input()
         return try with(in: parent) { try body(try TarReader.unpack(stream, into: $0, salvages: salvages)) }
     }
 

@@ -20,7 +20,7 @@ package struct TarReader {
     /// `directory` is empty. Returns the path of the backup, which the archive may have wrapped in directories.
     /// With `salvages`, a truncated stream gives what it has.
     package static func unpack(_ stream: StandardStream, into directory: String, salvages: Bool = false) throws(ExitFailure) -> String {
-        var reader: TarReader = TarReader(stream: stream, directory: directory)
+        var reader = TarReader(stream: stream, directory: directory)
         do throws(ExitFailure) {
             while let header = try reader.nextHeader() { try reader.take(header) }
             try reader.readEnd()
@@ -135,7 +135,7 @@ package struct TarReader {
 
     /// Returns the member's path. It splits bytes, as the system does: a slash and a combining mark are one `Character`.
     private func makeParents(of name: String) throws(ExitFailure) -> String {
-        let slash: UInt8 = UInt8(ascii: "/")
+        let slash = UInt8(ascii: "/")
         let parts: [String] = name.utf8.split(separator: slash).map { String(decoding: $0, as: UTF8.self) }
         guard name.utf8.first != slash, !name.utf8.contains(0), !parts.contains(".."), let last = parts.last else {
             throw .inputOutput("the stream has '\(name)', which leads out of its directory: pack a backup with tar -C DIRECTORY -c .")

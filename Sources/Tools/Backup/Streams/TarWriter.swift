@@ -14,7 +14,7 @@ package enum TarWriter {
             let path: String = "\(directory)/\(name)"
             var status: stat = stat()
             guard stat(path, &status) == 0 else { throw OutputFile.failure("look at", path) }
-            let header: TarHeader = TarHeader(file: name, byteCount: UInt64(status.st_size))
+            let header = TarHeader(file: name, byteCount: UInt64(status.st_size))
             try stream.write(header.fileBlock(mode: UInt64(status.st_mode & 0o777), modifiedAt: UInt64(clamping: status.st_mtim.tv_sec)))
             try stream.write(fileAt: path)
             try stream.write(Array(repeating: 0, count: header.paddingBytes))

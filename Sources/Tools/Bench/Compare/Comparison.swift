@@ -57,7 +57,7 @@ package struct Comparison: ParsableArguments {
         try require(
             workloads.contains { workload in drivers.contains { workload.runs(on: $0.peer) } },
             "none of the systems can run these workloads")
-        var report: FindingReport = FindingReport(
+        var report = FindingReport(
             title: "Side by side", subtitle: Testbed.subtitle(rounds: rounds), sections: workloads.map(section),
             notes: testbed.notes + drivers.map { note(on: $0, workloads) })
         // Each dataset gets new servers, so that memory and caches hold nothing of another one.

@@ -15,7 +15,7 @@ package struct Workload: Sendable {
     let summary: String
     var mix: Mix
     package var command: CommandTemplate?
-    package var dataset: Dataset = Dataset(keys: 100_000)
+    package var dataset = Dataset(keys: 100_000)
     var clients: [Int] = [64]
     /// The number of commands that a client sends at once. Nil leaves the pipeline to the comparison's options.
     var batch: Int?
@@ -98,8 +98,8 @@ extension Workload {
     private static let fields: [CommandTemplate.Word] = (0..<10).flatMap { [.text(Array("field\($0)".utf8)), .value] }
 
     // A fill that repeats a write adds nothing, and gets 0.
-    private static let hashes: Dataset = Dataset(
+    private static let hashes = Dataset(
         keys: 20_000, valueSize: 32, fill: CommandTemplate(["HSET", .key("")] + fields, reply: .integer(atLeast: 0)))
-    private static let sortedSet: Dataset = Dataset(
+    private static let sortedSet = Dataset(
         keys: 200_000, fill: CommandTemplate(["ZADD", ranking, .number(plus: 0), .key("")], reply: .integer(atLeast: 0)))
 }

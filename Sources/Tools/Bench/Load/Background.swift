@@ -3,10 +3,10 @@ import Synchronization
 
 /// Lets another thread stop a load and read its progress.
 package final class LoadControl: Sendable {
-    private let stopping: Atomic<Bool> = Atomic(false)
-    private let completed: Atomic<Int> = Atomic(0)
-    private let preserving: Atomic<Bool> = Atomic(false)
-    private let limit: Atomic<Int> = Atomic(.max)
+    private let stopping = Atomic<Bool>(false)
+    private let completed = Atomic<Int>(0)
+    private let preserving = Atomic<Bool>(false)
+    private let limit = Atomic<Int>(.max)
 
     package init() {}
 
@@ -37,9 +37,9 @@ package final class LoadControl: Sendable {
 
 /// Runs a load or a relay on another thread.
 package final class Background<Value: Sendable>: Sendable {
-    package let control: LoadControl = LoadControl()
-    private let outcome: Mutex<Result<Value, any Error>> = Mutex(.failure(BenchFailure("a thread ended without a result")))
-    private let running: DispatchGroup = DispatchGroup()
+    package let control = LoadControl()
+    private let outcome = Mutex<Result<Value, any Error>>(.failure(BenchFailure("a thread ended without a result")))
+    private let running = DispatchGroup()
 
     /// Runs the work on a new thread.
     package convenience init(_ work: @escaping @Sendable (LoadControl) throws -> Value) {

@@ -15,7 +15,7 @@ package final class EchoServer {
     private final class Client {
         var input = ByteQueue(capacity: 65_536)
         var output = ByteQueue(capacity: 4096)
-        var scanner: RequestScanner = RequestScanner()
+        var scanner = RequestScanner()
     }
 
     package let port: Int

@@ -10,7 +10,7 @@ package struct Mix: Hashable, Sendable, CustomStringConvertible {
 
     package static let set = Mix("set", reads: 0)
     package static let get = Mix("get", reads: 100)
-    static let mostlyReads: Mix = Mix("ycsb-b", reads: 95)
+    static let mostlyReads = Mix("ycsb-b", reads: 95)
 
     private static let named = [
         set, get, Mix("ycsb-a", reads: 50), mostlyReads, Mix("ycsb-c", reads: 100), Mix("ycsb-f", reads: 50, modifies: true),

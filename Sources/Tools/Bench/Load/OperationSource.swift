@@ -82,7 +82,7 @@ struct OperationSource {
             case .key(let suffix): write(key: key, suffix: suffix, into: &queue)
             case .sharedKey(let suffix): write(key: 0, suffix: suffix, into: &queue)
             case .number(let offset):
-                var digits: String = String(key + offset)
+                var digits = String(key + offset)
                 digits.withUTF8 { queue.append(bulk: $0) }
             case .value:
                 let start: Int = random.number(below: Self.valueStarts)

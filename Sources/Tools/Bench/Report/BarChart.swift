@@ -53,7 +53,7 @@ struct BarChart {
             let row: ArraySlice<Panel> = panels[first...].prefix(2)
             for (column, panel) in row.enumerated() {
                 let scaled: [Bar] = sharesScale ? panels.flatMap(\.bars) : panel.bars
-                let axis: Axis = Axis(scaled.flatMap(\.extent), .linear, label: Text.short)
+                let axis = Axis(scaled.flatMap(\.extent), .linear, label: Text.short)
                 parts += Self.draw(panel, on: axis, left: Self.margin + Double(column) * panelWidth, nameWidth: nameWidth, top: top)
             }
             top += Double(row.map(\.bars.count).max() ?? 0) * Self.lineHeight + 40
@@ -63,7 +63,7 @@ struct BarChart {
             top += 28
         }
         let width = Int(Self.margin + 2 * panelWidth)
-        let height: Int = Int(top - 16)
+        let height = Int(top - 16)
         return """
             <svg xmlns="http://www.w3.org/2000/svg" width="\(width)" height="\(height)" viewBox="0 0 \(width) \(height)" role="img" \
             font-family="system-ui, sans-serif" font-size="13" fill="#1d2430">

@@ -18,7 +18,7 @@ struct LargeScenario {
             let cluster: Cluster = try testbed.start(driver)
             defer { cluster.kill(cluster.nodes) }
             try cluster.wait("the preferred leader") { driver.leader() == 0 }
-            let server: Server = try Server(driver.endpoints[0], timeout: 900)
+            let server = try Server(driver.endpoints[0], timeout: 900)
             var rows: Rows = []
             var dump: [UInt8] = []
             for step in key.steps {

@@ -6,7 +6,7 @@ final class Cluster {
     /// A scenario that adds nodes replaces the driver.
     var driver: any SystemDriver
     let directory: String
-    private let servers: LocalCluster<Int> = LocalCluster()
+    private let servers = LocalCluster<Int>()
     /// The processes that watch the servers, such as Sentinels.
     private var monitors: [ChildProcess] = []
     /// The subcommand that `run` has started, and its log.
@@ -214,7 +214,7 @@ final class Cluster {
             costs += [Figure("p99.9", result.latency(\.p999), .microseconds), Figure("never sent", result.unsent)]
         }
         if let syncsBefore, let syncs = disk?.totals, syncs.count > syncsBefore.count {
-            let delayed: Double = Double(syncs.count - syncsBefore.count)
+            let delayed = Double(syncs.count - syncsBefore.count)
             costs.append(Figure("syncs per operation", delayed / count, .ratio))
             costs.append(Figure("mean sync delay", Double(syncs.nanoseconds - syncsBefore.nanoseconds) / 1000 / delayed, .microseconds))
         }

@@ -115,7 +115,7 @@ extension file_call {
 /// and `setpriv --pdeathsig` kills a server when the thread that started it ends.
 private final class Launcher {
     private final class Inbox: Sendable {
-        let job: Mutex<(@Sendable () -> Void)?> = Mutex(nil)
+        let job = Mutex<(@Sendable () -> Void)?>(nil)
         /// A signal without a job ends the thread.
         let posted = DispatchSemaphore(value: 0)
 
@@ -138,7 +138,7 @@ private final class Launcher {
     }
 
     func run<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) throws -> Value {
-        let job: Background<Value> = Background(
+        let job = Background<Value>(
             on: { work in
                 inbox.job.withLock { $0 = work }
                 inbox.posted.signal()

@@ -13,7 +13,7 @@ struct Machine {
 
     func description(_ drivers: [any SystemDriver]) throws -> String {
         try FileManager.default.createDirectory(atPath: testbed.directory, withIntermediateDirectories: true)
-        let system: ProcessInfo = ProcessInfo.processInfo
+        let system = ProcessInfo.processInfo
         let model: String = text(ofFile: "/proc/cpuinfo").firstMatch(of: /model name\s*: (.+)/).map { " (\($0.1))" } ?? ""
         let kernel: OperatingSystemVersion = system.operatingSystemVersion
         let programs = try drivers.map { driver in try driver.product.map { "\($0) \(try version(of: driver.program))" } ?? driver.name }
@@ -33,7 +33,7 @@ struct Machine {
         try FileManager.default.createDirectory(atPath: testbed.directory, withIntermediateDirectories: true)
         let path: String = testbed.directory + "/version"
         defer { unlink(path) }
-        let process: ChildProcess = try ChildProcess([program, "--version"], standardError: path)
+        let process = try ChildProcess([program, "--version"], standardError: path)
         defer { process.killAndWait() }
         _ = process.wait(seconds: 10)
         return text(ofFile: path).firstMatch(of: /\d+\.\d+\.\d+/).map { String($0.0) } ?? "(unknown version)"

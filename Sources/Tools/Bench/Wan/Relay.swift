@@ -59,7 +59,7 @@ package final class Relay {
     /// The share of datagrams that the relay drops. It delays the same share of a connection's data by another round trip, as if TCP had
     /// retransmitted it.
     private let loss: Double
-    private var late: LatencyHistogram = LatencyHistogram()
+    private var late = LatencyHistogram()
     private var lost = 0
 
     private init(_ links: [Link], jitter: UInt64, loss: Double, seed: UInt64) throws(BenchFailure) {

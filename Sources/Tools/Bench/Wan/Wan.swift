@@ -82,7 +82,7 @@ package struct Wan: ParsableArguments {
             elections += try measure(reads, driver, on: testbed, into: &report)
         }
         report.add(Measurement(try relay.stop().figures + [Figure("elections", elections)]), "relay", "relay")
-        let figures: WanFigures = WanFigures(report)
+        let figures = WanFigures(report)
         report.chart = figures.chart
         try pages?.write(figures)
         return report
@@ -134,7 +134,7 @@ package struct Wan: ParsableArguments {
                     figures.append(Figure(WanFigures.forwarded, min(100, 100 * Double(last - first) / Double(readCount)), .percent))
                 }
                 // A load does not tell errors of reads from those of writes.
-                let measured: Measurement = Measurement(figures, errors: kind == .write ? result.errors : [:], variant: "\(reads)")
+                let measured = Measurement(figures, errors: kind == .write ? result.errors : [:], variant: "\(reads)")
                 report.add(measured, WanFigures.scenario(kind), "Datacenter\(client + 1)")
             }
         }

@@ -21,7 +21,7 @@ package enum Response: Hashable {
         package let isIndefinite: Bool
 
         /// The reply is no error, but it is not what the command answers.
-        static let wrongReply: Failure = Failure(code: "WRONGREPLY", isIndefinite: true)
+        static let wrongReply = Failure(code: "WRONGREPLY", isIndefinite: true)
 
         package init(code: String, isIndefinite: Bool) {
             self.code = code

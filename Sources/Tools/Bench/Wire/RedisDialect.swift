@@ -39,7 +39,7 @@ package struct RedisDialect {
         var strings: Int = 0
         var lastIntegers: (Int?, Int?) = (nil, nil)
         for _ in 0..<count {
-            let rest: UnsafeBufferPointer<UInt8> = UnsafeBufferPointer(rebasing: bytes[end...])
+            let rest = UnsafeBufferPointer<UInt8>(rebasing: bytes[end...])
             guard rest.first != UInt8(ascii: "*") else { throw MalformedReply(rest) }
             guard let (element, length) = try reply(in: rest) else { return nil }
             if case .value = element { strings += 1 }

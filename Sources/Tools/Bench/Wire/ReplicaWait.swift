@@ -23,7 +23,7 @@ struct ReplicaWait {
 
     /// Each failure is indefinite: the primary has already executed the write.
     func failure(in reply: Response) -> Response.Failure? {
-        let tooFew: Response.Failure = Response.Failure(code: "TOOFEWREPLICAS", isIndefinite: true)
+        let tooFew = Response.Failure(code: "TOOFEWREPLICAS", isIndefinite: true)
         switch reply {
         case .integer(let count) where !isSynced: return count >= replicas ? nil : tooFew
         case .pair(let primary, let count) where isSynced: return primary == 1 && count >= replicas ? nil : tooFew

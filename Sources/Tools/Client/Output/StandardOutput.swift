@@ -8,7 +8,7 @@ import Synchronization
 ///
 /// Writes are unbuffered. `print` would buffer output to a file or a pipe, and flushing all streams would wait for the thread that reads standard input.
 package enum StandardOutput {
-    private static let isReserved: Atomic<Bool> = Atomic(false)
+    private static let isReserved = Atomic<Bool>(false)
     private static let firstFailure = Mutex<ExitFailure?>(nil)
 
     /// Why some output is missing. A command finishes its work all the same, and fails afterwards.

@@ -3,7 +3,7 @@ import Foundation
 
 /// Instants as operators read and write them. The numbers are milliseconds since 1970.
 package enum TimeText {
-    private static let wholeSeconds: Date.ISO8601FormatStyle = Date.ISO8601FormatStyle()
+    private static let wholeSeconds = Date.ISO8601FormatStyle()
     private static let months: [Substring] = ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"]
 
     /// As in a node's log.

@@ -16,15 +16,15 @@ package enum DemoCluster {
     package static func run(
         directory: String, firstPort: Int, distanceMilliseconds distance: Int, startRelay: (_ host: String, _ ports: [Int]) throws -> Void
     ) async throws(ExitFailure) {
-        let layout: DemoLayout = try DemoLayout(directory: directory, port: firstPort, isRelayed: distance > 0)
+        let layout = try DemoLayout(directory: directory, port: firstPort, isRelayed: distance > 0)
         if !layout.relayedPorts.isEmpty {
             do { try startRelay(DemoLayout.relayHost, layout.relayedPorts) } catch {
                 throw .unavailable("can't delay the nodes' messages: \(error)")
             }
         }
         let events = DemoEvents()
-        let servers: LocalCluster<Int> = LocalCluster()
-        let input: Pipe = Pipe()
+        let servers = LocalCluster<Int>()
+        let input = Pipe()
         // A node that inherited the writing end would keep its own input open.
         _ = fcntl(input.fileHandleForWriting.fileDescriptor, F_SETFD, FD_CLOEXEC)
         let nodes: [DemoNode] = layout.cluster.nodes.map {

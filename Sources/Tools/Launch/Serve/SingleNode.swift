@@ -21,7 +21,7 @@ package struct SingleNode {
 
     /// Where commands look for a node: at the demo's first port, or at this one if only that is in use.
     package static var usualEndpoint: String {
-        let demo: Address = Address(host: "127.0.0.1", port: 7001)
+        let demo = Address(host: "127.0.0.1", port: 7001)
         return (PortCheck.isFree(demo) && !PortCheck.isFree(SingleNodeFile.client) ? SingleNodeFile.client : demo).description
     }
 
@@ -52,7 +52,7 @@ package struct SingleNode {
     }
 
     private func update() throws(ExitFailure) {
-        let former: ParsedFile = try ParsedFile(path: path)
+        let former = try ParsedFile(path: path)
         let preview: NodePreview = try node.preview()
         guard SingleNodeFile.followsOptions(former.cluster), SingleNodeFile.followsOptions(preview.cluster) else {
             return try keep(preview)
@@ -94,7 +94,7 @@ package struct SingleNode {
         if followsOptions, hasOwnUsers, settings.login == nil {
             throw .configuration("\(path) asks for a password, and DECREE_PASSWORD is not set: set it, or give --no-password")
         }
-        let login: LoginPreview = try LoginPreview(cluster, configurationPath: path, directory: node.directory)
+        let login = try LoginPreview(cluster, configurationPath: path, directory: node.directory)
         let source: String = login.isDefaultOverridden ? "ACL SETUSER default holds until ACL LOAD" : "\(path) decides about the users"
         // Beside an operator's own users, the variable may only be meant for commands.
         let expectsPassword: Bool = settings.login == .password && (cluster.users == nil || hasOwnUsers)
@@ -134,7 +134,7 @@ package struct SingleNode {
         while folder.count > 1, !FileManager.default.fileExists(atPath: folder) { folder = (folder as NSString).deletingLastPathComponent }
         // The trailing dot makes the call fail for anything but a directory.
         guard access(folder + "/.", W_OK | X_OK) != 0 else { return }
-        let cause: String = String(cString: strerror(errno))
+        let cause = String(cString: strerror(errno))
         throw .inputOutput("user \(getuid()) can't write into \(folder): \(cause); let that user write there, or name another --data")
     }
 }

@@ -5,7 +5,7 @@ import DecreeStatus
 
 /// The cluster file that `decree serve` writes for a single node, and its changes at later starts.
 enum SingleNodeFile {
-    static let client: Address = Address(host: "127.0.0.1", port: 6379)
+    static let client = Address(host: "127.0.0.1", port: 6379)
     /// The peer port is that much above the client port, as the bus port of Redis Cluster is.
     static let peerPortDistance: Int = 10_000
 
@@ -33,9 +33,9 @@ enum SingleNodeFile {
 
     /// The file has one node. Users that an operator has written stay. `path` is the name that errors use.
     static func changed(_ former: ParsedFile, by settings: SingleNodeSettings, path: String) throws(ExitFailure) -> ParsedFile {
-        let file: ParsedFile = try ParsedFile(text: text(of: former, with: settings.login), name: path)
+        let file = try ParsedFile(text: text(of: former, with: settings.login), name: path)
         let node: NodeDescription = file.cluster.nodes[0]
-        let client: Address = Address(host: settings.host ?? node.client.host, port: settings.port ?? node.client.port)
+        let client = Address(host: settings.host ?? node.client.host, port: settings.port ?? node.client.port)
         let peer: Address =
             client.port == node.client.port ? node.peer : Address(host: node.peer.host, port: client.port + peerPortDistance)
         func address(_ former: Address?, port: Int?) -> Address? {

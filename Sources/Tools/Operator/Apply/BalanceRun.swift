@@ -41,7 +41,7 @@ package struct BalanceRun {
 
     private mutating func carryOutAdvice(waitSeconds: Int) throws(ExitFailure) {
         let (file, status): (ParsedFile, ClusterStatus) = try present()
-        var change: ClusterChange = try ClusterChange(file, path: path, access: access, epoch: nil, waitSeconds: waitSeconds)
+        var change = try ClusterChange(file, path: path, access: access, epoch: nil, waitSeconds: waitSeconds)
         guard change.map.next == change.map.former else {
             throw .configuration("the cluster does not run with \(path): see the difference with decree apply --plan, and apply it first")
         }
@@ -75,7 +75,7 @@ package struct BalanceRun {
 
     /// A new file takes the place of the old one, so the directory counts too. Root could write a file that is marked read-only.
     private var isWritable: Bool {
-        let file: URL = URL(fileURLWithPath: path).resolvingSymlinksInPath()
+        let file = URL(fileURLWithPath: path).resolvingSymlinksInPath()
         var facts: stat = stat()
         return stat(file.path, &facts) == 0 && facts.st_mode & 0o222 != 0
             && [file, file.deletingLastPathComponent()].allSatisfy { FileManager.default.isWritableFile(atPath: $0.path) }
@@ -83,9 +83,9 @@ package struct BalanceRun {
 
     /// The file to begin with, and the status of its nodes. A read-only file lacks the edits of earlier runs, so it gets the map's rows.
     private func present() throws(ExitFailure) -> (file: ParsedFile, status: ClusterStatus) {
-        let file: ParsedFile = try ParsedFile(path: path)
+        let file = try ParsedFile(path: path)
         let addresses: [String: Address] = try MapChange.presentAddresses(access, file.cluster, path)
-        let status: ClusterStatus = ClusterStatus.gather(file.cluster, access, at: addresses).withoutOtherNodes
+        let status = ClusterStatus.gather(file.cluster, access, at: addresses).withoutOtherNodes
         guard !isWritable, status.newestMap?.epoch ?? 0 > ClusterMap.firstEpoch else { return (file, status) }
         let current: ParsedFile = try file.with(MapChange.currentMap(status, access).rows, name: path)
         return (current, ClusterStatus.gather(current.cluster, access, at: addresses).withoutOtherNodes)
@@ -106,7 +106,7 @@ package struct BalanceRun {
     private func drained(_ file: ParsedFile, placed: ClusterDescription, running: ClusterDescription, _ status: ClusterStatus)
         throws(ExitFailure) -> ClusterRows
     {
-        let drain: NodeDrain = try NodeDrain(draining, of: placed)
+        let drain = try NodeDrain(draining, of: placed)
         var rows: ClusterRows = file.rows
         drain.edit(&rows)
         let isOfFile: Bool = status.newestMap?.epoch ?? 0 <= ClusterMap.firstEpoch

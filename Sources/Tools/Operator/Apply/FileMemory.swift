@@ -16,7 +16,7 @@ package enum FileMemory {
         rows.set("settings/added", to: added.isEmpty || !all.contains { known[$0.id] != nil } ? nil : "[\(added.joined(separator: ", "))]")
         rows.set("settings/placed", to: nil)
         let fresh: ClusterDescription = try rows.cluster(source: name)
-        let counted: Set<String> = Set(
+        let counted = Set<String>(
             fresh.shards.filter { $0.nodes != nil && !rows.fields(ofShard: $0.name).contains { $0.hasPrefix("nodes:") } }.map(\.name))
         guard !counted.isEmpty else { return try file.with(rows, name: name) }
         let present: [(String, [NodeID])] = running.shards.filter { counted.contains($0.name) }.map { ($0.name, running.nodes(of: $0)) }

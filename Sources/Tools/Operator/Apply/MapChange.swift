@@ -60,7 +60,7 @@ struct MapChange {
         }
         let status = Self.status(file.cluster, running, access)
         reads = ReadsChange(from: running, to: file.cluster)
-        let releases: ReleaseCheck = ReleaseCheck(
+        let releases = ReleaseCheck(
             from: running, rows: former.rows, isOfFile: former.epoch <= ClusterMap.firstEpoch, to: file)
         if let obstacle = releases.obstacle(status) { throw .configuration(obstacle) }
         // An earlier release would refuse the further lines. A map that has them keeps them, or its shards would move.
@@ -199,7 +199,7 @@ struct MapChange {
         -> [String: Address]
     {
         guard !access.endpoint.isEmpty else { return [:] }
-        let status: ClusterStatus = try ClusterStatus.gather(from: access)
+        let status = try ClusterStatus.gather(from: access)
         guard status.cluster == cluster.name else {
             throw .configuration("\(access.endpoint) belongs to cluster \(status.cluster), and \(path) describes \(cluster.name)")
         }

@@ -29,7 +29,7 @@ package struct ReleaseCheck {
         }
         guard isOfFile || Self.fieldOfLevel4(in: running, runningRows) == nil else { return nil }
         // A group reaches a level only once all its members support it.
-        let upgraded: Set<String> = Set(documents.flatMap(\.shards).filter { $0.featureLevel ?? 1 >= level }.flatMap(\.voters))
+        let upgraded = Set<String>(documents.flatMap(\.shards).filter { $0.featureLevel ?? 1 >= level }.flatMap(\.voters))
         let unknown: String? = next.cluster.nodes.map(\.name).first {
             running.node(named: $0) != nil && !status.answers($0) && !upgraded.contains($0)
         }

@@ -23,7 +23,7 @@ package struct MajorityRecovery {
         guard let address = try? Address(text: access.endpoint) else {
             throw .usage("'\(access.endpoint)' is not an address: write host:port")
         }
-        let status: ClusterStatus = try ClusterStatus.gather(from: access)
+        let status = try ClusterStatus.gather(from: access)
         printNow("using \(status.title(access))")
         let survivor: StatusDocument
         do { survivor = try ClusterStatus.status(of: address, access) } catch { throw .unavailable("\(error)") }
@@ -95,7 +95,7 @@ package struct MajorityRecovery {
                 "\(survivor.node) does not know how current it is: writes that were acknowledged after the last entry of a shard may be missing"
         }
         let age: Double = survivor.shards.compactMap(\.stalenessMilliseconds).max() ?? 0
-        let time: UInt64 = UInt64(max(0, Date().timeIntervalSince1970 * 1000 - age - 1000))
+        let time = UInt64(max(0, Date().timeIntervalSince1970 * 1000 - age - 1000))
         return "\(survivor.node) has all writes that were acknowledged before \(TimeText.of(time)); later ones may be missing"
     }
 

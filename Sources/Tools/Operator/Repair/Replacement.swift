@@ -10,7 +10,7 @@ package struct Replacement {
     private let access: NodeAccess
     private let node: String
     private let waitSeconds: Int
-    private var progress: ProgressLines = ProgressLines(output: printNow)
+    private var progress = ProgressLines(output: printNow)
 
     package init(access: NodeAccess, node: String, waitSeconds: Int) {
         self.access = access

@@ -4,13 +4,13 @@ import DecreeShardState
 
 /// One participant as of the end of its log.
 struct CommitShard: Hashable {
-    static let key: Key = Key("key".utf8)
+    static let key = Key("key".utf8)
     /// All entries have this one, and sessions are not kept. Otherwise no two orders of events would lead to the same state.
     static let slot: UInt64 = 1
-    private static let session: SessionID = SessionID(node: 1, random: 1)
+    private static let session = SessionID(node: 1, random: 1)
 
-    private var rows: MemoryRows = MemoryRows()
-    private var deferred: DeferredCommands = DeferredCommands()
+    private var rows = MemoryRows()
+    private var deferred = DeferredCommands()
 
     var value: Bytes { rows.row(of: Self.key)?.value ?? [] }
 
@@ -19,12 +19,12 @@ struct CommitShard: Hashable {
     var isLocked: Bool { deferred.lock(.get(key: Self.key)) }
 
     mutating func apply(_ step: TwoPhaseCommand) throws -> Outcome {
-        var machine: StateMachine = StateMachine(deferred: deferred)
+        var machine = StateMachine(deferred: deferred)
         defer { deferred = machine.deferred }
-        let opening: SessionCommand = SessionCommand(
+        let opening = SessionCommand(
             session: Self.session, sequence: 0, answeredBelow: 0, mutation: .openSession(timeToLive: 1000))
         _ = try machine.apply(opening, slot: Self.slot, stamp: 0, to: &rows)
-        let command: SessionCommand = SessionCommand(
+        let command = SessionCommand(
             session: Self.session, sequence: 1, answeredBelow: 0, mutation: .twoPhase(step), answerBytesMax: .max, workMax: .max)
         return try machine.apply(command, slot: Self.slot, stamp: 0, to: &rows)
     }

@@ -42,10 +42,10 @@ struct CommitState: LogState {
     init(recoveries: Int) {
         recoveriesLeft = recoveries
         for id in Self.ids {
-            let sender: Sender = Sender(id: id, recovering: nil)
+            let sender = Sender(id: id, recovering: nil)
             votes[sender] = Votes(on: id, of: Self.names)
-            let append: Append = Append(key: CommitShard.key, value: [UInt8(id.number)])
-            let part: Transaction = Transaction(conditions: [], commands: [.mutation(.write(append))])
+            let append = Append(key: CommitShard.key, value: [UInt8(id.number)])
+            let part = Transaction(conditions: [], commands: [.mutation(.write(append))])
             send(.prepare(PrepareRequest(id: id, participants: Self.names, mayWait: false, transaction: part)), from: sender)
         }
     }

@@ -19,7 +19,7 @@ struct AppendHistory {
 
     /// Nil if the history is strictly serializable.
     func problem(with lists: [String: [String]]) -> String? {
-        let present: Set<String> = Set(lists.values.joined())
+        let present = Set<String>(lists.values.joined())
         let happened: [Transaction] = all.filter { $0.response.isDone || present.contains($0.tag) }
         let indexes: [String: Int] = Dictionary(uniqueKeysWithValues: zip(happened.map(\.tag), happened.indices))
         var successors: [[Int]] = Array(repeating: [], count: happened.count)

@@ -19,7 +19,7 @@ struct BackupCheck {
 
     /// What the entries of one file have done since slot 1.
     private struct History {
-        var table: ReferenceTable = ReferenceTable()
+        var table = ReferenceTable()
         var prepared: [TransactionID: OpenTransaction] = [:]
         var committed: Set<TransactionID> = []
     }
@@ -43,7 +43,7 @@ struct BackupCheck {
         for copy in copies {
             let name: String = copy.name
             let history: History = try history(of: copy.name, through: copy.cut, copy.added)
-            let contents: TableContents = try TableContents(path: path(name), vfs: medium.vfs ?? "")
+            let contents = try TableContents(path: path(name), vfs: medium.vfs ?? "")
             guard contents.appliedUpTo == copy.slot else { return "backups: \(name) is at slot \(contents.appliedUpTo), not \(copy.slot)" }
             if let problem = contents.problems(history.table).first { return "backups: \(name): \(problem)" }
             // The only shard of a cluster is copied as it is.
@@ -56,7 +56,7 @@ struct BackupCheck {
             histories[name] = history
         }
         // A participant may have been merged and removed since. Its keys have left it behind all of its decisions.
-        let participants: Set<String> = Set(histories.values.flatMap { $0.prepared.values.flatMap { $0.participants.map(\.shard) } })
+        let participants = Set<String>(histories.values.flatMap { $0.prepared.values.flatMap { $0.participants.map(\.shard) } })
         for name in participants.subtracting(histories.keys) {
             histories[name] = try history(of: name, through: simulation.chosen[ordinal(name)].lastSlot, [])
         }
@@ -101,8 +101,8 @@ struct BackupCheck {
 
     private func history(of shard: String, through cut: Slot, _ added: [SlottedEntry]) throws -> History {
         let log: ChosenLog = simulation.chosen[ordinal(shard)]
-        var table: ReferenceTable = ReferenceTable()
-        var history: History = History()
+        var table = ReferenceTable()
+        var history = History()
         for (index, entry) in (log.entries.prefix(Int(cut.rawValue)) + added.map(\.entry)).enumerated() {
             if let entry, case .command(let bytes) = entry.content {
                 try table.apply(try SessionCommand(bytes: bytes), slot: UInt64(index + 1), stamp: entry.stamp.rawValue) { turn, _ in

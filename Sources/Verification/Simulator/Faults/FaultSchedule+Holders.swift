@@ -6,7 +6,7 @@ import DecreeVirtualWorld
 extension FaultSchedule {
     /// Some runs have few other faults, since a follower gets a lease only while it keeps up.
     static func addingHolderFaults(to kinds: [FaultKind], seed: UInt64) -> [FaultKind] {
-        var random: SeededRandom = SeededRandom(seed: seed, .holderFaults)
+        var random = SeededRandom(seed: seed, .holderFaults)
         let weight: Int = 1 + kinds.count / random.pick([1, 5, 20])
         let drawn: [FaultKind] = FaultKind.allCases.filter { $0.category == .holder && random.isTrue(perMille: 600) }
         return kinds + drawn.flatMap { Array(repeating: $0, count: weight) }

@@ -6,7 +6,7 @@ import DecreeVirtualWorld
 /// Shards change how they read under load. Each node follows at a moment of its own, so the nodes disagree for a while.
 extension Simulation {
     func switchReads(within load: TimeSpan) {
-        var random: SeededRandom = SeededRandom(seed: options.seed, .readModes)
+        var random = SeededRandom(seed: options.seed, .readModes)
         var time: TimeSpan = random.milliseconds(0...1_000)
         while time < load {
             let reads: ReadMode = .drawn(&random)

@@ -22,7 +22,7 @@ final class Contention {
         let end: Instant = director.now + .milliseconds(Int64(milliseconds))
         for node in check.nodes { startClients(at: node, until: end) }
         try director.sleep { director.now >= end + .milliseconds(100) && director.run.requestsUnderWay == 0 }
-        let connection: ClientConnection = ClientConnection(director)
+        let connection = ClientConnection(director)
         for round in 1...2 {
             let sums: [Int?] = try connection.demand(Request(script: Self.walk, keys: ["b:queue"]), by: director)
             try director.expect(sums == [150 * round], "progress: the script's sum is \(sums) in round \(round)")
@@ -65,7 +65,7 @@ final class Contention {
         }
         check.repeating("pipeline", at: node, until: end) { [self] program, connection, number in
             let own: String = "a:own:\(node.id)"
-            let script: Request = Request(script: Self.copy, keys: ["a:hot"], [own])
+            let script = Request(script: Self.copy, keys: ["a:hot"], [own])
             let values: [Int?] = try connection.demand(
                 Request(["SET", own, "\(number)"]), script, Request(["SET", own, "0"]), by: program)
             try program.expect(values[1] == number, "order: a script between SET \(number) and SET 0 reads \(values[1] ?? -1)")

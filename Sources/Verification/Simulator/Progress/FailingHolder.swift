@@ -36,7 +36,7 @@ struct FailingHolder {
 
     /// The time beyond a round trip, for each write that has taken longer than jitter and disks explain.
     private func pausesOfWrites(at node: SimulatedNode, until end: Instant) throws -> [TimeSpan] {
-        let connection: ClientConnection = ClientConnection(director, at: node)
+        let connection = ClientConnection(director, at: node)
         var pauses: [TimeSpan] = []
         while director.now < end {
             let due: Instant = director.now + check.roundTrip
@@ -48,7 +48,7 @@ struct FailingHolder {
     }
 
     private func readWithoutLeader(at node: SimulatedNode) throws {
-        let connection: ClientConnection = ClientConnection(director, at: node)
+        let connection = ClientConnection(director, at: node)
         for way in [Request.Way.plain, .transaction, .script] {
             try connection.demand(Request(["GET", "a"], way), within: .milliseconds(10), by: director)
         }

@@ -21,7 +21,7 @@ struct LostShard {
     func run(milliseconds: Int) throws {
         let director: Program = check.director
         let simulation: Simulation = director.simulation
-        let connection: ClientConnection = ClientConnection(director, at: check.nodes[0])
+        let connection = ClientConnection(director, at: check.nodes[0])
         let windows: [String] = (0..<6).map { "a:window:\($0)" }
         let words: [String] = (["a:locked"] + windows).flatMap { [$0, "0"] }
         try connection.demand(Request(keyless: ["MSETEX", "\(words.count / 2)"] + words + ["PX", "9000"]), by: director)

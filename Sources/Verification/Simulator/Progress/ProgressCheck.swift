@@ -28,7 +28,7 @@ struct ProgressCheck {
     /// Starts clients at a node. Each repeats `round` until `end`, with a pause of 50 ms.
     func repeating(_ name: String, count: Int = 1, at node: SimulatedNode, until end: Instant, _ round: @escaping Round) {
         director.run.startClient(name, count: count) { program in
-            let connection: ClientConnection = ClientConnection(program, at: node)
+            let connection = ClientConnection(program, at: node)
             for number in 1... {
                 guard program.now < end else { return }
                 try round(program, connection, number)

@@ -8,7 +8,7 @@ struct BackupsUnderLoad {
     private static let lastCount: Int = 3
 
     func startClients() {
-        let space: Keyspace = Keyspace(run: whole, family: 0, database: 0, name: "backups")
+        let space = Keyspace(run: whole, family: 0, database: 0, name: "backups")
         whole.startClient(space.name, count: 3) { program in
             let connection: ClientConnection = space.connection(program)
             try program.sleep { space.run.hasNewestLevel() || !program.simulation.isUnderLoad }
@@ -24,12 +24,12 @@ struct BackupsUnderLoad {
     }
 
     func run(_ program: Program, while applying: Program) throws {
-        let backup: SimulatedBackup = SimulatedBackup(program: program)
+        let backup = SimulatedBackup(program: program)
         while !applying.isFinished {
             try program.sleep(milliseconds: 200...1_500)
             if try backup.take() != nil { program.simulation.count("backup under load") }
         }
-        let admin: Operator = Operator(program)
+        let admin = Operator(program)
         for _ in 0..<Self.lastCount {
             try admin.insist("decree backup fails") { try backup.take() != nil }
             program.simulation.count("backup under load")

@@ -77,7 +77,7 @@ struct ClusterPlan {
         let hasWitnesses = random.isTrue(perMille: 300) || options.forcesWitnesses
         witnesses = shards.map { _ in hasWitnesses && cluster.nodes.count > 2 ? random.pick(cluster.nodes).id : nil }
         self.random = random
-        var merging: SeededRandom = SeededRandom(seed: options.seed, .merges)
+        var merging = SeededRandom(seed: options.seed, .merges)
         guard options.scenario == nil else {
             for ordinal in shards.indices {
                 add(ordinal, source: nil, families: ordinal == 0 ? 0..<familyCount : cut(ordinal - 1, at: ordinal))

@@ -14,7 +14,7 @@ struct CorrectedClocks {
     private var simulation: Simulation { program.simulation }
 
     func run(milliseconds: Int) throws {
-        let connection: ClientConnection = ClientConnection(program)
+        let connection = ClientConnection(program)
         let keys: [String] = (0..<40).map { "\(ClusterPlan.letter($0 % program.run.plan.familyCount)):\($0)" }
         var written: [Response] = []
         for key in keys { written.append(try connection.insist(Request(["SET", key, "v", "PX", "\(Self.lifetime)"]))) }
@@ -42,13 +42,13 @@ struct CorrectedClocks {
     }
 
     private func storesAbsoluteTime(_ connection: ClientConnection) throws -> Bool {
-        let time: Int = Int(simulation.nodes[0].wallClockMicroseconds / 1000) + Self.lifetime
+        let time = Int(simulation.nodes[0].wallClockMicroseconds / 1000) + Self.lifetime
         try connection.insist(Request(["SET", "a:token", "v", "PXAT", "\(time)"]))
         return try connection.insist(Request(["PEXPIRETIME", "a:token"])).value.number == time
     }
 
     private static func checkNewKeys(_ program: Program) throws {
-        let connection: ClientConnection = ClientConnection(program)
+        let connection = ClientConnection(program)
         let long: String = program.run.newTag("a:long")
         let short: String = program.run.newTag("a:short")
         // A command that may still happen later must not leave a key behind.
@@ -69,8 +69,8 @@ struct CorrectedClocks {
     private static func checkTTL(of key: String, _ write: Response, _ connection: ClientConnection, _ program: Program) throws {
         let read: Response = try connection.insist(Request(["PTTL", key], program.run.way(program)))
         let age: Int = lifetime - (read.value.number ?? 0)
-        let least: Int = Int((read.sentAt - write.answeredAt).milliseconds) - margin
-        let most: Int = Int((read.answeredAt - write.sentAt).milliseconds) + margin
+        let least = Int((read.sentAt - write.answeredAt).milliseconds) - margin
+        let most = Int((read.answeredAt - write.sentAt).milliseconds) + margin
         try program.expect(least <= age && age <= most, "clocks: \(key) has used \(age) ms of its TTL, not \(least) to \(most)")
     }
 }

@@ -37,7 +37,7 @@ final class Operator {
                 try insist("merged shards can't be removed") { try removals.obstacle(status()) == nil && removals.delay(status()) == nil }
             }
             if case .change(_, .some) = step, whole.isRestored {
-                let members: FirstMembers = FirstMembers(from: map, to: whole.plan.maps[whole.epoch + 1])
+                let members = FirstMembers(from: map, to: whole.plan.maps[whole.epoch + 1])
                 try insist("a restored shard does not begin") { try members.delay(status()) == nil }
             }
             try writeNextMap()
@@ -147,7 +147,7 @@ final class Operator {
     /// Returns true if there was nothing left to do.
     private func advance(_ changes: inout ShardChanges, _ status: ClusterStatus, _ record: ChangeRecord) throws -> Bool {
         record.note(splitting: changes.keyMoves(status).map(\.shard))
-        let second: Int = Int(program.now.nanoseconds / 1_000_000_000)
+        let second = Int(program.now.nanoseconds / 1_000_000_000)
         return try asking(onSuccess: record.note(accepted:)) { changes.advance(status, at: second, ask: $0) } == nil
     }
 

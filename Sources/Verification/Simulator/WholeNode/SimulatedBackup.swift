@@ -32,16 +32,16 @@ struct SimulatedBackup: BackupSource {
     func take() throws -> [File]? {
         let wasRestored: Bool = program.run.isRestored
         let chosenBefore: [Slot] = simulation.chosen.map(\.lastSlot)
-        let vfs: FaultVFS = FaultVFS(name: "\(simulation.name)-backup-\(program.name)", disk: SimulatedDisk(seed: 0))
+        let vfs = FaultVFS(name: "\(simulation.name)-backup-\(program.name)", disk: SimulatedDisk(seed: 0))
         defer { vfs.unregister() }
         do {
             try vfs.register()
-            let files: SimulatedFiles = SimulatedFiles(process: vfs.process)
+            let files = SimulatedFiles(process: vfs.process)
             try files.makeDirectory("/backup")
-            let medium: StorageMedium = StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage)
+            let medium = StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage)
             let endpoint: String = program.random.pick(map.nodes).client.description
             let copies: [ShardCopies.Copy] = try ShardCopies(self, try status(), endpoint: endpoint, medium: medium, path: Self.path).take()
-            let check: BackupCheck = BackupCheck(
+            let check = BackupCheck(
                 simulation, copies.map { BackupCheck.Copy(name: $0.shard.name, cut: $0.cut, added: $0.added) }, chosenBefore: chosenBefore)
             try program.sleep { check.hasLogs || program.run.isRestored != wasRestored }
             guard program.run.isRestored == wasRestored, !copies.isEmpty else { return nil }
@@ -80,7 +80,7 @@ struct SimulatedBackup: BackupSource {
         guard let node = map.nodes.first(where: { $0.client.description == client }), let life = simulation.node(node.id).life else {
             return .failure(QueryError("no connection"))
         }
-        let socket: ClientSocket = ClientSocket(to: life) { [weak program] in program?.wake() }
+        let socket = ClientSocket(to: life) { [weak program] in program?.wake() }
         defer { socket.close() }
         socket.awaitsReplies = true
         socket.send(Reply.request(["DECREE"] + words), &program.random)

@@ -24,12 +24,12 @@ struct SimulatedFollower {
         var count: Int = 0
         while !applying.isFinished, !program.run.isRestored {
             count += 1
-            let vfs: FaultVFS = FaultVFS(name: "\(simulation.name)-follower-\(count)", disk: SimulatedDisk(seed: 0))
+            let vfs = FaultVFS(name: "\(simulation.name)-follower-\(count)", disk: SimulatedDisk(seed: 0))
             defer { vfs.unregister() }
             try program.sleep(milliseconds: 100...1_000)
             do {
                 try vfs.register()
-                let files: SimulatedFiles = SimulatedFiles(process: vfs.process)
+                let files = SimulatedFiles(process: vfs.process)
                 try files.makeDirectory(Self.directory)
                 try follow(StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage), while: applying)
             } catch let ended as Program.Ended {
@@ -43,7 +43,7 @@ struct SimulatedFollower {
 
     /// One generation.
     private func follow(_ medium: StorageMedium, while applying: Program) throws {
-        let source: SimulatedBackup = SimulatedBackup(program: program, isHurried: true)
+        let source = SimulatedBackup(program: program, isHurried: true)
         var known: ClusterDescription = map
         func make(_ manifest: FollowManifest?) throws -> LogFollower {
             LogFollower(manifest, in: Self.directory, source, try source.status(), medium: medium) { status, _ in
@@ -79,7 +79,7 @@ struct SimulatedFollower {
         let removed: [Int] = known.removedShards.map { simulation.ordinal(of: $0.id) }
         func needed(_ applied: [Slot]) -> [Slot] { applied.enumerated().map { removed.contains($0) ? .none : $1 } }
         try check(follower.manifest, of: known, at: .end, chosenBefore: needed(complete), medium)
-        let survivors: SurvivorCheck = SurvivorCheck(
+        let survivors = SurvivorCheck(
             simulation: simulation, manifest: follower.manifest, directory: Self.directory, cluster: known, medium: medium)
         if !program.run.isRestored, let problem = try survivors.problem() { try program.fail(problem) }
         for (time, applied) in rounds.suffix(1) + rounds.prefix(1) {
@@ -106,7 +106,7 @@ struct SimulatedFollower {
     private func shortenLogs(_ files: any StorageFileSystem) throws {
         for name in try files.names(in: Self.directory).sorted() where name.hasSuffix(".log") && program.random.isTrue(perMille: 300) {
             let path: String = "\(Self.directory)/\(name)"
-            let byteCount: Int = Int(try files.byteCount(of: path) ?? 0)
+            let byteCount = Int(try files.byteCount(of: path) ?? 0)
             let bytes: [UInt8] = try files.read(path, at: 0, count: Int.random(in: 0...byteCount, using: &program.random))
             try files.delete(path)
             if !bytes.isEmpty { try files.write(bytes, to: path, at: 0) }
@@ -172,7 +172,7 @@ struct SimulatedFollower {
         let copies: [BackupCheck.Copy] = rewind.cut.sorted { $0.key < $1.key }.map {
             BackupCheck.Copy(name: $0, cut: Slot($1), added: rewind.added[$0] ?? [])
         }
-        let check: BackupCheck = BackupCheck(simulation, copies, chosenBefore: chosenBefore)
+        let check = BackupCheck(simulation, copies, chosenBefore: chosenBefore)
         try program.sleep { check.hasLogs || program.run.isRestored }
         guard !program.run.isRestored else { return [] }
         try checkEnds(rewind, of: manifest, at: point)

@@ -41,7 +41,7 @@ final class SimulatedGateway {
         let simulation = life.simulation
         let node = life.node
         let loops = LoopSet([loop])
-        let worker: GatewayWorker = GatewayWorker { [random] loop, work in
+        let worker = GatewayWorker { [random] loop, work in
             loop.scheduleTask(in: .microseconds(Int64(random() % 8000)), work)
         }
         let shared = SharedGateway(loops: loops, settings: simulation.cluster.settings, limits: simulation.limits.gateway, worker: worker)

@@ -26,7 +26,7 @@ struct SurvivorCheck {
         let copies: [LoggedShard] = try shards(of: old)
         guard try copies[index].table.transfers().merge == nil, let with = try restore(copies) else { return nil }
         let cuts: [BackupCheck.Copy] = with.cut.sorted { $0.key < $1.key }.map { BackupCheck.Copy(name: $0, cut: Slot($1), added: []) }
-        let check: BackupCheck = BackupCheck(simulation, cuts, chosenBefore: simulation.chosen.map { _ in .none })
+        let check = BackupCheck(simulation, cuts, chosenBefore: simulation.chosen.map { _ in .none })
         if check.hasLogs, let problem = try check.problem(ofKeys: with.keys.ranges, of: cluster) { return problem }
         let name: String = old.shards.remove(at: index).name
         guard let without = try restore(shards(of: old)), !without.absent.contains(name) else { return nil }

@@ -52,7 +52,7 @@ final class AgeingWorkload: NodeWorkload {
     private func countAndMark(_ program: Program, _ connection: ClientConnection) throws {
         let pair: [String] = newKeys(program)
         let spacing: Int = 5 + program.random.below(8)
-        let next: Round = Round(keys: (1...Self.keyCount).map { "\(pair[0]):\($0)" }, mark: pair[1])
+        let next = Round(keys: (1...Self.keyCount).map { "\(pair[0]):\($0)" }, mark: pair[1])
         let writes: [Request] = next.keys.enumerated().map { Request(["SET", $1, "1", "PX", "\(spacing << $0)"]) }
         guard try connection.send(writes).allSatisfy(\.isDone) else { return }
         round = next
@@ -87,7 +87,7 @@ final class AgeingWorkload: NodeWorkload {
         let bound: TimeSpan = simulation.cluster.settings.stalenessMax
         try program.sleep { program.now > answeredAt + bound * 1000 / (1000 - simulation.clockErrorPerMille) }
         for node in simulation.nodes.shuffled(using: &program.random) {
-            let local: ClientConnection = ClientConnection(program, database: space.database, at: node, readsLocally: true)
+            let local = ClientConnection(program, database: space.database, at: node, readsLocally: true)
             for (key, response) in zip(keys, try local.send(keys.map { Request(["GET", $0]) })) where response.isDone {
                 try program.expect(response.value.text == "1", "staleness: a local read misses \(key), which an MSET has set long ago")
             }

@@ -32,7 +32,7 @@ enum BulkKind: CaseIterable {
     /// The last step reads `one`.
     func steps(_ one: String, _ other: String, _ blocks: Blocks) -> [BulkStep] {
         let count: (Int) -> String = blocks.count
-        let copy: BulkStep = BulkStep(["COPY", one, other], ["1"])
+        let copy = BulkStep(["COPY", one, other], ["1"])
         let listing: [String] = listing(one, blocks)
         switch self {
         case .list:

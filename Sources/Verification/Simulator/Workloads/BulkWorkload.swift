@@ -61,7 +61,7 @@ final class BulkWorkload: NodeWorkload {
 
     private func restore(_ source: String, as target: String, _ program: Program, _ connection: ClientConnection) throws {
         guard case .bulk(let dump) = try connection.send(Request(["DUMP", source])).value else { return }
-        var request: Request = Request(["RESTORE", target, "0", Request.payloadWord, "REPLACE"])
+        var request = Request(["RESTORE", target, "0", Request.payloadWord, "REPLACE"])
         request.payload = dump
         _ = try connection.send(request)
     }
@@ -73,12 +73,12 @@ final class BulkWorkload: NodeWorkload {
         switch program.random.below(5) {
         case 4: return try checkOrder(program, connection)
         case 0:
-            let local: ClientConnection = ClientConnection(program, database: space.database, readsLocally: true)
+            let local = ClientConnection(program, database: space.database, readsLocally: true)
             sizes = try local.send(Request(length)).values.compactMap(\.number)
         case 1: sizes = try connection.send(Request(kind.listing(key, blocks), space.run.way(program))).values.map(kind.size(ofListing:))
         case 2:
             guard let (add, remove) = kind.visit(key) else { return }
-            let visit: Request = Request(space.run.way(program, commandCount: 3), keys: [key], [add, length, remove])
+            let visit = Request(space.run.way(program, commandCount: 3), keys: [key], [add, length, remove])
             sizes = try connection.send(visit).values.dropFirst().prefix(1).compactMap(\.number).map { $0 - 1 }
         default: sizes = try connection.send(Request(length, space.run.way(program))).values.compactMap(\.number)
         }

@@ -2,7 +2,7 @@ import DecreeVirtualWorld
 
 /// Transactions and scripts append to lists of several families and read them, beside plain commands. `AppendHistory` judges.
 final class CrossShardWorkload: NodeWorkload {
-    private var history: AppendHistory = AppendHistory()
+    private var history = AppendHistory()
     private var keys: [String] { (0..<space.run.plan.familyCount).map { space.key("log", family: $0) } }
 
     override func start() {

@@ -80,7 +80,7 @@ final class CrossingWorkload: NodeWorkload {
             let keys: [String] = newKeys(program)
             space.run.startClient(space.name) { [self] in _ = try space.connection($0, at: node).send(Self.setting(keys)) }
             try program.sleep(program.random.span(0...3_000))
-            let script: Request = Request(.script, keys: [keys[0]], [["APPEND", keys[0], "2"]])
+            let script = Request(.script, keys: [keys[0]], [["APPEND", keys[0], "2"]])
             let response: Response = try connection.send([Request(["SET", keys[0] + ":", "1"]), script])[1]
             // The prepare and the write fill a queue of two. The script is refused at once then, and meets no lock.
             let hasWaited: Bool = response.answeredAt - response.sentAt >= program.simulation.cluster.settings.requestTimeout / 20

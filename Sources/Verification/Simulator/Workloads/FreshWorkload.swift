@@ -62,7 +62,7 @@ final class FreshWorkload: NodeWorkload {
     private func raiseCounter(_ program: Program) throws {
         let (key, copy): (String, String) = (space.key("counter"), space.key("copy"))
         let far: String = space.key("absent", family: program.random.below(space.run.plan.familyCount))
-        let next: Gauge = Gauge(in: space.database) { [space] reader in
+        let next = Gauge(in: space.database) { [space] reader in
             switch reader.random.below(6) {
             case 0: Request(.transaction, keys: [key, copy], [["COPY", key, copy, "REPLACE"], ["GET", copy]])
             case 1: Request(.transaction, keys: [far, key], [["GET", far], ["GET", key]])
@@ -79,14 +79,14 @@ final class FreshWorkload: NodeWorkload {
             (["HINCRBY", hash, "f", "1"], ["HGET", hash, "f"]), (["ZINCRBY", scores, "1", "m"], ["ZSCORE", scores, "m"]),
             (["RPUSH", list, "e"], ["LLEN", list]),
         ])
-        let next: Gauge = Gauge(in: space.database) { [space] in Request(read, space.run.way($0)) }
+        let next = Gauge(in: space.database) { [space] in Request(read, space.run.way($0)) }
         try change(next, by: Request(write, space.run.way(program)), program) { $0.number }
     }
 
     /// Two counters, which may be in two shards, are always equal.
     private func raisePair(_ program: Program) throws {
         let keys: [String] = [space.key("pair"), space.key("pair", family: (space.family + 1) % space.run.plan.familyCount)]
-        let next: Gauge = Gauge(in: space.database) { [space] reader in
+        let next = Gauge(in: space.database) { [space] reader in
             let order: [String] = keys.shuffled(using: &reader.random)
             guard reader.random.isTrue(perMille: 400) else { return Request(["GET", order[0]], space.run.way(reader)) }
             return Request(reader.random.pick([.transaction, .crossShardScript]), keys: order, order.map { ["GET", $0] })
@@ -95,7 +95,7 @@ final class FreshWorkload: NodeWorkload {
     }
 
     private func addKey(_ program: Program) throws {
-        let next: Gauge = Gauge(in: WorkloadKind.countedDatabase) { _ in Request(keyless: ["DBSIZE"]) }
+        let next = Gauge(in: WorkloadKind.countedDatabase) { _ in Request(keyless: ["DBSIZE"]) }
         // `DBSIZE` counts keys twice while they move between shards.
         next.trustsReads = false
         try change(next, by: Request(["SET", space.newKey("k"), "1"]), program) { _ in
@@ -107,8 +107,8 @@ final class FreshWorkload: NodeWorkload {
     private func replaceLibrary(_ program: Program) throws {
         guard let version = libraryVersion.take() else { return }
         let key: String = space.key("absent")
-        let next: Gauge = Gauge(in: space.database) { _ in
-            let call: Request = Request(.plain, keys: [key], [["FCALL", "fresh", "1", key]])
+        let next = Gauge(in: space.database) { _ in
+            let call = Request(.plain, keys: [key], [["FCALL", "fresh", "1", key]])
             return version == 0 ? call.expecting("Function not found") : call
         }
         // A load reaches the shards one by one, and the key may move meanwhile.
@@ -122,7 +122,7 @@ final class FreshWorkload: NodeWorkload {
 
     private func flush(_ program: Program) throws {
         let key: String = space.newKey("k")
-        let next: Gauge = Gauge(in: WorkloadKind.emptiedDatabase, sign: -1) { [space] in Request(["EXISTS", key], space.run.way($0)) }
+        let next = Gauge(in: WorkloadKind.emptiedDatabase, sign: -1) { [space] in Request(["EXISTS", key], space.run.way($0)) }
         guard try ClientConnection(program, database: next.database).send(Request(["SET", key, "1"])).isDone else { return }
         try change(next, by: Request(keyless: ["FLUSHDB"]), program) { _ in 0 }
     }
@@ -131,7 +131,7 @@ final class FreshWorkload: NodeWorkload {
     private func expire(_ program: Program) throws {
         let keys: [String] = (0..<6).map { _ in space.newKey("x") }
         let other: String = space.key("other")
-        let next: Gauge = Gauge(in: space.database, sign: -1) { [space] in Request(space.run.way($0), keys: keys, [["EXISTS"] + keys]) }
+        let next = Gauge(in: space.database, sign: -1) { [space] in Request(space.run.way($0), keys: keys, [["EXISTS"] + keys]) }
         let spacing: Int = program.random.pick([10, 30, 60])
         let writes: [[String]] = keys.enumerated().map { ["SET", $1, "1", "PX", "\(($0 + 1) * spacing)"] }
         guard try space.connection(program).send(Request(.transaction, keys: keys, writes)).isDone else { return }
@@ -192,7 +192,7 @@ final class FreshWorkload: NodeWorkload {
         guard let index = map.ordinal(owning: Array(space.key("").utf8)), !space.run.holdsClients else { return }
         let shard: ShardDescription = map.shards[index]
         let applied: Slot = program.simulation.chosen[program.simulation.ordinal(of: shard.id)].lastSlot
-        let request: Request = Request(keyless: ["DECREE", "LOG", "END", shard.name]).expecting("ERR", "NOTLEADER")
+        let request = Request(keyless: ["DECREE", "LOG", "END", shard.name]).expecting("ERR", "NOTLEADER")
         guard let end = try connection.send(request).value.number else { return }
         try program.expect(
             end >= applied.rawValue, "backups: the log of \(shard.name) ends at slot \(end), and \(applied) was applied before")

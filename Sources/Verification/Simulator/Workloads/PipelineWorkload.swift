@@ -10,7 +10,7 @@ final class PipelineWorkload: NodeWorkload {
             let second: String = space.run.newTag("p")
             let families: [Int] = Array((0..<space.run.plan.familyCount).shuffled(using: &program.random).prefix(2))
             let keys: [String] = families.map { space.key(first, family: $0) }
-            let write: Request = Request(
+            let write = Request(
                 program.random.pick([.transaction, .crossShardScript]), keys: keys, keys.map { ["SET", $0, first] })
             if program.random.isTrue(perMille: 300) { return try list(keys, after: write, program, connection) }
             let key: String = program.random.pick(keys)

@@ -21,7 +21,7 @@ final class StrayWorkload: NodeWorkload {
     }
 
     private func stray(from named: String, to used: String) -> Request {
-        let request: Request = Request(.crossShardScript, keys: [named], [["GET", used]])
+        let request = Request(.crossShardScript, keys: [named], [["GET", used]])
         return space.run.hasNewestLevel() ? request : request.expecting("CROSSSHARD")
     }
 

@@ -20,7 +20,7 @@ final class SubscriberWorkload: NodeWorkload {
 
     /// With a small backlog, a cut of a second loses messages.
     static func limits(seed: UInt64) -> PubSubLimits {
-        var limits: PubSubLimits = PubSubLimits()
+        var limits = PubSubLimits()
         if seed.isMultiple(of: 2) { limits.backlogBytesMax = 1_000 }
         return limits
     }
@@ -43,7 +43,7 @@ final class SubscriberWorkload: NodeWorkload {
     }
 
     private func awaitCount(_ expected: Int, _ program: Program, at node: SimulatedNode) throws {
-        let connection: ClientConnection = ClientConnection(program, at: node)
+        let connection = ClientConnection(program, at: node)
         let since: Instant = program.now
         while true {
             let count: Int? = try connection.insist(Request(keyless: ["PUBSUB", "NUMSUB", space.name])).value.items.last?.number
@@ -54,7 +54,7 @@ final class SubscriberWorkload: NodeWorkload {
     }
 
     private func publish(_ program: Program) throws {
-        let connection: ClientConnection = ClientConnection(program, at: origin)
+        let connection = ClientConnection(program, at: origin)
         try program.sleep { space.run.hasNewestLevel() || !program.simulation.isUnderLoad }
         while try program.think() {
             guard try connection.send(Request(keyless: ["PING"])).isDone else { continue }

@@ -70,7 +70,7 @@ final class ValueWorkload: NodeWorkload {
         guard try ClientConnection(program, database: database).send(request).isDone else { return }
         // Below feature level 4, hashes and sets get no order.
         let isOrdered: Bool = program.simulation.formerLevel == nil && kind.read != search
-        let value: Value = Value(key: key, database: database, read: kind.read, expected: kind.expected, isOrdered: isOrdered)
+        let value = Value(key: key, database: database, read: kind.read, expected: kind.expected, isOrdered: isOrdered)
         if kind.write[0] == "SETBIT", try !moveBit(of: value, program) { return }
         values.append(value)
     }
@@ -81,7 +81,7 @@ final class ValueWorkload: NodeWorkload {
         guard min(program.simulation.cluster.settings.valueBytesMax, program.simulation.limits.gateway.commandBytesMax) > 4 * length else {
             return true
         }
-        let connection: ClientConnection = ClientConnection(program, database: value.database)
+        let connection = ClientConnection(program, database: value.database)
         var position: Int = 70
         for next in [8 * length] + (0..<4).map({ _ in program.random.below(9 * length) }) {
             let command: [String] = ["BITFIELD", value.key, "SET", "u1", "\(position)", "0", "SET", "u1", "\(next)", "1"]

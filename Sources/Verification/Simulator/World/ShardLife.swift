@@ -113,7 +113,7 @@ final class ShardLife {
     func startServerWithoutHost() {
         let history: ShardHistory = simulation.map(at: node.id).history
         let cluster: ClusterDescription = simulation.cluster
-        let settings: ShardServer.Settings = ShardServer.Settings(
+        let settings = ShardServer.Settings(
             shard: description, node: node.id, nodes: cluster.nodes.map(\.id), cluster: node.settings(ofShard: ordinal),
             group: life.groupSettings,
             limits: simulation.limits.shard, receivers: history.receivers(of: description), target: history.target(of: description),

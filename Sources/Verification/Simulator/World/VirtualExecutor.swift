@@ -19,7 +19,7 @@ final class VirtualExecutor: StorageExecutor {
     /// Work has been done on the event loop, and its thread has not looked at the results yet.
     let hasRunAtOnce = Atomic(false)
     /// The virtual time that the current piece of work takes.
-    let latency: Mutex<TimeSpan> = Mutex(.zero)
+    let latency = Mutex<TimeSpan>(.zero)
 
     func enqueue(_ body: @escaping @Sendable () -> Void) { work.withLock { $0.append(Work(delay: nil, body: body)) } }
 

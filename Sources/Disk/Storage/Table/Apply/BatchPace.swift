@@ -20,7 +20,7 @@ package final class BatchPace: Sendable {
     private static let tablesOfInterval: Int = 4
     private static let intervalsMax: Int = 20
 
-    private let waitCount: Atomic<Int> = Atomic(0)
+    private let waitCount = Atomic<Int>(0)
 
     package init() {}
 

@@ -3,7 +3,7 @@ import Synchronization
 
 /// What has expired in all tables of a node. A table adds to it before the write is answered.
 package final class ExpiredTotals: Sendable {
-    private let sum: Mutex<ExpiredCounts> = Mutex(ExpiredCounts())
+    private let sum = Mutex<ExpiredCounts>(ExpiredCounts())
 
     package init() {}
 

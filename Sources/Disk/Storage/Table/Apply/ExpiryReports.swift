@@ -85,7 +85,7 @@ struct ExpiryReports {
         reportedExpiry = next
         isDebtReported = rows.hasExpiryDebt
         let offset: ClockOffset = machine.clockOffset
-        var report: TableExpiry = TableExpiry(time: offset.groupTime(of: rows.time), next: next.map(offset.groupTime), expired: expired)
+        var report = TableExpiry(time: offset.groupTime(of: rows.time), next: next.map(offset.groupTime), expired: expired)
         report.hasDebt = isDebtReported
         report.clockOffset = offset
         return report

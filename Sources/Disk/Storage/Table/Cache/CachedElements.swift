@@ -4,8 +4,8 @@ import DecreeRows
 final class CachedElements {
     let collection: UInt64
     /// The lower bound of each range, by its upper bound. Ranges neither overlap nor touch.
-    private var ranges: SortedMap = SortedMap()
-    private var elements: SortedMap = SortedMap()
+    private var ranges = SortedMap()
+    private var elements = SortedMap()
     /// The next eviction takes from the first range that ends here or later.
     private var hand: Bytes = []
     private(set) var byteCount: Int = emptyBytes

@@ -11,7 +11,7 @@ final class RowCache {
     /// A row's header, a short key, and the start of its value.
     private static let prefetchedBytes = 192
 
-    private var rows: KeyIndex<CachedRow> = KeyIndex()
+    private var rows = KeyIndex<CachedRow>()
     private var hand: Int = 0
     private(set) var byteCount: Int = 0
     private var bytesMax: Int

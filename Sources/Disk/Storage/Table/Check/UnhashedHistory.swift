@@ -67,7 +67,7 @@ struct UnhashedHistory: Sendable {
     func sum(at slot: Slot) -> UInt64? {
         guard !lostSlots.contains(where: { $0.contains(slot) }) else { return nil }
         var sum: UInt64 = current.values.reduce(0) { $1.since <= slot ? $0 &+ $1.row.checksum : $0 }
-        let wanted: Set<UInt64> = Set(past.lazy.filter { $0.slots.contains(slot) }.map(\.id))
+        let wanted = Set<UInt64>(past.lazy.filter { $0.slots.contains(slot) }.map(\.id))
         var strings: [UInt64: Bytes] = [:]
         for version in past.reversed() where version.slots.upperBound > slot && wanted.contains(version.id) {
             switch version.content {

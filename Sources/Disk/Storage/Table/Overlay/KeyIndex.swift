@@ -26,7 +26,7 @@ package struct KeyIndex<Item> {
     /// `isKey` is asked about the items whose keys have this hash.
     @inline(__always) package func find(_ hash: UInt32, where isKey: (Item) -> Bool) -> (bucket: Int, item: Item)? {
         guard !buckets.isEmpty else { return nil }
-        var index: Int = Int(hash) & (buckets.count - 1)
+        var index = Int(hash) & (buckets.count - 1)
         while case .some = buckets[index].item {
             if buckets[index].hash == hash, let item = buckets[index].item, isKey(item) { return (index, item) }
             index = (index + 1) & (buckets.count - 1)
@@ -78,7 +78,7 @@ package struct KeyIndex<Item> {
     }
 
     private mutating func fill(_ bucket: Bucket) {
-        var index: Int = Int(bucket.hash) & (buckets.count - 1)
+        var index = Int(bucket.hash) & (buckets.count - 1)
         while case .some = buckets[index].item { index = (index + 1) & (buckets.count - 1) }
         buckets[index] = bucket
     }

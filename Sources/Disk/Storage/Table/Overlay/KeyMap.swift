@@ -5,7 +5,7 @@ package struct KeyMap<Value> {
     package private(set) var keys: [[UInt8]] = []
     package private(set) var values: [Value] = []
     /// The position of each key in `keys` and `values`.
-    private var index: KeyIndex<UInt32> = KeyIndex()
+    private var index = KeyIndex<UInt32>()
 
     package init() {}
 

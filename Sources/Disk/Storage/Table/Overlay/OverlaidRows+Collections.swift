@@ -74,7 +74,7 @@ extension OverlaidRows {
             return found
         }
         let found: [Element] = try cache(range, limit: 1)
-        let ascending: ElementRange = ElementRange(from: range.lower, to: range.upper)
+        let ascending = ElementRange(from: range.lower, to: range.upper)
         guard range.isReversed, let first = found.first, let above = elementCache.rangeAhead(of: ascending, found) else { return found }
         for side in [range.following(first.subkey), above] where !side.isEmpty { _ = try cache(side, limit: Self.indexAheadCount) }
         return found

@@ -20,7 +20,7 @@ struct OverlaidRows: Rows {
         /// The sum of all rows' checksums, without those of `unhashed`.
         fileprivate(set) var hash: UInt64
         /// All of them are among `changes`.
-        var unhashed: UnhashedRows = UnhashedRows()
+        var unhashed = UnhashedRows()
         var changes: RowChanges
         /// The changes before `changes`. All earlier ones are in the file.
         fileprivate(set) var batch: RowChanges
@@ -56,9 +56,9 @@ struct OverlaidRows: Rows {
     /// Set while queries and jobs read. Only they fill `elementCache`: the elements that a write reads are mostly those that it replaces.
     var isAnswering: Bool = false
     var inlinePagesMax: Int = 0
-    let effort: TableEffort = TableEffort()
+    let effort = TableEffort()
     /// Since the table has last taken them.
-    var expired: ExpiredCounts = ExpiredCounts()
+    var expired = ExpiredCounts()
     /// What has been written or removed since the last `takeChanges`, while changes are tracked.
     private var noted: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
     private var isFlushNoted = false
@@ -149,7 +149,7 @@ struct OverlaidRows: Rows {
     /// Computes the checksums that were put off.
     mutating func completeHash() {
         for unhashed in memory.unhashed.removeAll() {
-            let key: HashedKey = HashedKey(unhashed.key)
+            let key = HashedKey(unhashed.key)
             guard var row = memory.changes[key]?.row else { preconditionFailure("no batch takes an unhashed row") }
             invariant(row.checksum == 0, "a row counts once in the hash")
             row.checksum = unhashed.checksum
@@ -286,7 +286,7 @@ struct OverlaidRows: Rows {
     }
 
     func value(of key: [UInt8]) throws -> [UInt8]? {
-        let key: HashedKey = HashedKey(key)
+        let key = HashedKey(key)
         guard var row = try stringRow(of: key) else { return nil }
         if case .flat(let bytes) = row.value { return bytes }
         // Until the next change, all readers of the whole string share one copy.

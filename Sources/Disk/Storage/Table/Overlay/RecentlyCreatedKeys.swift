@@ -23,7 +23,7 @@ struct RecentlyCreatedKeys: Sendable {
     func mayContain(_ keys: [HashedKey], after id: UInt64, through largestID: UInt64) -> Bool {
         guard id < largestID else { return false }
         guard id >= firstID, largestID - id <= Self.countMax else { return true }
-        let wanted: Set<UInt32> = Set(keys.map(\.hash))
+        let wanted = Set<UInt32>(keys.map(\.hash))
         return (id + 1...largestID).lazy.map(index).contains { $0 < hashes.count && wanted.contains(hashes[$0]) }
     }
 }

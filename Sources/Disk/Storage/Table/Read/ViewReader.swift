@@ -8,8 +8,8 @@ final class ViewReader: Sendable {
     private let executor: any StorageExecutor
     private let handlers: StorageHandlers
     /// Queries up to this number are not worth an answer any more.
-    private let droppedUpTo: Atomic<UInt64> = Atomic(0)
-    private let isClosed: Atomic<Bool> = Atomic(false)
+    private let droppedUpTo = Atomic<UInt64>(0)
+    private let isClosed = Atomic<Bool>(false)
 
     init(executor: any StorageExecutor, handlers: StorageHandlers) {
         self.executor = executor

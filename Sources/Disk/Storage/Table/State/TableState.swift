@@ -72,7 +72,7 @@ struct TableState: Hashable {
 
     /// Counts the TTLs of a table that has not kept these counts so far.
     static func fillTTLCounts(_ connection: borrowing Connection) throws(StorageError) {
-        var counts: TTLCounts = TTLCounts()
+        var counts = TTLCounts()
         // The index costs a random page for each row. Unless few rows have a TTL, one pass through the table reads much less.
         let areFew: Bool =
             try connection.integer("SELECT 16 * count(*) < (SELECT key_count FROM state) FROM key_values WHERE expires_at IS NOT NULL") == 1

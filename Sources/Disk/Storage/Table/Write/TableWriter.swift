@@ -26,7 +26,7 @@ final class TableWriter: Sendable {
     let usedBytes = Atomic(0)
     private let hadLargeBatch = Atomic(false)
     /// How many batches have come since the file was closed after a long idle time. Nil if it was not.
-    private let batchesSinceIdle: Mutex<Int?> = Mutex(nil)
+    private let batchesSinceIdle = Mutex<Int?>(nil)
 
     private static let checkpointInterval = TimeSpan.milliseconds(5000)
     /// The time between two steps of shrinking, in which batches can come.
@@ -158,7 +158,7 @@ final class TableWriter: Sendable {
             let path = file.perform({ (file) throws(StorageError) in file.path })
         else { return }
         let named = obstacle.named { medium.fileSystem.lockHolders(of: path) }
-        let stall: StorageStall = StorageStall(path: path, milliseconds: milliseconds, obstacle: named)
+        let stall = StorageStall(path: path, milliseconds: milliseconds, obstacle: named)
         reports.withLock { $0.stall = stall }
         handlers.stalled(stall)
     }

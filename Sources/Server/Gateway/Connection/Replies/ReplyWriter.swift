@@ -17,7 +17,7 @@ final class ReplyWriter {
         case deferred(isSilent: Bool)
     }
 
-    var ring: ReplyRing = ReplyRing()
+    var ring = ReplyRing()
     /// Nil until the gateway has admitted the connection.
     var client: ClientState?
     private(set) var output: ReplyOutput
@@ -27,10 +27,10 @@ final class ReplyWriter {
     private(set) var barrier: Int?
 
     private let gateway: Gateway
-    private var share: Admission.Share = Admission.Share()
+    private var share = Admission.Share()
     private var suppression: Suppression = .noAction
     private var holdsPushes: Bool = false
-    private var heldPushes: ByteBuffer = ByteBuffer()
+    private var heldPushes = ByteBuffer()
 
     init(_ gateway: Gateway) {
         self.gateway = gateway

@@ -37,7 +37,7 @@ extension ByteBuffer {
 
 extension ReplyForm {
     /// `EXEC` answers null if a watched key has changed.
-    static let transaction: ReplyForm = ReplyForm { $0 == .transaction(nil) ? .nullArray : nil }
+    static let transaction = ReplyForm { $0 == .transaction(nil) ? .nullArray : nil }
 }
 
 extension ServiceReply {

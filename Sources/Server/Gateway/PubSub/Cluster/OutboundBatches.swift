@@ -10,7 +10,7 @@ struct OutboundBatches {
     private var backlogBytes: Int = 0
     private var lastRemoved: UInt64 = 0
     private var lastRemovedWithCounts: UInt64 = 0
-    private var lost: LostChannels = LostChannels()
+    private var lost = LostChannels()
     /// The end of the latest list of all counts.
     private var lastOfAllCounts: UInt64 = 0
     private var lastSent: UInt64 = 0
@@ -61,7 +61,7 @@ struct OutboundBatches {
 
     mutating func append(allCounts: [TopicCount], at now: NIODeadline) {
         for batch in PubSubBatch.split(counts: allCounts, replacesCounts: true) {
-            var entry: Entry = Entry(batch, at: now)
+            var entry = Entry(batch, at: now)
             // A list beyond the limit would otherwise drop its own start, again and again.
             entry.weight = 0
             backlog.append(entry)

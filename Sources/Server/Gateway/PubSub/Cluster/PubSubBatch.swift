@@ -16,7 +16,7 @@ struct PubSubBatch {
     /// Returns at least one batch. The counts come first: the receiver of a request then counts the subscriber who waits for the response.
     static func split(counts: [TopicCount], replacesCounts: Bool = false, publications: [Publication] = []) -> [PubSubBatch] {
         var full: [PubSubBatch] = []
-        var batch: PubSubBatch = PubSubBatch(replacesCounts: replacesCounts)
+        var batch = PubSubBatch(replacesCounts: replacesCounts)
         for count in counts {
             if batch.byteCount >= bytesAim { full.append(exchange(&batch, with: PubSubBatch())) }
             batch.counts.append(count)

@@ -25,8 +25,8 @@ package final class PubSubExchange {
     private final class Peer {
         let id: NodeID
         var outbound: OutboundBatches
-        var inbound: InboundBatches = InboundBatches()
-        var route: PeerRoute = PeerRoute()
+        var inbound = InboundBatches()
+        var route = PeerRoute()
 
         init(_ id: NodeID, _ limits: PubSubLimits) {
             self.id = id
@@ -64,7 +64,7 @@ package final class PubSubExchange {
         for peer in peers where !nodes.contains(peer.id) { count(peer.inbound.forgetCounts()) }
         peers.removeAll { !nodes.contains($0.id) }
         for id in nodes where id != node && !peers.contains(where: { $0.id == id }) {
-            let peer: Peer = Peer(id, limits)
+            let peer = Peer(id, limits)
             peers.append(peer)
             if neighbours.contains(id) { peer.route.streamsChanged(to: true) }
             let counts: [TopicCount] = allCounts
@@ -130,7 +130,7 @@ package final class PubSubExchange {
         let counts: [TopicCount] = gateway.shared.clients.withLock { $0.subscriptions.takeChanges() }
         guard !peers.isEmpty, !counts.isEmpty || !publications.isEmpty else { return publications.removeAll() }
         for batch in PubSubBatch.split(counts: counts, publications: exchange(&publications, with: [])) {
-            let entry: OutboundBatches.Entry = OutboundBatches.Entry(batch, at: now)
+            let entry = OutboundBatches.Entry(batch, at: now)
             for peer in peers {
                 peer.outbound.append(entry)
                 if isOlder(peer.id) {
@@ -158,7 +158,7 @@ package final class PubSubExchange {
     }
 
     private func send(_ body: PubSubPacket.Body, to peer: Peer, through relay: NodeID?) {
-        let packet: PubSubPacket = PubSubPacket(origin: node, destination: peer.id, relay: relay, process: process, body: body)
+        let packet = PubSubPacket(origin: node, destination: peer.id, relay: relay, process: process, body: body)
         transmit(.pubSub(packet.bytes), relay ?? peer.id)
     }
 

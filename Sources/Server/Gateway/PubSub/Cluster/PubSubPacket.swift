@@ -97,8 +97,8 @@ extension PubSubPacket: ByteForm {
         case .batch: body = .batch(number: try reader.read(), ageMilliseconds: try reader.read(), bytes: try reader.readCounted())
         case .gap: body = .gap(Gap(last: try reader.read(), lastWithCounts: try reader.read(), losses: try reader.readList(Self.readLoss)))
         case .probe, .answer:
-            let probe: Probe = Probe(round: try reader.read(), lastSent: try reader.read(), sentBytes: try reader.read())
-            let receipt: Receipt = Receipt(
+            let probe = Probe(round: try reader.read(), lastSent: try reader.read(), sentBytes: try reader.read())
+            let receipt = Receipt(
                 process: try reader.read(), position: try reader.read(), needsCounts: try reader.readFlag("whether counts are needed"))
             body = kind == .probe ? .probe(probe, receipt) : .answer(probe, receipt)
         }
