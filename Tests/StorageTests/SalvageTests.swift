@@ -19,7 +19,7 @@ import Testing
         try file.write(to: URL(fileURLWithPath: path))
         try log?.write(to: URL(fileURLWithPath: path + "-wal"))
         let table = BackupTable(path: saved, medium: .operatingSystem())
-        let outcome = try TableRepair.run(from: DamagedTable(path: path), to: table, as: Replicas.owner(), slot: .atLeast(.none))
+        let outcome = try TableRepair.run(from: DamagedTable(path: path), to: table.path, as: Replicas.owner(), slot: .atLeast(.none))
         return (outcome.losses, try SalvageSpecimen.rows(of: saved))
     }
 

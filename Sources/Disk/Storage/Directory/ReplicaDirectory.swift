@@ -1,6 +1,4 @@
-package import DecreePaxos
 package import DecreeSQLite
-package import DecreeShardState
 
 /// The directory of one replica, `DIR/shard/`. It holds a ledger, and a table whose file name contains its generation.
 package struct ReplicaDirectory: Hashable, Sendable {
@@ -56,23 +54,4 @@ package struct ReplicaDirectory: Hashable, Sendable {
         let digits = String(generation)
         return String(repeating: "0", count: max(0, 6 - digits.count)) + digits
     }
-}
-
-/// A replica's open files. The table is rolled forward to the newest slot that the ledger knows to be chosen, except for the last entries. The table
-/// applies those before it answers any request.
-///
-/// If the ledger lacks rows for this, `appliedUpTo` is below `state.chosenUpTo`. A snapshot at `state.compactedUpTo` or above then has to replace the
-/// table.
-package struct OpenReplica: Sendable {
-    /// `state.entries` holds the log's rows above `state.chosenUpTo`.
-    package let state: LedgerState
-    /// The slot that the table reaches with the last entries.
-    package let appliedUpTo: Slot
-    /// The slot that the table has reached without the last entries. It reports when it has applied them.
-    package let rolledUpTo: Slot
-    /// As of `rolledUpTo`.
-    package let transfers: KeyTransfers
-    package let ledger: LedgerStore
-    package let table: TableStore
-    package let snapshots: SnapshotStore
 }

@@ -2,15 +2,18 @@ import DecreeSQLite
 
 /// The files of a replica's tables in its directory, by their names. Each generation has one file, with its companion files next to it.
 struct TableFiles: Sendable {
-    private let directory: String
-    private let fileSystem: any StorageFileSystem
+    let directory: String
+    let fileSystem: any StorageFileSystem
 
     init(_ directory: String, _ fileSystem: any StorageFileSystem) {
         self.directory = directory
         self.fileSystem = fileSystem
     }
 
-    private static let companions = ["-wal", "-shm", "-journal", SumFile.suffix, SumFile.partSuffix, SuspectMark.suffix]
+    static let sumsSuffix = "-sums"
+    static let partialSumsSuffix = "-sums.part"
+    static let suspectSuffix = "-suspect"
+    private static let companions = ["-wal", "-shm", "-journal", sumsSuffix, partialSumsSuffix, suspectSuffix]
 
     /// The generations of the tables, in no order. An empty file is no table: the `sqlite3` shell makes one of any name that it is given.
     func generations() throws(StorageError) -> [UInt64] {
@@ -47,21 +50,6 @@ struct TableFiles: Sendable {
             return ReplicaDirectory.tableGeneration(ofName: name.dropLast(companion?.count ?? 0))
         }
         return max(generation, taken.max() ?? 0) + 1
-    }
-
-    /// Makes the file at `path`, which no connection has open, the next generation's table. On return it is durable under its name. The ledger does
-    /// not name it yet. `sums` are those of the file as it was checked.
-    func adopt(
-        _ path: String, sums: PageSums, as expected: TableState, forgetsSessions: Bool = false, _ medium: StorageMedium
-    ) throws(StorageError) -> TableState {
-        let generation = try nextGeneration(above: expected.generation)
-        let state = TableState(owner: expected.owner, incarnation: expected.incarnation, generation: generation, isCopy: expected.isCopy)
-        try SnapshotFile.adopt(path, sums: sums, as: state, forgetsSessions: forgetsSessions, medium)
-        try fileSystem.sync(SumFile(ofTable: path, sums.stored, fileSystem).path)
-        let tablePath = ReplicaDirectory.tablePath(directory, generation: generation)
-        for suffix in ["", SumFile.suffix] { try fileSystem.rename(path + suffix, to: tablePath + suffix) }
-        try fileSystem.syncDirectory(directory)
-        return state
     }
 
     /// Deletes tables that the ledger does not name, and that this process has closed. The companion files go first, so that none is left behind.

@@ -39,7 +39,7 @@ struct LedgerFile: ~Copyable {
         path: String, medium: StorageMedium, owner: ReplicaOwner, fresh: Fresh?, startNumber: UInt32, nodeNames: [NodeID: String] = [:],
         hasTornTail: Bool = false
     ) throws(StorageError) {
-        try DatabaseTemplate.copy(.ledger, to: path, medium)
+        try DatabaseTemplate.copy(.ledger, to: path, medium.fileSystem, vfs: medium.vfs)
         let connection = try Database.open(path, .ledger, vfs: medium.vfs)
         let share = medium.writeBudget.fixedShare
         if share < DatabaseKind.ledger.cacheBytes { try connection.limitCache(byteCount: share) }

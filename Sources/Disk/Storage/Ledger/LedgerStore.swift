@@ -19,7 +19,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         var reports = StallReports()
         var room: DiskSpace
         /// The log keeps its rows until this table has made them durable.
-        weak var table: TableStore?
+        weak var table: (any LedgerDependent)?
         /// Whether anything was committed since the last maintenance run.
         var hasCommitted = false
         /// How long those commits have taken.
@@ -70,7 +70,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         scheduleMaintenance(Self.interval)
     }
 
-    func attach(_ table: TableStore) { state.withLock { $0.table = table } }
+    func attach(_ table: some LedgerDependent) { state.withLock { $0.table = table } }
 
     package func commit(_ write: LedgerWrite) { executor.enqueue { [self] in take(.commit(write)) } }
 
@@ -236,7 +236,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         if let hasRoom { tell(hasRoom: hasRoom) }
         crowded?.makeDurable()
         // An idle table's own timers may sleep for minutes.
-        if checksFiles { state.withLock { $0.table }?.damage.lookForMark() }
+        if checksFiles { state.withLock { $0.table }?.lookForSuspectMark() }
         let extraBytes: Int = state.withLock { $0.room.hasRoom ? min($0.wantedExtraBytes, Int(clamping: (free ?? 0) / 4)) : 0 }
         let hasMore = file.perform { (file) throws(StorageError) in
             file.compaction.extraBytes = extraBytes

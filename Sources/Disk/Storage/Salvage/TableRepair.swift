@@ -25,15 +25,15 @@ package struct TableRepair: ~Copyable {
     private var damaged: Set<MachineRow> = []
     private var users: String?
 
-    package static func run(from source: DamagedTable, to table: BackupTable, as owner: ReplicaOwner, slot: KnownSlot) throws(StorageError)
+    package static func run(from source: DamagedTable, to path: String, as owner: ReplicaOwner, slot: KnownSlot) throws(StorageError)
         -> Outcome
     {
         // The lists of keys may be larger than memory.
-        let notes = (table.path.hasPrefix("/") ? "" : "./") + table.path + "-notes"
+        let notes = (path.hasPrefix("/") ? "" : "./") + path + "-notes"
         try FileSystem().delete(notes)
         defer { try? FileSystem().delete(notes) }
-        try table.makeEmpty(for: owner)
-        let connection = try Database.connect(table.path, .readWrite, vfs: nil)
+        try SnapshotFile.replaceWithEmpty(path, for: owner, .operatingSystem())
+        let connection = try Database.connect(path, .readWrite, vfs: nil)
         try connection.prepare("ATTACH ?1 AS notes").run(with: notes)
         try connection.execute("PRAGMA synchronous = OFF; PRAGMA notes.synchronous = OFF")
         try connection.limitCache(byteCount: DatabaseKind.table.cacheBytes)

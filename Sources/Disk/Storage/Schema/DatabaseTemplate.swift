@@ -19,14 +19,13 @@ struct DatabaseTemplate: Sendable {
     /// Makes the file at `path` if there is none. A crash leaves the whole file or none. Its name is durable with its first commit, for which
     /// SQLite syncs the directory. Returns the bytes that it has written.
     @discardableResult
-    static func copy(_ kind: DatabaseKind, to path: String, _ medium: StorageMedium) throws(StorageError) -> [UInt8] {
-        let files: any StorageFileSystem = medium.fileSystem
+    static func copy(_ kind: DatabaseKind, to path: String, _ files: any StorageFileSystem, vfs: String?) throws(StorageError) -> [UInt8] {
         guard try files.byteCount(of: path) == nil else { return [] }
         let part: String = path + ".part"
         try files.delete(part)
         // SQLite would apply the log of a lost file to the copy. Beside a file that it makes itself, it discards the log.
         for log in ["-wal", "-journal"] where try files.byteCount(of: path + log) != nil { return [] }
-        var bytes: [UInt8] = try bytes(kind, vfs: medium.vfs)
+        var bytes: [UInt8] = try bytes(kind, vfs: vfs)
         for offset in formatVersionOffsets { bytes[offset] = 2 }
         do throws(StorageError) {
             try files.write(bytes, to: part, at: 0)

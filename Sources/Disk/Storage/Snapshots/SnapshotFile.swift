@@ -35,8 +35,14 @@ enum SnapshotFile {
         return state
     }
 
+    /// Makes the file at `path` the table of a shard that has applied nothing, and that belongs to no running replica.
+    static func replaceWithEmpty(_ path: String, for owner: ReplicaOwner, _ medium: StorageMedium) throws(StorageError) {
+        try medium.fileSystem.delete(path)
+        try makeEmpty(path, TableState(owner: owner, incarnation: Incarnation(random: 1, isWitness: false), generation: 1), medium)
+    }
+
     /// Makes a table at `path`, which is free. The commit syncs the whole file.
-    static func makeEmpty(_ path: String, _ state: TableState, _ medium: StorageMedium) throws(StorageError) {
+    private static func makeEmpty(_ path: String, _ state: TableState, _ medium: StorageMedium) throws(StorageError) {
         try medium.fileSystem.write(try DatabaseTemplate.bytes(.table, vfs: medium.vfs), to: path, at: 0)
         try changing(path, medium.vfs) { (connection) throws(StorageError) in
             let transaction = try connection.begin()

@@ -251,12 +251,6 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     }
 }
 
-/// Why no snapshot was made. The replica goes on.
-enum SnapshotFailure: Error {
-    case lacksRoom(DiskShortage)
-    case other(StorageError)
-}
-
 /// The state of a snapshot store.
 struct SnapshotStoreState: Sendable {
     var folder: SnapshotFolder

@@ -8,7 +8,7 @@ import Synchronization
 
 /// A replica's table on its own executor. It applies chosen entries in memory, over the file, and answers reads. `TableWriter` writes the file on
 /// another executor. So neither waits for the file, unless a write takes so long that memory fills up.
-package final class TableStore: TablePort, Sendable {
+package final class TableStore: TablePort, LedgerDependent, Sendable {
     let executor: any StorageExecutor
     let handlers: StorageHandlers
     let medium: StorageMedium
@@ -230,6 +230,8 @@ package final class TableStore: TablePort, Sendable {
             runWithFollowUp { (table, _) throws(StorageError) in table.snapshotSeal = then }
         }
     }
+
+    func lookForSuspectMark() { damage.lookForMark() }
 
     /// Makes the table durable while the disk is full. Then the log's rows can be deleted, which frees space. It is called repeatedly.
     func makeDurable() {

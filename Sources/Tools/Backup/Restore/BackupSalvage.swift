@@ -25,7 +25,7 @@ struct BackupSalvage {
         for (shard, file, slot) in files {
             let table = BackupTable(path: target(shard), medium: .operatingSystem())
             let owner = ReplicaOwner(backupOf: shard, in: clusterName)
-            let outcome = try TableRepair.run(from: DamagedTable(path: file), to: table, as: owner, slot: slot)
+            let outcome = try TableRepair.run(from: DamagedTable(path: file), to: table.path, as: owner, slot: slot)
             tables[shard] = table.path
             found.losses[shard] = outcome.losses
             // The restore warns if it has no users.

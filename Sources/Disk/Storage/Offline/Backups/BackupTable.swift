@@ -24,11 +24,7 @@ package struct BackupTable: Sendable {
     }
 
     /// Makes the file of a shard that has applied nothing.
-    package func makeEmpty(for owner: ReplicaOwner) throws(StorageError) {
-        try medium.fileSystem.delete(path)
-        let state = TableState(owner: owner, incarnation: Incarnation(random: 1, isWitness: false), generation: 1)
-        try SnapshotFile.makeEmpty(path, state, medium)
-    }
+    package func makeEmpty(for owner: ReplicaOwner) throws(StorageError) { try SnapshotFile.replaceWithEmpty(path, for: owner, medium) }
 
     /// Makes the file a copy of a snapshot, or of a replica's table with its write-ahead log. The copy has this release's schema.
     package func copy(from source: String) throws(StorageError) {

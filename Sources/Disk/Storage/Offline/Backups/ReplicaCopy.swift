@@ -43,7 +43,7 @@ package struct ReplicaCopy {
         BackupLog, TableLosses
     ) {
         guard let base else { return (try write(to: table, logPath: logPath, with: others), TableLosses()) }
-        let outcome = try TableRepair.run(from: DamagedTable(path: base), to: table, as: replica.owner, slot: .atLeast(start))
+        let outcome = try TableRepair.run(from: DamagedTable(path: base), to: table.path, as: replica.owner, slot: .atLeast(start))
         return (try writeLog(to: logPath, with: others), outcome.losses)
     }
 

@@ -87,7 +87,7 @@ package struct ReplicaSalvage {
         var skipped: [String] = []
         for (index, (slot, path)) in tables.enumerated() {
             let source = try DamagedTable(path: path)
-            var losses = try TableRepair.run(from: source, to: table, as: owner, slot: .atLeast(slot)).losses
+            var losses = try TableRepair.run(from: source, to: table.path, as: owner, slot: .atLeast(slot)).losses
             let older = tables.dropFirst(index + 1).first?.path
             let lacksKeys = losses.lost.count > 0 || !losses.isCountExact
             if lacksKeys, older != nil || source.slot == .none, try table.position().keyCount == 0 {

@@ -32,7 +32,7 @@ package enum TableVerification {
     private static func report(_ error: StorageError, to replica: StoredReplica) -> Finding {
         let path = replica.tablePath
         guard error.kind == .damaged else { return Finding(.damaged, path, error.description, cause: error) }
-        guard FileLookup.mayExist(path + SumFile.suffix) else {
+        guard FileLookup.mayExist(path + TableFiles.sumsSuffix) else {
             return Finding(.damaged, path, "\(error); a node before 0.6.0 can't be told: stop it, and run this again")
         }
         do throws(StorageError) { try SuspectMark(ofTable: path, FileSystem()).set("decree verify has found damage") } catch let failure {

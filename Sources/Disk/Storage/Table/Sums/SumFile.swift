@@ -3,9 +3,6 @@ import DecreeSQLite
 /// Writes a table's `-sums`: the sums of all pages at one checkpoint, and a record for each commit and checkpoint since. Appending costs
 /// a batch 8 bytes for each page, however large the table is.
 struct SumFile: PageSumStore {
-    static let suffix = "-sums"
-    static let partSuffix = "-sums.part"
-
     /// The file is written anew once its records take as much as its base, and this much more.
     private static let slackBytes = 64 << 10
     /// If a crash loses a checkpoint's record, the next start reads that checkpoint's pages. Few of them are not worth a sync.
@@ -33,7 +30,7 @@ struct SumFile: PageSumStore {
         end = try append(.base(sums))
     }
 
-    var path: String { tablePath + Self.suffix }
+    var path: String { tablePath + TableFiles.sumsSuffix }
 
     mutating func prepare(_ versions: [PageVersion], pageCount: Int) throws(StorageError) {
         prepared = (try append(.commit(versions, pageCount: pageCount)), versions.count)
@@ -56,12 +53,12 @@ struct SumFile: PageSumStore {
         } catch {
             // The file is right as it is, and a checkpoint must not fail for its sake.
             guard error.kind == .full else { throw error }
-            try fileSystem.delete(tablePath + Self.partSuffix)
+            try fileSystem.delete(tablePath + TableFiles.partialSumsSuffix)
         }
     }
 
     private mutating func writeBase(_ map: PageMap) throws(StorageError) {
-        let part = tablePath + Self.partSuffix
+        let part = tablePath + TableFiles.partialSumsSuffix
         var next = SumRecord.Position()
         try fileSystem.delete(part)
         try fileSystem.write(SumRecord.base(map.stored).encode(at: &next), to: part, at: 0)

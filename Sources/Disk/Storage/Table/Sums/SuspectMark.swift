@@ -3,7 +3,6 @@ import DecreeSQLite
 /// The file `table-N.sqlite-suspect`, which says why a table must not be used before all of its rows are checked. It need not be durable,
 /// since the damage would be found again.
 struct SuspectMark {
-    static let suffix = "-suspect"
     private static let reasonBytesMax = 400
 
     private let tablePath: String
@@ -14,7 +13,7 @@ struct SuspectMark {
         self.fileSystem = fileSystem
     }
 
-    private var path: String { tablePath + Self.suffix }
+    private var path: String { tablePath + TableFiles.suspectSuffix }
 
     /// Nil without a mark.
     func reason() throws(StorageError) -> String? {
@@ -31,7 +30,7 @@ struct SuspectMark {
         } catch {
             guard error.kind == .full else { throw error }
             // A table without sums is checked too.
-            try fileSystem.delete(tablePath + SumFile.suffix)
+            try fileSystem.delete(tablePath + TableFiles.sumsSuffix)
         }
     }
 

@@ -24,7 +24,7 @@ struct TableSums {
 
     /// Makes the table's file, which is missing or empty.
     func create() throws(StorageError) -> PageSums {
-        let bytes = try DatabaseTemplate.copy(.table, to: path, medium)
+        let bytes = try DatabaseTemplate.copy(.table, to: path, medium.fileSystem, vfs: medium.vfs)
         let sums = PageSums(PageMap(unknownBytes: UInt64(bytes.count)))
         _ = sums.check(bytes, at: 0)
         let store = try SumFile(ofTable: path, sums.stored, files)
@@ -37,7 +37,7 @@ struct TableSums {
         if let reason = try SuspectMark(ofTable: path, files).reason() { return try renew(.suspicion(reason)) }
         var bytes: [UInt8] = []
         // An earlier process may have ended at a failed sync of this file.
-        _ = try files.renew(path + SumFile.suffix) { bytes += $0 }
+        _ = try files.renew(path + TableFiles.sumsSuffix) { bytes += $0 }
         guard let history = bytes.withUnsafeBytes(SumHistory.init) else {
             return try renew(bytes.first == SumRecord.uncheckedBaseKind ? .uncheckedSums : .noSums)
         }

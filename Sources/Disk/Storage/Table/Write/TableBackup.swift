@@ -1,10 +1,17 @@
 import DecreePaxos
+import DecreeReplica
 import DecreeSQLite
 
 /// The file of a snapshot, right after its last page was copied.
 struct TableCopy: Sendable {
     let state: TableState
     let sums: PageSums
+}
+
+/// Why no snapshot was made. The replica goes on.
+enum SnapshotFailure: Error {
+    case lacksRoom(DiskShortage)
+    case other(StorageError)
 }
 
 /// A snapshot that is being copied. The source is the table's own connection, so that commits can happen between two steps.

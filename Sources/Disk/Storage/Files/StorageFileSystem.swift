@@ -1,0 +1,54 @@
+package import DecreeSQLite
+
+/// The file operations that a replica needs besides SQLite.
+package protocol StorageFileSystem: Sendable {
+    /// Makes a directory if there is none. Its name is durable on return.
+    func makeDirectory(_ path: String) throws(StorageError)
+    /// All names in a directory, in no order.
+    func names(in directory: String) throws(StorageError) -> [String]
+    /// Reads a file from its beginning, in pieces, and rewrites each piece in place. After `sync`, everything that was read is durable. Returns
+    /// false if there is no such file.
+    func renew(_ path: String, _ piece: ([UInt8]) -> Void) throws(StorageError) -> Bool
+    /// Identifies the file that has this name now, without opening it. Nil if there is none.
+    func fileNumber(of path: String) -> FileNumber?
+    /// How many bytes may still be written to the file system that holds a directory. Nil if that is unknown.
+    func freeBytes(in directory: String) -> UInt64?
+    /// How many files may still be made there. Nil if that is unknown, or has no limit.
+    func freeInodes(in directory: String) -> UInt64?
+    /// Makes a file that only reserves disk space. If there is not enough space, returns false and leaves no file.
+    func reserveSpace(_ path: String, byteCount: UInt64) -> Bool
+    /// Deletes a file for the sake of its space. Returns false if there is none.
+    func releaseSpace(_ path: String) -> Bool
+    /// Other processes that hold locks of the database at `path`, as far as the system reports them.
+    func lockHolders(of path: String) -> [LockHolder]
+
+    // The rest is for files that no SQLite connection has open: snapshots and files that become one, and write-ahead logs, on which SQLite has no
+    // locks.
+
+    /// The size in bytes. Nil if there is no such file.
+    func byteCount(of path: String) throws(StorageError) -> UInt64?
+    /// Reads up to `count` bytes from `offset` on; fewer at the end of the file.
+    func read(_ path: String, at offset: UInt64, count: Int) throws(StorageError) -> [UInt8]
+    /// Creates the file if there is none. The bytes are durable after `sync` of the file and `syncDirectory` of its directory.
+    func write(_ bytes: [UInt8], to path: String, at offset: UInt64) throws(StorageError)
+    func sync(_ path: String) throws(StorageError)
+    /// Replaces the file at `other`, if there is one. Durable after `syncDirectory` of the directory of `other`.
+    func rename(_ path: String, to other: String) throws(StorageError)
+    /// Makes `path` a symbolic link to the database `target`, and the same for its `-wal`. The links are not durable.
+    /// A file with contents at `path` is renamed.
+    func link(_ path: String, to target: String) throws(StorageError)
+    /// Does nothing if there is no such file.
+    func delete(_ path: String) throws(StorageError)
+    func syncDirectory(_ path: String) throws(StorageError)
+}
+
+/// Identifies a file. Another file that gets the same name later has another number.
+package struct FileNumber: Hashable, Sendable {
+    package let device: UInt64
+    package let number: UInt64
+
+    package init(device: UInt64, number: UInt64) {
+        self.device = device
+        self.number = number
+    }
+}
