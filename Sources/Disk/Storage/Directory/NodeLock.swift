@@ -18,7 +18,7 @@ package final class NodeLock: Sendable {
         if let problem = SQLiteLibrary.problem { throw StorageError(.other, problem) }
         try FileSystem().makeDirectory(directory)
         let path = directory + "/LOCK"
-        let reserve: String = DiskSpace.reservePath(in: directory)
+        let reserve: String = DiskReserve.path(in: directory)
         var descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         if descriptor < 0, Self.isDiskFull {
             unlink(reserve)

@@ -44,6 +44,7 @@ package struct StorageLimits: Hashable, Sendable {
     package var scrubMilliseconds: Int64 = 100
     /// The space that the node keeps free on its disk. With less, it accepts only writes that free space.
     package var reserveBytes: UInt64 = 64 << 20
+    var reserve: DiskReserve { DiskReserve(byteCount: reserveBytes) }
 
     /// The number of scrub passes without a change after which a table's file is closed. If it is set, an idle ledger also empties its
     /// write-ahead log. With nil neither happens.

@@ -149,7 +149,8 @@ package struct FollowedGeneration {
                 found.losses[shard.name] = TableLosses()
             } else {
                 let source = try DamagedTable(path: FollowManifest.tablePath(of: shard.name, in: directory))
-                found.losses[shard.name] = try TableRepair.run(from: source, to: table.path, as: owner, slot: .exactly(Slot(shard.slot))).losses
+                found.losses[shard.name] = try TableRepair.run(from: source, to: table.path, as: owner, slot: .exactly(Slot(shard.slot)))
+                    .losses
             }
             return try logged(shard, table, .operatingSystem())
         }

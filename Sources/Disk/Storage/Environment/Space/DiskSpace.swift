@@ -1,12 +1,11 @@
 /// Watches the free space on the disk that holds a replica's files, and keeps a reserve there in the file `DIR/RESERVE`. When SQLite finds the disk
 /// full, the file is deleted: deletes and compaction free space, but need a little first (ADR 10).
 ///
-/// All replicas of a node share the file. The disk counts as full when less than the reserve is free. It stops being full once the file exists, and 1.1
-/// times the reserve is free beside it.
+/// All replicas of a node share the file. `DiskReserve` has the thresholds. A full disk stops being full only once the file exists again.
 struct DiskSpace {
     private let directory: String
     private let reservePath: String
-    private let reserveBytes: UInt64
+    private let reserve: DiskReserve
     private let fileSystem: any StorageFileSystem
     let snapshots: SnapshotSpace
     private(set) var hasRoom = true
@@ -14,26 +13,24 @@ struct DiskSpace {
     /// `directory` is the node's.
     init(directory: String, _ medium: StorageMedium) {
         self.directory = directory
-        reservePath = Self.reservePath(in: directory)
-        reserveBytes = medium.limits.reserveBytes
+        reservePath = DiskReserve.path(in: directory)
+        reserve = medium.limits.reserve
         fileSystem = medium.fileSystem
         snapshots = SnapshotSpace(directory: directory, medium)
     }
 
-    static func reservePath(in directory: String) -> String { directory + "/RESERVE" }
-
-    var isShort: Bool { fileSystem.freeBytes(in: directory).map { $0 < reserveBytes } ?? false }
+    var isShort: Bool { fileSystem.freeBytes(in: directory).map { $0 < reserve.freeBytesToWrite } ?? false }
 
     /// Opening files takes a little space. On a full disk, deleting the reserve provides it.
     func freeSpaceToOpen() {
-        guard let free = fileSystem.freeBytes(in: directory), free < reserveBytes / 8 else { return }
+        guard let free = fileSystem.freeBytes(in: directory), free < reserve.freeBytesToOpen else { return }
         _ = fileSystem.releaseSpace(reservePath)
     }
 
     /// Returns the free bytes for `check`, or nil if they are unknown. Snapshots give way before they cost a write, and deleting them may take a while.
     func measure() -> UInt64? {
         guard let free = fileSystem.freeBytes(in: directory) else { return nil }
-        return hasRoom && free >= reserveBytes ? free : snapshots.yieldToWrites() ?? free
+        return hasRoom && free >= reserve.freeBytesToWrite ? free : snapshots.yieldToWrites() ?? free
     }
 
     /// Call it periodically. Returns whether there is free space if that has changed, else nil.
@@ -41,12 +38,12 @@ struct DiskSpace {
         guard let free else { return nil }
         var isKept = fileSystem.fileNumber(of: reservePath) != nil
         var left = free
-        if !isKept, free >= reserveBytes * 2 + reserveBytes / 10, fileSystem.reserveSpace(reservePath, byteCount: reserveBytes) {
+        if !isKept, free >= reserve.freeBytesToRecreate, fileSystem.reserveSpace(reservePath, byteCount: reserve.byteCount) {
             isKept = true
-            left -= reserveBytes
+            left -= reserve.byteCount
         }
-        if hasRoom, left < reserveBytes { return change(to: false) }
-        if !hasRoom, isKept, left >= reserveBytes + reserveBytes / 10 { return change(to: true) }
+        if hasRoom, left < reserve.freeBytesToWrite { return change(to: false) }
+        if !hasRoom, isKept, left >= reserve.freeBytesToResumeWrites { return change(to: true) }
         return nil
     }
 

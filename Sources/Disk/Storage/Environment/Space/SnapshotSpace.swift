@@ -32,21 +32,21 @@ struct SnapshotSpace: Sendable {
     private static let freeInodesMin: UInt64 = 16
 
     private let directory: String
-    private let reserveBytes: UInt64
+    private let reserve: DiskReserve
     private let fileSystem: any StorageFileSystem
     private let registry: SnapshotRegistry
 
     /// `directory` is the node's.
     init(directory: String, _ medium: StorageMedium) {
         self.directory = directory
-        reserveBytes = medium.limits.reserveBytes
+        reserve = medium.limits.reserve
         fileSystem = medium.fileSystem
         registry = medium.snapshotRegistry
     }
 
-    /// Snapshots give way when less than this is free. It leaves one batch of a table before writes are refused.
+    /// Snapshots give way when less than this is free. It includes the space to make the reserve's file again, if that is missing.
     private var floorBytes: UInt64 {
-        reserveBytes + reserveBytes / 2 + (fileSystem.fileNumber(of: DiskSpace.reservePath(in: directory)) == nil ? reserveBytes : 0)
+        reserve.freeBytesToKeepSnapshots + (fileSystem.fileNumber(of: DiskReserve.path(in: directory)) == nil ? reserve.byteCount : 0)
     }
 
     /// Claims space for the file at `path` to grow to `byteCount`, or renews the claim. It deletes idle snapshots if that is enough. Otherwise it
@@ -59,8 +59,9 @@ struct SnapshotSpace: Sendable {
             // A peer names the size of its snapshot, and no sum may overflow.
             let remaining: UInt64 = min(byteCount - min(written, byteCount), 1 << 50)
             let toContinue: UInt64 = floorBytes + remaining
-            // The margin keeps a disk at the limit from beginning and abandoning one copy after the other.
-            let toBegin: UInt64 = state.copies.reduce(toContinue + reserveBytes / 2) { $1.key == path ? $0 : $0 + $1.value.remaining }
+            let toBegin: UInt64 = state.copies.reduce(toContinue + reserve.snapshotMarginBytes) {
+                $1.key == path ? $0 : $0 + $1.value.remaining
+            }
             let needed: UInt64 = isNew ? toBegin : toContinue
             let idle: [Expendable] = free < needed ? existing(state).filter { !$0.isInTransfer } : []
             let available: UInt64 = idle.reduce(free) { $0 + $1.byteCount }

@@ -11,8 +11,8 @@ struct WALLimit {
 
     init(framesMax: Int, _ medium: StorageMedium) {
         self.framesMax = framesMax
-        framesAlwaysAllowed = min(framesMax, max(Int(medium.limits.reserveBytes / 8) / DatabaseKind.pageBytes, 256))
-        freeBytesMin = medium.limits.readerFreeBytesMin ?? 2 * medium.limits.reserveBytes
+        framesAlwaysAllowed = min(framesMax, max(Int(medium.limits.reserve.walBytesAlwaysAllowed) / DatabaseKind.pageBytes, 256))
+        freeBytesMin = medium.limits.readerFreeBytesMin ?? medium.limits.reserve.ampleFreeBytes
         fileSystem = medium.fileSystem
     }
 

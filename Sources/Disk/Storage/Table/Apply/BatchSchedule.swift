@@ -87,9 +87,9 @@ struct BatchSchedule {
     /// All replicas of the node may write at once, and a write-ahead log keeps the space of a failed transaction.
     mutating func fit(freeBytes: UInt64?) {
         let free = freeBytes ?? .max
-        let usable = max(free / 2, limits.reserveBytes / 4) / UInt64(budget.replicaCount)
+        let usable = max(free / 2, limits.reserve.batchBytesOnFullDisk) / UInt64(budget.replicaCount)
         ownRoom = max(Int(usable / Self.diskBytesOfChange), Self.diskRoomMin)
-        spareRoom = Int((free - min(free, 2 * limits.reserveBytes)) / 2 / Self.diskBytesOfChange)
+        spareRoom = Int((free - min(free, limits.reserve.ampleFreeBytes)) / 2 / Self.diskBytesOfChange)
     }
 
     private var diskRoom: Int { max(ownRoom, spareRoom / busyCount) }
