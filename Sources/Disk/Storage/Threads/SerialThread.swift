@@ -15,7 +15,10 @@ package final class SerialThread: StorageExecutor {
         /// The thread waits for a signal. The next caller that enqueues something gives one signal.
         var isAsleep = false
         var isStopping = false
+        /// The thread that `stop` has yet to join.
         var thread: pthread_t?
+        /// The thread records this itself, since its first work may begin before `init` returns, and its last after `stop` is called.
+        var runningThread: pthread_t?
     }
 
     /// Kept in a heap, since one thread holds the timers of thousands of files.
@@ -52,6 +55,8 @@ package final class SerialThread: StorageExecutor {
         let started = thread
         state.withLock { $0.thread = started }
     }
+
+    package var isOwnedByCaller: Bool { state.withLock { $0.runningThread } == pthread_self() }
 
     package func enqueue(_ work: @escaping @Sendable () -> Void) {
         signal { $0.work.append(work) }
@@ -94,6 +99,7 @@ package final class SerialThread: StorageExecutor {
     }
 
     fileprivate func run() {
+        state.withLock { $0.runningThread = pthread_self() }
         while true {
             switch next() {
             case .run(let work): for piece in work { piece() }

@@ -1,3 +1,4 @@
+import DecreeInvariants
 package import DecreePaxos
 import Dispatch
 
@@ -12,8 +13,10 @@ package protocol StorageExecutor: Sendable {
     func readIfIdle(_ work: () -> Bool) -> Bool
     /// Runs such work even if other work waits, since it needs no order.
     func readBeside(_ work: () -> Bool) -> Bool
-    /// Returns how long `work` takes. Call it from enqueued work.
+    /// Returns how long `work` takes.
     func measure(_ work: () -> Void) -> TimeSpan
+    /// Whether the caller is work that was enqueued here, or that `runIfIdle` runs.
+    var isOwnedByCaller: Bool { get }
 }
 
 extension StorageExecutor {
@@ -21,7 +24,16 @@ extension StorageExecutor {
     package func readIfIdle(_ work: () -> Bool) -> Bool { runIfIdle(work) }
     package func readBeside(_ work: () -> Bool) -> Bool { readIfIdle(work) }
 
+    /// An executor without threads of its own can't run two calls side by side.
+    package var isOwnedByCaller: Bool { true }
+
+    /// Guards a function that relies on the order of this executor's work.
+    package func assertOwnedByCaller(file: StaticString = #fileID, line: UInt = #line) {
+        invariant(isOwnedByCaller, "a store's work runs on its executor", file: file, line: line)
+    }
+
     package func measure(_ work: () -> Void) -> TimeSpan {
+        assertOwnedByCaller()
         let start: UInt64 = DispatchTime.now().uptimeNanoseconds
         work()
         return TimeSpan(nanoseconds: Int64(DispatchTime.now().uptimeNanoseconds - start))

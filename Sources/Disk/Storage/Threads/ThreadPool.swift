@@ -2,6 +2,7 @@ package import DecreePaxos
 package import DecreeSQLite
 import DequeModule
 import Dispatch
+import Glibc
 import Synchronization
 
 /// Threads for one kind of work on many files. SQLite's calls block, so the number of threads says how many may do so at once. A thread is made
@@ -84,8 +85,12 @@ package final class SerialQueue: StorageExecutor {
     private let state = Mutex(State())
     /// All enqueued work is done, and the queue has not stopped. It changes only under the lock of `state`.
     private let isIdle = Atomic<Bool>(true)
+    /// The thread that runs this queue's work right now, or 0. It is a thread of the pool, or the caller of `runIfIdle`.
+    private let owner = Atomic<pthread_t>(0)
 
     package init(_ pool: ThreadPool) { self.pool = pool }
+
+    package var isOwnedByCaller: Bool { owner.load(ordering: .relaxed) == pthread_self() }
 
     package func enqueue(_ work: @escaping @Sendable () -> Void) { enqueue(work, isLast: false) }
 
@@ -102,7 +107,7 @@ package final class SerialQueue: StorageExecutor {
         }
         guard isIdle else { return false }
         defer { if keepsThread() { pool.serve(self) } }
-        return work()
+        return asOwner(work)
     }
 
     package func readIfIdle(_ work: () -> Bool) -> Bool { isIdle.load(ordering: .acquiring) && work() }
@@ -134,8 +139,14 @@ package final class SerialQueue: StorageExecutor {
             defer { state.work = [] }
             return state.work
         }
-        for piece in work { piece() }
+        asOwner { for item in work { item() } }
         return keepsThread()
+    }
+
+    private func asOwner<Result>(_ work: () -> Result) -> Result {
+        owner.store(pthread_self(), ordering: .relaxed)
+        defer { owner.store(0, ordering: .relaxed) }
+        return work()
     }
 
     /// True if more work has come.
