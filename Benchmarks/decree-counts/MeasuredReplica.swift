@@ -101,7 +101,7 @@ final class MeasuredReplica {
         limits.unwrittenEntriesMax = 4096
         return try ReplicaDirectory(nodeDirectory: nodeDirectory, owner: owner).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor, handlers: handlers,
-            medium: .operatingSystem(limits: limits), random: { 0xABC })
+            environment: .operatingSystem(limits: limits), random: { 0xABC })
     }
 
     private static func close(_ replica: OpenReplica) {

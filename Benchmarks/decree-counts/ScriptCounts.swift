@@ -31,7 +31,7 @@ private func measure(_ name: String, _ text: String, writeCount: Int, _ results:
         let replica = try MeasuredReplica()
         replica.fill()
         let engine = ScriptEngine(cluster: Sample.cluster, wallClockMicroseconds: { 0 })
-        let port = engine.port(for: Sample.cluster.shards.map(\.keys), on: EmbeddedEventLoop()).quick
+        let port = engine.port(for: Sample.cluster.shards.map(\.keys), on: EmbeddedEventLoop()).budgeted
         let jobs: [ScriptJob] = (0..<4096).map(keys).map { keys in
             let request = CopiedArguments([Bytes("EVALSHA".utf8), source.hash, Bytes("\(keys.count)".utf8)] + keys + [Sample.value])
             return ScriptJob(Procedure(requests: [request], sources: [source], keys: keys), port)
@@ -54,9 +54,9 @@ private func measure(_ name: String, _ text: String, writeCount: Int, _ results:
 private final class ScriptJob: TableJob {
     let result = Mutex<ProcedureResult?>(nil)
     private let procedure: Procedure
-    private let port: (any QuickProcedurePort)?
+    private let port: (any BudgetedProcedurePort)?
 
-    init(_ procedure: Procedure, _ port: (any QuickProcedurePort)?) {
+    init(_ procedure: Procedure, _ port: (any BudgetedProcedurePort)?) {
         self.procedure = procedure
         self.port = port
     }
@@ -64,7 +64,8 @@ private final class ScriptJob: TableJob {
     var keys: [Key] { procedure.keys }
 
     func run(on rows: any ReadableRows, _ machine: StateMachine) {
-        let found: ProcedureResult? = port?.run(procedure, rows: QuickRows(over: rows, machine, at: 1, level: .newest, stepsMax: .max / 2))
+        let found: ProcedureResult? = port?.run(
+            procedure, rows: BudgetedRows(over: rows, machine, at: 1, level: .newest, stepsMax: .max / 2))
         result.withLock { $0 = found }
     }
 }

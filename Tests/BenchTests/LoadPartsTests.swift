@@ -141,10 +141,10 @@ struct LoadPartsTests {
         var keys = CheckedKeys(keyCount: 2, clients: 1)
         keys.acknowledge(0, 3)
         let values = CheckedValues(size: 64)
-        let sound = values.value(of: 0, number: 3)
-        var others = [[], Array(sound.dropLast()), sound + [0], values.value(of: 1, number: 3)]
-        for index in sound.indices {
-            others.append(sound)
+        let intact = values.value(of: 0, number: 3)
+        var others = [[], Array(intact.dropLast()), intact + [0], values.value(of: 1, number: 3)]
+        for index in intact.indices {
+            others.append(intact)
             others[others.count - 1][index] ^= 1
         }
         for other in others { #expect(keys.verdict(0, holds: other, among: values) == .init(wrong: 1)) }

@@ -47,7 +47,7 @@ struct PowerCutTests {
         disk.holdLaterSyncs()
         let words = ["sh", "-ec", #"cd "$0"; printf new > a; exec sync a"#, root]
         let writer = try disk.launch { try ChildProcess(words, standardError: "/dev/null") }
-        #expect(Deadline(60).wait { disk.totals.mostAtOnce == 1 })
+        #expect(Deadline(60).wait { disk.totals.concurrentMax == 1 })
         #expect(writer.killAndWait() == .signaled(SIGKILL))
         try disk.cutPower()
         #expect(try FileManager.default.contentsOfDirectory(atPath: root) == [])

@@ -38,7 +38,7 @@ struct SlowDiskTests {
         let disk = try slowDisk(milliseconds: 1000)
         let processes: [ChildProcess] = try (0..<4).map { _ in try launch(["sync"] + Array(repeating: file, count: 100), on: disk) }
         defer { for process in processes { process.killAndWait() } }
-        #expect(Deadline(60).wait { disk.totals.mostAtOnce == 4 })
+        #expect(Deadline(60).wait { disk.totals.concurrentMax == 4 })
         for process in processes { process.killAndWait() }
         #expect(try launch(["sync", file], on: disk).wait(seconds: 60) == .exited(0))
     }

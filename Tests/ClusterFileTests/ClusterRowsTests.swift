@@ -46,11 +46,11 @@ import Testing
         func third(from source: String) throws -> ClusterDescription {
             try parse(file([halves[0], "t: { keys: 'am..at', from: s }", "u: { keys: 'at..b', from: \(source) }"]))
         }
-        #expect(try split.obstacle(to: third(from: "t")) == nil)
-        #expect(try whole.obstacle(to: third(from: "t")) == nil)
-        #expect(try split.obstacle(to: third(from: "s"))?.contains("does not have its keys") == true)
-        #expect(split.obstacle(to: whole)?.contains("takes back the split") == true)
-        #expect(try parse(file(["s: { keys: 'a..b' }"])).obstacle(to: split)?.contains("first write 'a*'") == true)
+        #expect(try split.blocker(to: third(from: "t")) == nil)
+        #expect(try whole.blocker(to: third(from: "t")) == nil)
+        #expect(try split.blocker(to: third(from: "s"))?.contains("does not have its keys") == true)
+        #expect(split.blocker(to: whole)?.contains("takes back the split") == true)
+        #expect(try parse(file(["s: { keys: 'a..b' }"])).blocker(to: split)?.contains("first write 'a*'") == true)
     }
 
     @Test func aSplitWithinAFamilyIsRefused() throws {
@@ -76,6 +76,6 @@ import Testing
         let (lower, upper) = try KeyRange(text: "*").halves(at: key)
         let split = try parse(file(["s: { keys: '\(lower)' }", "t: { keys: '\(upper)', from: s }"]))
         #expect(split.shards.map(\.keys.lower) == [[], key])
-        #expect(try parse(file(["s: { keys: '*' }"])).obstacle(to: split) == nil)
+        #expect(try parse(file(["s: { keys: '*' }"])).blocker(to: split) == nil)
     }
 }

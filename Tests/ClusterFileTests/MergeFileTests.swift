@@ -35,8 +35,8 @@ import Testing
         let maps = try [Self.whole, Self.split, Self.merged, Self.splitAgain, Self.removed, Self.boundaryMoved].map(cluster)
         for (index, map) in maps.enumerated() {
             for later in maps.dropFirst(index + 1) {
-                #expect(map.obstacle(to: later) == nil)
-                #expect(later.obstacle(to: map) != nil)
+                #expect(map.blocker(to: later) == nil)
+                #expect(later.blocker(to: map) != nil)
             }
         }
     }
@@ -44,8 +44,8 @@ import Testing
     @Test func aSplitThatIsCalledOffLeavesNoWay() throws {
         let calledOff = Self.whole + ["b: { keys: m.., from: a, removed: true }"]
         #expect(try ways(calledOff) == ["* a"])
-        #expect(try cluster(Self.split).obstacle(to: cluster(calledOff)) == nil)
-        #expect(try cluster(calledOff).obstacle(to: cluster(Self.split))?.contains("brings b back") == true)
+        #expect(try cluster(Self.split).blocker(to: cluster(calledOff)) == nil)
+        #expect(try cluster(calledOff).blocker(to: cluster(Self.split))?.contains("brings b back") == true)
     }
 
     @Test(arguments: [

@@ -18,13 +18,13 @@ extension ClusterTests {
             try FileManager.default.removeItem(atPath: cluster.data(of: lost))
             try cluster.writeConfiguration(shards: first.replacing("[dc1]", with: "[dc1, dc4]"), to: file)
             // The node learns its users, and can't adopt the map while a directory has the name of the copy's temporary file.
-            let obstacle = cluster.data(of: lost) + "/cluster.map/copy.json.part"
-            try FileManager.default.createDirectory(atPath: obstacle + "/full", withIntermediateDirectories: true)
+            let blocker = cluster.data(of: lost) + "/cluster.map/copy.json.part"
+            try FileManager.default.createDirectory(atPath: blocker + "/full", withIntermediateDirectories: true)
             try cluster.start(lost, with: cluster.command(lost, configuration: file))
             cluster.expect(Deadline(60).wait { cluster.logText(of: lost).contains("can't take up epoch") }, cluster.lastLines(lost))
             let reply = try RESPClient.ask(lost.client, ["GET", "a"], seconds: 30)
             cluster.expect("\(reply)".contains("has not reached its cluster"), "the removed shard is asked: \(reply)")
-            try FileManager.default.removeItem(atPath: obstacle)
+            try FileManager.default.removeItem(atPath: blocker)
             cluster.expect(cluster.insist("GET", "a", at: 3).text == "kept", "the key is lost")
             for shard in ["low", "high"] {
                 let isGone = Deadline(30).wait { !FileManager.default.fileExists(atPath: cluster.data(of: lost) + "/" + shard) }

@@ -15,12 +15,13 @@ import Testing
     private func write(_ entries: [SlottedEntry], on machine: Machine) throws {
         var limits = StorageLimits()
         limits.batchPageBytesMin = 32 << 10
-        let medium = StorageMedium(
-            vfs: machine.vfs.name, fileSystem: machine.medium.fileSystem, limits: limits, cacheBudget: CacheBudget(byteCount: 64 << 20))
+        let environment = StorageEnvironment(
+            vfs: machine.vfs.name, fileSystem: machine.environment.fileSystem, limits: limits, cacheBudget: CacheBudget(byteCount: 64 << 20)
+        )
         let executor = InlineExecutor()
         let replica = try ReplicaDirectory(nodeDirectory: "/node", owner: Replicas.owner()).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
-            handlers: Recorder().handlers, medium: medium, random: { 0xABC })
+            handlers: Recorder().handlers, environment: environment, random: { 0xABC })
         replica.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: entries[entries.count - 1].slot))
         replica.table.apply(entries)
         replica.close()

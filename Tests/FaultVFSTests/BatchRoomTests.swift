@@ -21,12 +21,12 @@ import Testing
     private func open(reserve: UInt64 = 2 << 20, replicaCount: Int = 1, shard: String = "shard1") throws -> OpenReplica {
         var limits = StorageLimits()
         limits.keepFree(reserve)
-        var medium = StorageMedium(vfs: machine.vfs.name, fileSystem: machine.medium.fileSystem, limits: limits)
-        medium.writeBudget = budget
+        var environment = StorageEnvironment(vfs: machine.vfs.name, fileSystem: machine.environment.fileSystem, limits: limits)
+        environment.writeBudget = budget
         budget.divide(among: replicaCount)
         return try ReplicaDirectory(nodeDirectory: "/node", owner: Replicas.owner(shard: shard)).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
-            handlers: reports.handlers, medium: medium, random: { 0xABC })
+            handlers: reports.handlers, environment: environment, random: { 0xABC })
     }
 
     /// Applies `deletes` when only the reserve of 2 MiB is free. One transaction of them all would take more.
@@ -98,7 +98,7 @@ import Testing
         let fill = (0..<1100).map { "HSET hash \($0) " + String(repeating: "x", count: 700) }
         try run(fill: fill, deletes: ["DEL hash"])
         machine.disk.setCapacity(bytes: machine.disk.usedBytes + 3 << 20)
-        #expect(machine.medium.fileSystem.reserveSpace("/node/RESERVE", byteCount: 2 << 20))
+        #expect(machine.environment.fileSystem.reserveSpace("/node/RESERVE", byteCount: 2 << 20))
         let replica = try open()
         machine.disk.setCapacity(bytes: machine.disk.usedBytes)
         for _ in 0..<100 { executor.runDelayed() }
@@ -124,15 +124,15 @@ import Testing
 
     /// While a reader stays, steps only lengthen the write-ahead log. They would take the room that other shards need for their deletes.
     @Test(arguments: [true, false]) func besideAReaderShrinkingLeavesTheReserveAlone(isOfElements: Bool) throws {
-        #expect(machine.medium.fileSystem.reserveSpace("/node/RESERVE", byteCount: 2 << 20))
+        #expect(machine.environment.fileSystem.reserveSpace("/node/RESERVE", byteCount: 2 << 20))
         let replica = try openBeforeShrinking(isOfElements: isOfElements)
         defer { replica.close() }
         let reader = try Connection(path: tablePath, access: .readOnly, busyTimeout: 0, vfs: machine.vfs.name)
         try reader.execute("BEGIN; SELECT count(*) FROM key_values")
         machine.disk.setCapacity(bytes: machine.disk.usedBytes + 3 << 20)
         for _ in 0..<100 { executor.runDelayed() }
-        #expect(machine.medium.fileSystem.fileNumber(of: "/node/RESERVE") != nil)
-        #expect(machine.medium.fileSystem.freeBytes(in: "/node") ?? 0 > 1 << 20)
+        #expect(machine.environment.fileSystem.fileNumber(of: "/node/RESERVE") != nil)
+        #expect(machine.environment.fileSystem.freeBytes(in: "/node") ?? 0 > 1 << 20)
         try reader.execute("COMMIT")
         for _ in 0..<100 { executor.runDelayed() }
         #expect(try rowCount(of: "element_rows") == 0)
@@ -145,10 +145,10 @@ import Testing
         let reader = try Connection(path: tablePath, access: .readOnly, busyTimeout: 0, vfs: machine.vfs.name)
         try reader.execute("BEGIN; SELECT count(*) FROM key_values")
         for _ in 0..<100 { executor.runDelayed() }
-        try #require(machine.medium.fileSystem.byteCount(of: tablePath + "-wal") ?? 0 > 4 << 20)
+        try #require(machine.environment.fileSystem.byteCount(of: tablePath + "-wal") ?? 0 > 4 << 20)
         try reader.execute("COMMIT")
         for _ in 0..<2 { executor.runDelayed() }
-        #expect(try machine.medium.fileSystem.byteCount(of: tablePath + "-wal") == 0)
+        #expect(try machine.environment.fileSystem.byteCount(of: tablePath + "-wal") == 0)
     }
 
     /// Half of the 16 MiB above twice the reserve is enough for about 400 changes, and half of that for about 200.
@@ -173,7 +173,7 @@ import Testing
         let value = String(repeating: "x", count: 3000)
         for entry in [opening] + (2...1100).map({ set($0, "key\($0)", value) }) { replica.table.apply([entry]) }
         try #require(rowCount(of: "key_values") ?? 0 > 1000)
-        #expect(try machine.medium.fileSystem.byteCount(of: tablePath + "-wal") ?? 0 < 2 << 20)
+        #expect(try machine.environment.fileSystem.byteCount(of: tablePath + "-wal") ?? 0 < 2 << 20)
     }
 
     /// The other shards need the rest for their deletes.
@@ -201,7 +201,7 @@ import Testing
         try #require(reports.seen.room == [false])
         for number in UInt64(1)...500 { replica.ledger.commit(LedgerWrite(number: number, entries: [set(number, "key", "x")])) }
         try #require(reports.seen.receipts.last == 500)
-        #expect(try machine.medium.fileSystem.byteCount(of: "/node/shard1/ledger.sqlite-wal") ?? 0 < 1 << 20)
+        #expect(try machine.environment.fileSystem.byteCount(of: "/node/shard1/ledger.sqlite-wal") ?? 0 < 1 << 20)
     }
 
     /// A quarter of the reserve is enough for 1,638 changes, and an eighth of that for 204.

@@ -13,8 +13,8 @@ import Testing
     /// The state after a killed process, with all writes still in the logs. The table's log has also been copied to its database file.
     private func killedRun(_ script: ReplicaScript) throws -> ReplicaRun {
         var run = try ReplicaRun(seed: 1, script: script)
-        let failure = run.play(closing: false) { medium in
-            let table = try? Connection(path: Self.table, access: .readWrite, busyTimeout: 0, vfs: medium.vfs)
+        let failure = run.play(closing: false) { environment in
+            let table = try? Connection(path: Self.table, access: .readWrite, busyTimeout: 0, vfs: environment.vfs)
             // A connection does not know of the log before its first read.
             #expect((try? table?.integer("SELECT applied_up_to FROM state")) != nil)
             let checkpoint = try? table?.checkpoint(.passive)
@@ -53,7 +53,7 @@ import Testing
     /// SQLite would take the log for empty. A table that lags behind would not show the loss.
     @Test(arguments: [32, 512, 4096]) func zerosAtTheStartOfALedgersLogAreFound(byteCount: Int) throws {
         let run = try killedRun(ReplicaScript(writes: 12, payload: 3000, restartEvery: nil))
-        try run.machine.medium.fileSystem.write([UInt8](repeating: 0, count: byteCount), to: Self.ledgerLog, at: 0)
+        try run.machine.environment.fileSystem.write([UInt8](repeating: 0, count: byteCount), to: Self.ledgerLog, at: 0)
         let error = #expect(throws: StorageError.self) { _ = try run.open(Recorder()) }
         #expect(error?.description.contains("-wal is damaged at frame 0") == true)
     }

@@ -21,7 +21,7 @@ import Testing
             let owner = Replicas.owner(node: "dc\(number)", id: number)
             let replica = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, folder: "dc\(number)").open(
                 ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
-                handlers: reports.handlers, medium: machine.medium, random: { 0xABC })
+                handlers: reports.handlers, environment: machine.environment, random: { 0xABC })
             body(replica)
             replica.close()
         }
@@ -44,7 +44,7 @@ import Testing
         try source.run { replica in
             replica.snapshots.offer(atLeast: Self.last, isFresh: true)
             for offset in stride(from: 0, to: source.reports.seen.offers.last??.byteCount ?? 0, by: SnapshotChunk.bytesMax) {
-                replica.snapshots.read(SnapshotPiece(token: 1, slot: Self.last, offset: offset))
+                replica.snapshots.read(ChunkRequest(token: 1, slot: Self.last, offset: offset))
             }
         }
         try receiver.run { replica in

@@ -40,7 +40,7 @@ final class Machine {
         try boot()
     }
 
-    var medium: StorageMedium { StorageMedium(vfs: vfs.name, fileSystem: SimulatedFiles(process: vfs.process)) }
+    var environment: StorageEnvironment { StorageEnvironment(vfs: vfs.name, fileSystem: SimulatedFiles(process: vfs.process)) }
 }
 
 extension Operation.Action {

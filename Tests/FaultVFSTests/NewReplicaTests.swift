@@ -12,7 +12,7 @@ import Testing
             cluster: "demo", nodeName: "dc1", node: NodeID(rawValue: 1), shardName: "shard1", shard: ShardID(rawValue: 7))
         return try ReplicaDirectory(nodeDirectory: "/node", owner: owner).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
-            handlers: Recorder().handlers, medium: machine.medium, random: { 0xABC })
+            handlers: Recorder().handlers, environment: machine.environment, random: { 0xABC })
     }
 
     /// Two for the directories, four for the ledger, three for the table, and one for its sums.

@@ -34,13 +34,13 @@ struct ReplicaRun {
     }
 
     /// Limits that compact the log a few rows at a time.
-    private var medium: StorageMedium {
+    private var environment: StorageEnvironment {
         var limits = StorageLimits()
         limits.compactionStepSlots = 2...3
         limits.logSegmentSlots = 4
         limits.unwrittenEntriesMax = 4
         limits.reserveBytes = 100_000
-        return StorageMedium(vfs: machine.medium.vfs, fileSystem: machine.medium.fileSystem, limits: limits)
+        return StorageEnvironment(vfs: machine.environment.vfs, fileSystem: machine.environment.fileSystem, limits: limits)
     }
 
     func open(_ reports: Recorder) throws(StorageError) -> OpenReplica {
@@ -54,13 +54,13 @@ struct ReplicaRun {
         return try writer.hold { () throws(StorageError) in
             try ReplicaDirectory(nodeDirectory: "/node", owner: owner).open(
                 ledgerExecutor: executor, tableExecutor: executor, writerExecutor: writer, snapshotExecutor: executor,
-                handlers: reports.handlers, medium: medium, random: { 0xABC })
+                handlers: reports.handlers, environment: environment, random: { 0xABC })
         }
     }
 
     /// Continues the script to its end or to the first failure: an error when opening, or the first failure that the stores report. If
     /// `closing` is false, the process is killed at the end, after `last`.
-    mutating func play(closing: Bool = true, last: (StorageMedium) -> Void = { _ in }) -> StorageError? {
+    mutating func play(closing: Bool = true, last: (StorageEnvironment) -> Void = { _ in }) -> StorageError? {
         var reports = Recorder()
         isStalled = false
         do throws(StorageError) {
@@ -106,7 +106,7 @@ struct ReplicaRun {
                     return nil
                 }
             }
-            last(machine.medium)
+            last(machine.environment)
             if !closing { machine.disk.kill() }
             replica.close()
             return nil

@@ -28,7 +28,8 @@ import Testing
         return try ReplicaDirectory(nodeDirectory: "/node", owner: owner).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
             handlers: reports.handlers,
-            medium: StorageMedium(vfs: machine.vfs.name, fileSystem: SimulatedFiles(process: machine.vfs.process), limits: limits),
+            environment: StorageEnvironment(
+                vfs: machine.vfs.name, fileSystem: SimulatedFiles(process: machine.vfs.process), limits: limits),
             random: { 0xABC })
     }
 
@@ -110,7 +111,7 @@ import Testing
         replica.ledger.read(LedgerRead(token: 1, from: Slot(1), through: Slot(9), byteLimit: .max))
         for _ in 1...3 { executor.runDelayed() }
         #expect(reports.seen.receipts == [1])
-        #expect(reports.seen.stalls.map(\.obstacle) == [.noRoom, .noRoom, .noRoom], "after 250, 500 and 1,000 milliseconds")
+        #expect(reports.seen.stalls.map(\.blocker) == [.diskFull, .diskFull, .diskFull], "after 250, 500 and 1,000 milliseconds")
         #expect(reports.seen.failures.isEmpty)
         setFree(500_000)
         executor.runDelayed()

@@ -26,12 +26,12 @@ struct SnapshotRoomTests {
         limits.compactionStepSlots = 1...1000
         var files = SimulatedFiles(process: machine.vfs.process)
         files.freeInodeCount = freeInodes
-        var medium = StorageMedium(vfs: machine.vfs.name, fileSystem: files, limits: limits)
-        medium.snapshotRegistry = registry
+        var environment = StorageEnvironment(vfs: machine.vfs.name, fileSystem: files, limits: limits)
+        environment.snapshotRegistry = registry
         let owner = ReplicaOwner(cluster: "demo", nodeName: "dc1", node: NodeID(rawValue: 1), shardName: shard, shard: ShardID(rawValue: 7))
         return try ReplicaDirectory(nodeDirectory: "/node", owner: owner).open(
             ledgerExecutor: executor, tableExecutor: tableExecutor, writerExecutor: executor, snapshotExecutor: executor,
-            handlers: reports.handlers, medium: medium, random: { 0xABC })
+            handlers: reports.handlers, environment: environment, random: { 0xABC })
     }
 
     /// A member whose table has about 450 KB at slot 4.
@@ -69,7 +69,7 @@ struct SnapshotRoomTests {
         machine.disk.names(in: "/node/\(shard)/snapshots").filter { $0.hasSuffix(".sqlite") || $0.hasSuffix(".part") }
     }
 
-    @Test(arguments: [true, false]) func aDamagedTableStaysUntilAPeersSnapshotNeedsItsRoom(hasRoom: Bool) throws {
+    @Test(arguments: [true, false]) func aDamagedTableStaysUntilAPeersSnapshotNeedsItsRoom(hasFreeSpace: Bool) throws {
         let first = try filled()
         first.ledger.compact(upTo: Slot(3), durableUpTo: Slot(4))
         runTimers(3)
@@ -78,9 +78,9 @@ struct SnapshotRoomTests {
         first.snapshots.close()
         try #require(machine.disk.flip(bit: 1, ofByte: 0, in: "/node/a/table-000001.sqlite"))
         let second = try open()
-        setFree(hasRoom ? 5_000_000 : 1_000_000)
+        setFree(hasFreeSpace ? 5_000_000 : 1_000_000)
         second.snapshots.store(SnapshotChunk(slot: 9, byteCount: 450_000, hash: 1, offset: 0, bytes: [UInt8](repeating: 1, count: 4096)))
-        #expect(machine.disk.names(in: "/node/a").contains("table-000001.sqlite") == hasRoom)
+        #expect(machine.disk.names(in: "/node/a").contains("table-000001.sqlite") == hasFreeSpace)
         #expect(files() == ["incoming-9.part"])
     }
 
@@ -93,7 +93,7 @@ struct SnapshotRoomTests {
 
     private func readEnd(of offer: SnapshotOffer?, _ replica: OpenReplica) throws {
         let offer = try #require(offer)
-        replica.snapshots.read(SnapshotPiece(token: 1, slot: offer.slot, offset: offer.byteCount - 1))
+        replica.snapshots.read(ChunkRequest(token: 1, slot: offer.slot, offset: offer.byteCount - 1))
     }
 
     private func chunk(at offset: UInt64, of byteCount: UInt64 = 1_000_000) -> SnapshotChunk {
@@ -126,7 +126,7 @@ struct SnapshotRoomTests {
         defer { for replica in [first, second] { replica.close() } }
         setFree(2 * Self.reserve + 700_000)
         let offer = make(first)
-        first.snapshots.read(SnapshotPiece(token: 1, slot: Slot(4), offset: 0))
+        first.snapshots.read(ChunkRequest(token: 1, slot: Slot(4), offset: 0))
         #expect(make(second) == nil)
         try readEnd(of: offer, first)
         #expect(make(second) != nil)

@@ -22,7 +22,8 @@ import Testing
         let executor = InlineExecutor()
         return try ReplicaDirectory(nodeDirectory: "/node", owner: Replicas.owner()).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
-            handlers: reports.handlers, medium: StorageMedium(vfs: machine.vfs.name, fileSystem: machine.medium.fileSystem, limits: limits),
+            handlers: reports.handlers,
+            environment: StorageEnvironment(vfs: machine.vfs.name, fileSystem: machine.environment.fileSystem, limits: limits),
             random: { 0xABC })
     }
 

@@ -27,7 +27,7 @@ import Testing
         func open(_ recorder: Recorder) throws -> OpenReplica {
             try ReplicaDirectory(nodeDirectory: "/node", owner: owner).open(
                 ledgerExecutor: other, tableExecutor: thread, writerExecutor: other, snapshotExecutor: other, handlers: recorder.handlers,
-                medium: machine.medium, random: { 1 })
+                environment: machine.environment, random: { 1 })
         }
         let first = try open(Recorder())
         let entries =

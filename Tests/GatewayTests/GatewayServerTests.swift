@@ -156,7 +156,7 @@ import Testing
     private func connections() -> [Substring] {
         let file = FileHandle(forReadingAtPath: "/proc/net/tcp")
         var bytes = Data()
-        while let piece = file?.availableData, !piece.isEmpty { bytes += piece }
+        while let chunk = file?.availableData, !chunk.isEmpty { bytes += chunk }
         return String(decoding: bytes, as: UTF8.self).split(separator: "\n").dropFirst().map { $0 }
     }
 

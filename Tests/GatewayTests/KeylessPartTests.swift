@@ -8,11 +8,11 @@ import Testing
 
 /// Commands of a transaction that concern no keys, while the pipeline goes on behind `EXEC`.
 @Suite struct KeylessPartTests {
-    private func replies(to commands: [String], underWay: Int) throws -> String {
+    private func replies(to commands: [String], inFlight: Int) throws -> String {
         let client = try TestClient()
         client.service.answersAtOnce = false
         try client.send(commands.map { $0 + "\r\n" }.joined())
-        #expect(client.service.waitingCount == underWay)
+        #expect(client.service.waitingCount == inFlight)
         var replies = try client.received()
         while client.service.waitingCount > 0 {
             client.service.answer()
@@ -34,13 +34,13 @@ import Testing
     }
 
     @Test(arguments: [("PUBLISH news m", ":0", 2), ("PING", "+PONG", 2), ("ECHO e", "$1 e", 2), ("CLIENT GETNAME", "$-1", 1)])
-    func aKeylessCommandStaysInItsTransaction(command: String, reply: String, underWay: Int) throws {
-        let replies = try replies(to: ["MULTI", "SET a 1", command, "EXEC", "MULTI", "INCR a", "EXEC"], underWay: underWay)
+    func aKeylessCommandStaysInItsTransaction(command: String, reply: String, inFlight: Int) throws {
+        let replies = try replies(to: ["MULTI", "SET a 1", command, "EXEC", "MULTI", "INCR a", "EXEC"], inFlight: inFlight)
         #expect(replies == "+OK +QUEUED +QUEUED *2 +OK \(reply) +OK +QUEUED *1 :2 ")
     }
 
     @Test func aLaterSelectIsNotUndone() throws {
-        let replies = try replies(to: ["MULTI", "SET a 1", "SELECT 0", "EXEC", "SELECT 1", "GET a", "GET a"], underWay: 1)
+        let replies = try replies(to: ["MULTI", "SET a 1", "SELECT 0", "EXEC", "SELECT 1", "GET a", "GET a"], inFlight: 1)
         #expect(replies == "+OK +QUEUED +QUEUED *2 +OK +OK +OK $-1 $-1 ")
     }
 }

@@ -141,7 +141,7 @@ import Testing
 
     @Test(arguments: UInt64(1)...40) func randomBytesNeverTrapAndAlwaysEndInRepliesOrErrors(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
-        let pieces: [[UInt8]] = [
+        let chunks: [[UInt8]] = [
             Array("*3\r\n".utf8), Array("$3\r\n".utf8), Array("SET".utf8), Array("\r\n".utf8), Array("*-1\r\n".utf8),
             Array("get a\r\n".utf8),
             Array("$0\r\n\r\n".utf8), Array("\"".utf8), request("GET", "a"), request("SET", "a", "b"), request("HELLO", "3"),
@@ -152,7 +152,7 @@ import Testing
         for _ in 0..<60 {
             let client = try TestClient(beside: model)
             for _ in 0..<40 where client.isConnected {
-                var bytes = pieces.randomElement(using: &random) ?? []
+                var bytes = chunks.randomElement(using: &random) ?? []
                 if UInt8.random(in: 0..<4, using: &random) == 0, !bytes.isEmpty {
                     bytes[Int.random(in: 0..<bytes.count, using: &random)] = UInt8.random(in: .min ... .max, using: &random)
                 }

@@ -32,13 +32,13 @@ private final class JobsView: RowsView {
 private final class RowsInMemory: ProcedureRows {
     let table: [[UInt8]: FoundRow]
     let featureLevel: UInt16
-    let tripsBeforeView: Int
+    let threadSwitchesBeforeView: Int
     let overtime: ScriptOvertime? = ScriptOvertime(limit: .milliseconds(350))
 
-    init(_ table: [[UInt8]: FoundRow], tripsBeforeView: Int, level: FeatureLevel = .newest) {
+    init(_ table: [[UInt8]: FoundRow], threadSwitchesBeforeView: Int, level: FeatureLevel = .newest) {
         self.table = table
         featureLevel = level.rawValue
-        self.tripsBeforeView = tripsBeforeView
+        self.threadSwitchesBeforeView = threadSwitchesBeforeView
     }
 
     func openView(completion: @escaping (ScriptView?) -> Void) {
@@ -97,7 +97,7 @@ struct ScriptShard {
     let engine: ScriptEngine
     let shard: ShardDescription
     let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
-    var tripsBeforeView = Int.max
+    var threadSwitchesBeforeView = Int.max
     var level = FeatureLevel.newest
 
     init(requestTimeout: TimeSpanInMilliseconds = 5000, thread: (any ScriptThread)? = nil) throws {
@@ -114,12 +114,12 @@ struct ScriptShard {
     func run(_ procedure: Procedure) throws -> ProcedureResult {
         let (engine, shard, eventLoop) = (engine, shard, eventLoop)
         let promise = eventLoop.makePromise(of: ProcedureResult?.self)
-        eventLoop.execute { [tripsBeforeView, level] in
+        eventLoop.execute { [threadSwitchesBeforeView, level] in
             let table = [
                 Array("a".utf8): FoundRow(content: .string(Array("5".utf8)), expiresAt: nil),
                 Array("text".utf8): FoundRow(content: .string(Array("words".utf8)), expiresAt: 3_000),
             ]
-            let rows = RowsInMemory(table, tripsBeforeView: tripsBeforeView, level: level)
+            let rows = RowsInMemory(table, threadSwitchesBeforeView: threadSwitchesBeforeView, level: level)
             engine.port(for: [shard.keys], on: eventLoop).run(procedure, at: 1_000, rows: rows) { promise.succeed($0) }
         }
         return try #require(try promise.futureResult.wait())
@@ -146,7 +146,7 @@ struct ScriptShard {
     ])
     func eachStoredKeyGivesAScriptMoreTime(key: String, count: Int, expected: String) throws {
         var shard = try ScriptShard(requestTimeout: 100, thread: TickingThread(tick: .microseconds(100)))
-        shard.tripsBeforeView = 1
+        shard.threadSwitchesBeforeView = 1
         let reply = try shard.evaluate("for i = 1, \(count) do redis.call('GET', \(key)) end return 1").reply
         #expect(reply.hasPrefix(expected), "\(reply)")
     }
@@ -154,14 +154,14 @@ struct ScriptShard {
     /// Only the view has the key `job`.
     @Test(arguments: [(100, ":0"), (600, ":1")]) func manyKeysInOneCallBringTheViewSooner(count: Int, expected: String) throws {
         var shard = try ScriptShard()
-        shard.tripsBeforeView = 128
+        shard.threadSwitchesBeforeView = 128
         let script = "local t = {} for i = 1, \(count) do t[i] = 'k' .. i end redis.call('MGET', unpack(t)) "
         #expect(try shard.evaluate(script + "return redis.call('EXISTS', 'job')").reply.hasPrefix(expected))
     }
 
     @Test func aLongScriptLogsOnlyTheKeysThatItHasDeleted() throws {
         var shard = try ScriptShard()
-        shard.tripsBeforeView = 1
+        shard.threadSwitchesBeforeView = 1
         let (reply, result) = try shard.evaluate("redis.call('GET', 'job') return redis.call('DEL', 'logs', 'job', 'job')")
         #expect(reply == ":1\r\n")
         #expect(Set(result.effects.commands.flatMap(\.keys.all)) == [Array("job".utf8)])
@@ -331,7 +331,8 @@ struct ScriptShard {
         let shard = try ScriptShard(thread: TickingThread(tick: .zero))
         let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).quick)
         let procedure = Procedure(requests: [CopiedArguments(["EVAL", script, "0"].map { Array($0.utf8) })], keys: [])
-        let result = port.run(procedure, rows: QuickRows(over: MemoryRows(), StateMachine(), at: 1_000, level: .newest, stepsMax: 10_000))
+        let result = port.run(
+            procedure, rows: BudgetedRows(over: MemoryRows(), StateMachine(), at: 1_000, level: .newest, stepsMax: 10_000))
         #expect((result?.isStopped == false) == isDone)
     }
 
@@ -340,7 +341,8 @@ struct ScriptShard {
         let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).quick)
         func isDone(_ script: String, stepsMax: Int) -> Bool {
             let procedure = Procedure(requests: [CopiedArguments(["EVAL", script, "0"].map { Array($0.utf8) })], keys: [])
-            return port.run(procedure, rows: QuickRows(over: MemoryRows(), StateMachine(), at: 1_000, level: .newest, stepsMax: stepsMax))
+            return port.run(
+                procedure, rows: BudgetedRows(over: MemoryRows(), StateMachine(), at: 1_000, level: .newest, stepsMax: stepsMax))
                 != nil
         }
         let calling = "return redis.call('PING')"
@@ -354,7 +356,7 @@ struct ScriptShard {
         let request = CopiedArguments(["EVAL", "return redis.call('PING')", "0"].map { Array($0.utf8) })
         let result = port.run(
             Procedure(requests: [request], keys: []),
-            rows: QuickRows(over: MemoryRows(), StateMachine(), at: 1_000, level: .newest, stepsMax: 10_000)
+            rows: BudgetedRows(over: MemoryRows(), StateMachine(), at: 1_000, level: .newest, stepsMax: 10_000)
         )
         #expect((result != nil) == isDone)
     }

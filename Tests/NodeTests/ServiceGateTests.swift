@@ -37,8 +37,8 @@ import Testing
     private mutating func expect(
         inService: Bool, silent: [String] = [], awaitsUsers: Bool = false, _ location: SourceLocation = #_sourceLocation
     ) {
-        let obstacles = gate.obstacles(status, Readiness.Gaps(shards: silent.map { ($0, "silent") }, awaitsUsers: awaitsUsers))
-        #expect(obstacles.isEmpty == inService, "\(obstacles)", sourceLocation: location)
+        let blockers = gate.blockers(status, Readiness.Gaps(shards: silent.map { ($0, "silent") }, awaitsUsers: awaitsUsers))
+        #expect(blockers.isEmpty == inService, "\(blockers)", sourceLocation: location)
     }
 
     @Test mutating func eachReplicaHasToVoteAndCatchUp() {

@@ -10,7 +10,7 @@ import Testing
         try text.write(toFile: path, atomically: true, encoding: .utf8)
         defer { unlink(path) }
         let check = StartCheck(configurationPath: path, nodeName: node, directory: data)
-        let findings = check.findings.filter { $0.severity != .sound }.map { $0.description.replacing(path, with: "FILE") }
+        let findings = check.findings.filter { $0.severity != .intact }.map { $0.description.replacing(path, with: "FILE") }
         return (findings, check.exitCode)
     }
 
@@ -26,7 +26,7 @@ import Testing
         let package = URL(fileURLWithPath: #filePath).deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
         let path = package.appendingPathComponent("packaging/cluster.yaml").path
         let findings = StartCheck(configurationPath: path, nodeName: nil, directory: nil).findings
-        #expect(findings.count == 6 && findings.allSatisfy { $0.severity == .sound }, "\(findings)")
+        #expect(findings.count == 6 && findings.allSatisfy { $0.severity == .intact }, "\(findings)")
     }
 
     @Test func keysWithoutAShardAreNamed() throws {

@@ -62,7 +62,7 @@ import Testing
         _ = try flap(&fixture, seconds: 150)
         let waiting = fixture.members.first { fixture[$0].handoverDelay(at: fixture.now) ?? .zero > .milliseconds(10_000) }
         let leader = try #require(waiting)
-        for _ in 0..<60 where fixture[leader].proposalRoom > 0 {
+        for _ in 0..<60 where fixture[leader].proposalCapacity > 0 {
             fixture.propose(["a"], at: leader)
             try fixture.sync(leader, within: .milliseconds(400))
             try fixture.run(for: 100)

@@ -6,7 +6,7 @@ struct CatchUpPaceTests {
     private func run(_ fixture: inout Fixture, speed: Int, beats: Int) throws -> [Int] {
         fixture.stuck = [n3]
         return try (0..<beats).map { _ in
-            let count = min(10, fixture[n1].proposalRoom)
+            let count = min(10, fixture[n1].proposalCapacity)
             fixture.propose(Array(repeating: "a", count: count), at: n1)
             fixture.step(n3, .applied(upTo: min(fixture[n3].handedUpTo, fixture[n3].appliedUpTo.advanced(by: speed))))
             try fixture.beat(n1, times: 1)
@@ -33,7 +33,7 @@ struct CatchUpPaceTests {
         _ = try run(&fixture, speed: 4, beats: 100)
         let rooms = try (0..<10).map { _ in
             _ = try run(&fixture, speed: 4, beats: 1)
-            return fixture[n1].proposalRoom
+            return fixture[n1].proposalCapacity
         }
         #expect(rooms.contains(0) && rooms.contains { $0 > fixture.settings.alpha / 2 })
         #expect(fixture.notices.contains(.slowsWrites(for: n3)))

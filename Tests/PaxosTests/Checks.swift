@@ -25,7 +25,7 @@ struct Checks {
     private struct Vote {
         let ballot: Ballot
         let value: Value
-        var lives: [Life]
+        var lives: [MemberID]
     }
 
     /// The votes of durable rows, and the values that a quorum has chosen. Both are indexed by slot − 1.
@@ -76,7 +76,7 @@ struct Checks {
     }
 
     /// Counts a row that has become durable as a vote at its ballot.
-    mutating func voted(_ row: SlottedEntry, by life: Life) throws(Violation) {
+    mutating func voted(_ row: SlottedEntry, by life: MemberID) throws(Violation) {
         let index = Int(row.slot.rawValue) - 1
         while votes.count <= index {
             votes.append([])

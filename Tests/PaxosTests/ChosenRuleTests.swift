@@ -49,10 +49,10 @@ import Testing
         settings.alpha = 4
         var fixture = try Fixture(settings: settings)
         try fixture.elect(n1)
-        #expect(fixture[n1].proposalRoom == 4)
+        #expect(fixture[n1].proposalCapacity == 4)
         fixture.propose(["a", "b", "c"], at: n1)
         try fixture.settle { _ in true }
-        #expect(fixture[n1].proposalRoom == 1)
+        #expect(fixture[n1].proposalCapacity == 1)
     }
 
     @Test func aLeaderHoldsABoundedNumberOfBytes() throws {
@@ -62,9 +62,9 @@ import Testing
         var fixture = try Fixture(settings: settings)
         try fixture.elect(n1)
         fixture.propose([String(repeating: "a", count: 5000)], at: n1)
-        #expect(fixture[n1].proposalByteRoom == 0 && fixture[n1].proposalRoom == 0)
+        #expect(fixture[n1].proposalByteCapacity == 0 && fixture[n1].proposalCapacity == 0)
         try fixture.settle()
-        #expect(fixture[n1].proposalByteRoom > 3000 && fixture[n1].proposalRoom > 0)
+        #expect(fixture[n1].proposalByteCapacity > 3000 && fixture[n1].proposalCapacity > 0)
     }
 
     /// The replica lacks chosen slots, and has to fetch those first.

@@ -48,8 +48,8 @@ extension Cluster: FaultSource {
     func command() throws {
         schedule(after: faults.commandInterval) { try $0.command() }
         for node in members {
-            guard nodes[index(node)].pausedUntil <= time, let group = nodes[index(node)].group, group.proposalRoom > 0 else { continue }
-            let count = min(Int(random.number(1...6)), group.proposalRoom)
+            guard nodes[index(node)].pausedUntil <= time, let group = nodes[index(node)].group, group.proposalCapacity > 0 else { continue }
+            let count = min(Int(random.number(1...6)), group.proposalCapacity)
             var commands: [[UInt8]] = []
             for _ in 0..<count {
                 commandCount += 1

@@ -96,7 +96,7 @@ extension Cluster {
 }
 
 extension VirtualNode {
-    var life: Life { Life(node: node, incarnation: ledger.incarnation) }
+    var life: MemberID { MemberID(node: node, incarnation: ledger.incarnation) }
 
     /// Replaces the directory with an empty one. It contains nothing of what this node has promised or sent.
     fileprivate mutating func lose(to incarnation: Incarnation) {

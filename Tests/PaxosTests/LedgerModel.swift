@@ -93,7 +93,7 @@ struct LedgerModel {
     }
 
     /// Installs a snapshot in one transaction. Afterwards the table consists of the snapshot and the later rows that are available here.
-    mutating func install(_ snapshot: TableModel, as life: Life, replayThrough: Slot) -> InstalledSnapshot {
+    mutating func install(_ snapshot: TableModel, as life: MemberID, replayThrough: Slot) -> InstalledSnapshot {
         learn(snapshot.configurations, snapshot.settings)
         if chosenUpTo < snapshot.slot {
             chosenUpTo = snapshot.slot

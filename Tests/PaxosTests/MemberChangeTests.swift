@@ -162,7 +162,7 @@ import Testing
                 late.append(envelope)
                 return true
             }
-            for _ in 0..<(round % 5 == 2 ? 24 : 1) where fixture[leader].proposalRoom > 0 {
+            for _ in 0..<(round % 5 == 2 ? 24 : 1) where fixture[leader].proposalCapacity > 0 {
                 fixture.propose(["a"], at: leader)
                 try fixture.settle()
             }
@@ -186,7 +186,7 @@ import Testing
                 held.append(envelope)
                 return true
             }
-            if round % 2 == 0, fixture[leader].proposalRoom > 0 { fixture.propose(["a"], at: leader) }
+            if round % 2 == 0, fixture[leader].proposalCapacity > 0 { fixture.propose(["a"], at: leader) }
             late.append(held)
             fixture.mail += late.removeFirst()
             try fixture.settle()
@@ -207,7 +207,7 @@ import Testing
         fixture.stuck = [learner]
         var lag = 0
         for round in 0..<200 where fixture[leader].configuration?.members.last?.isVoter == false {
-            for _ in 0..<(round % 57 == firstBurst ? 160 : 0) where fixture[leader].proposalRoom > 0 {
+            for _ in 0..<(round % 57 == firstBurst ? 160 : 0) where fixture[leader].proposalCapacity > 0 {
                 fixture.propose(["a"], at: leader)
                 try fixture.settle()
             }

@@ -162,7 +162,7 @@ import Testing
             fixture.groups[0].preferredLeader = n2
             if isStuck { fixture.stuck = [n2] }
             for round in 0..<80 {
-                if fixture[n1].proposalRoom > 0 { fixture.propose(["\(round)"], at: n1) }
+                if fixture[n1].proposalCapacity > 0 { fixture.propose(["\(round)"], at: n1) }
                 try fixture.beat(n1, times: 1)
             }
             #expect(fixture.notices.contains(.handsOver(to: n2)) != isStuck)
@@ -220,7 +220,7 @@ import Testing
         let before = fixture[n1].chosenUpTo
         #expect(before < Slot(5))
         // n2 does not answer. The acknowledgements of n3 count only below slot 5.
-        let room = fixture[n1].proposalRoom
+        let room = fixture[n1].proposalCapacity
         fixture.propose((0..<room).map { "\($0)" }, at: n1)
         for _ in 0..<3 {
             try fixture.settle { $0.to.node == n2 || $0.from.node == n2 }

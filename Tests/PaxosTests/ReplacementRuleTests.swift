@@ -130,7 +130,7 @@ import Testing
         #expect(
             answers(fixture) == [
                 .refused(.doesNotLead), .refused(.isNoMember), .refused(.isNoMember), .refused(.hasNoNewcomer),
-                .proposed(Incarnation(rawValue: 999)), .refused(.changeUnderWay),
+                .proposed(Incarnation(rawValue: 999)), .refused(.changeInFlight),
             ])
     }
 

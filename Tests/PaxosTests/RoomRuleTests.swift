@@ -11,8 +11,8 @@ import Testing
     }
 
     /// The followers report their disks before the leader reacts to its own.
-    private func setRoom(_ hasRoom: Bool, at nodes: [NodeID], _ fixture: inout Fixture) throws {
-        for node in nodes { fixture.step(node, .roomChanged(hasRoom: hasRoom)) }
+    private func setRoom(_ hasFreeSpace: Bool, at nodes: [NodeID], _ fixture: inout Fixture) throws {
+        for node in nodes { fixture.step(node, .freeSpaceChanged(hasFreeSpace: hasFreeSpace)) }
         fixture.step(n1, .confirmationWanted)
         try fixture.settle()
     }

@@ -27,7 +27,7 @@ import Testing
                         syncingSince[node] = nil
                         try fixture.sync(node, within: time)
                     }
-                    if writes, syncingSince[node] == nil, fixture[node].proposalRoom > 0 { fixture.propose(["a"], at: node) }
+                    if writes, syncingSince[node] == nil, fixture[node].proposalCapacity > 0 { fixture.propose(["a"], at: node) }
                     if fixture.now >= fixture[node].deadline { fixture.tick(node) }
                     try fixture.settle()
                 }

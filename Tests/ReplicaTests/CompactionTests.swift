@@ -23,9 +23,9 @@ struct CompactionTests {
     }
 
     @Test func withoutRoomNoTailIsKeptForUnknownPeers() {
-        #expect(policy.upTo(durable: Slot(4_990), chosen: Slot(5_000), needed: [], hasRoom: false) == Slot(4_990))
-        #expect(policy.upTo(durable: Slot(4_990), chosen: Slot(5_000), needed: [Slot(4_950)], hasRoom: false) == Slot(4_949))
-        #expect(policy.upTo(durable: Slot(4_990), chosen: Slot(5_000), needed: [Slot(4_500)], hasRoom: false) == Slot(4_900))
+        #expect(policy.upTo(durable: Slot(4_990), chosen: Slot(5_000), needed: [], hasFreeSpace: false) == Slot(4_990))
+        #expect(policy.upTo(durable: Slot(4_990), chosen: Slot(5_000), needed: [Slot(4_950)], hasFreeSpace: false) == Slot(4_949))
+        #expect(policy.upTo(durable: Slot(4_990), chosen: Slot(5_000), needed: [Slot(4_500)], hasFreeSpace: false) == Slot(4_900))
     }
 
     private func row(bytes: Int) -> SlottedEntry {

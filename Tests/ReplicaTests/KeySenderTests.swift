@@ -340,7 +340,7 @@ struct KeySenderTests {
     }
 
     @Test func severalCollectionsShareAStep() throws {
-        let move = try Move(elementsAtOnce: 4_096)
+        let move = try Move(elementsPerBatch: 4_096)
         let keys = (0..<64).map { Array("m\($0)".utf8) }
         for key in keys {
             try move.source.run(.request("RPUSH ? ?", [key], Array(repeating: [1], count: 300)))

@@ -171,7 +171,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     }
 
     /// If it is set, procedures try it first.
-    var quick: (any QuickProcedurePort)?
+    var quick: (any BudgetedProcedurePort)?
     /// The sources of scripts that this node has, by their hashes.
     var scripts: [Bytes: Bytes] = [:]
 
@@ -297,7 +297,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     func hashRows(at slot: Slot) { pending.append { [unowned self] in server.completed(.rowsHashed(rowsHash)) } }
 
     func offer(atLeast: Slot, isFresh: Bool) { snapshotCalls.append("offer \(atLeast)\(isFresh ? " fresh" : "")") }
-    func read(_ request: SnapshotPiece) { snapshotCalls.append("read \(request.slot) at \(request.offset) for \(request.token)") }
+    func read(_ request: ChunkRequest) { snapshotCalls.append("read \(request.slot) at \(request.offset) for \(request.token)") }
     func store(_ chunk: SnapshotChunk) { snapshotCalls.append("store \(chunk.slot) at \(chunk.offset)") }
     func install(slot: Slot, replayThrough: Slot) { snapshotCalls.append("install \(slot) through \(replayThrough)") }
     func judge(_ slot: Slot, _ judgement: SnapshotJudgement) { snapshotCalls.append("\(slot) \(judgement)") }

@@ -27,7 +27,7 @@ final class Move: TimingPort {
     /// Of the link to the receiver, which is then 100 ms away.
     var bytesPerMillisecond: Int64?
 
-    init(elementsAtOnce: Int = 10, electionTimeout: TimeSpan = .milliseconds(300)) throws {
+    init(elementsPerBatch: Int = 10, electionTimeout: TimeSpan = .milliseconds(300)) throws {
         let shard = ShardDescription(id: Self.receiver, name: "new", keys: try KeyRange(text: "m*"), preferredLeader: nil)
         let access = TransferAccess(
             mergedShard: nil,
@@ -48,7 +48,7 @@ final class Move: TimingPort {
             }, check: { [unowned self] in checked.append($0) }, time: { 0 }, hasLocks: { [unowned self] _ in now < transactionsEndAt },
             hasLongScript: { [unowned self] in hasLongScript })
         var limits = ShardLimits()
-        limits.movedElementsMax = elementsAtOnce
+        limits.movedElementsMax = elementsPerBatch
         sender = KeySender(shard, access, self, limits: limits, holdMax: .milliseconds(1_000), electionTimeout: electionTimeout)
     }
 

@@ -9,8 +9,8 @@ import DecreeSharding
 import Testing
 
 /// Scripts without Lua. Each answers what it has found at its key: a string, the length of a collection, or "-".
-struct Scripts: QuickProcedurePort {
-    func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {
+struct Scripts: BudgetedProcedurePort {
+    func run(_ procedure: Procedure, rows: BudgetedRows) -> ProcedureResult? {
         let name = String(decoding: procedure.requests[0].all[0], as: UTF8.self)
         let key = procedure.keys[0] == bytes("alias of k") ? bytes("k") : procedure.keys[0]
         if name == "costly" { try? rows.charge(900_000) }
@@ -46,7 +46,7 @@ private final class Leader {
 
     init(limits: ShardLimits = ShardLimits(), reads: ReadMode = .lease) throws {
         shard = try LoneShard(limits: limits, reads: reads)
-        shard.quick = Scripts()
+        shard.budgeted = Scripts()
         shard.run()
         _ = shard.ask(set("first", "1"))
         _ = shard.ask(.procedure(script("increment", "first")))
@@ -169,7 +169,7 @@ private final class Leader {
     @Test func aScriptThatMeetsALockOrLacksItsTextNeedsAnEntry() throws {
         let leader = try Leader()
         let id = TransactionID(number: 1, coordinator: 7)
-        leader.hear(.twoPhase(.lock(id, Footprint([bytes("k")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
+        leader.hear(.twoPhase(.lock(id, ReadWriteSet([bytes("k")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
         var unknown = script("read", "first")
         unknown.sources = [Procedure.Source(hash: [1], text: nil)]
         #expect([script("read", "alias of k"), unknown].map(leader.read) == ["entry", "entry"])
@@ -190,7 +190,7 @@ private final class Leader {
 
     @Test func anOlderLeaderGetsNoScriptAsAQuery() throws {
         let shard = try LoneShard(supportedLevel: .v5)
-        shard.quick = Scripts()
+        shard.budgeted = Scripts()
         shard.run()
         var reply: ServiceReply?
         shard.server.execute(.query(.script(ScriptRead(script("read", "k")))), isLocal: false) { reply = $0 }
@@ -284,9 +284,9 @@ private final class Leader {
     @Test func aCommandWaitsForAScriptBeforeItThatWasOvertaken() throws {
         let leader = try Leader()
         let id = TransactionID(number: 1, coordinator: 7)
-        leader.hear(.twoPhase(.lock(id, Footprint([bytes("x")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
+        leader.hear(.twoPhase(.lock(id, ReadWriteSet([bytes("x")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
         leader.send(.procedure(script("slow", "k", .amongCommands)), .request("APPEND other b"))
-        leader.hear(.twoPhase(.lock(id, Footprint([bytes("k")], isExclusive: true), milliseconds: 60_000)), 3, after: 0)
+        leader.hear(.twoPhase(.lock(id, ReadWriteSet([bytes("k")], isExclusive: true), milliseconds: 60_000)), 3, after: 0)
         leader.shard.finishProcedure(with: "lost")
         leader.hear(.twoPhase(.abort(id)), 4, after: 0)
         leader.shard.run(for: .milliseconds(50))
@@ -298,7 +298,7 @@ private final class Leader {
     @Test func quickScriptsWaitForALockAndThenShareACommit() throws {
         let leader = try Leader()
         let (first, second) = (TransactionID(number: 1, coordinator: 7), TransactionID(number: 2, coordinator: 7))
-        let keys = Footprint([bytes("k")], isExclusive: true)
+        let keys = ReadWriteSet([bytes("k")], isExclusive: true)
         leader.hear(.twoPhase(.lock(first, keys, milliseconds: 60_000)), 2, after: 0)
         leader.send(Array(repeating: .procedure(script("increment", "k")), count: 3))
         leader.hear(.twoPhase(.lock(second, keys, milliseconds: 60_000)), 3, after: 0)
@@ -314,7 +314,7 @@ private final class Leader {
         limits.procedureStepsMax = 2000
         let leader = try Leader(limits: limits)
         let first = TransactionID(number: 1, coordinator: 7)
-        let keys = Footprint([bytes("k")], isExclusive: true)
+        let keys = ReadWriteSet([bytes("k")], isExclusive: true)
         leader.hear(.twoPhase(.lock(first, keys, milliseconds: 60_000)), 2, after: 0)
         leader.send(Array(repeating: .procedure(script("increment", declared)), count: 200))
         leader.hear(.twoPhase(.lock(TransactionID(number: 2, coordinator: 7), keys, milliseconds: 60_000)), 3, after: 0)
@@ -338,7 +338,7 @@ private final class Leader {
     @Test func aScriptThatHasMetALockWaitsForItsPredecessorsNextAttempt() throws {
         let leader = try Leader()
         let id = TransactionID(number: 1, coordinator: 7)
-        leader.hear(.twoPhase(.lock(id, Footprint([bytes("k")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
+        leader.hear(.twoPhase(.lock(id, ReadWriteSet([bytes("k")], isExclusive: true), milliseconds: 60_000)), 2, after: 0)
         let first = Mutation.procedure(script("conflict", "other"))
         leader.receive(first, 3, after: 0)
         leader.receive(.procedure(script("increment", "k")), 4, after: 3)
@@ -366,7 +366,7 @@ private final class Leader {
 
     @Test func aFullDiskRefusesOnlyScriptsThatWrite() throws {
         let leader = try Leader()
-        leader.shard.tell(.roomChanged(hasRoom: false))
+        leader.shard.tell(.freeSpaceChanged(hasFreeSpace: false))
         leader.send(.procedure(script("increment", "first")))
         leader.shard.run(for: .milliseconds(50))
         leader.send(.procedure(script("read", "first")))
@@ -378,7 +378,7 @@ private final class Leader {
         throws
     {
         let leader = try Leader()
-        leader.shard.tell(.roomChanged(hasRoom: false))
+        leader.shard.tell(.freeSpaceChanged(hasFreeSpace: false))
         leader.send(Array(repeating: .procedure(script("increment", "first", position)), count: 20))
         leader.shard.run(for: .milliseconds(position == nil ? 500 : 0))
         #expect(leader.replies == Array(repeating: "DISKFULL", count: 20))
@@ -386,7 +386,7 @@ private final class Leader {
 
     @Test func theScriptsBehindOneThatFindsNoRoomGoOn() throws {
         let leader = try Leader()
-        leader.shard.tell(.roomChanged(hasRoom: false))
+        leader.shard.tell(.freeSpaceChanged(hasFreeSpace: false))
         leader.receive(.procedure(script("increment", "first", nil)), 2, after: 0)
         leader.hear(.procedure(script("look", "first", nil)), 3, after: 2)
         leader.shard.run(for: .milliseconds(50))
@@ -396,7 +396,7 @@ private final class Leader {
 
     @Test func onAFullDiskADeleteDoesNotWaitForEachWriteBeforeIt() throws {
         let leader = try Leader()
-        leader.shard.tell(.roomChanged(hasRoom: false))
+        leader.shard.tell(.freeSpaceChanged(hasFreeSpace: false))
         leader.send(Array(repeating: set("k", "1"), count: 200) + [.request("DEL first")])
         leader.shard.run(for: .milliseconds(50))
         #expect(leader.replies == Array(repeating: "DISKFULL", count: 200) + ["1"])

@@ -39,7 +39,7 @@ private final class Leader: ProcedurePort {
         shard.run()
     }
 
-    let quick: (any QuickProcedurePort)? = nil
+    let budgeted: (any BudgetedProcedurePort)? = nil
 
     func text(of source: Procedure.Source) -> Bytes? { source.text }
 
@@ -73,7 +73,7 @@ private final class Leader: ProcedurePort {
     }
 
     func lock(_ key: String, number: UInt64) {
-        send("lock \(number)", .twoPhase(.lock(transaction(number), Footprint([bytes(key)], isExclusive: true), milliseconds: 60_000)))
+        send("lock \(number)", .twoPhase(.lock(transaction(number), ReadWriteSet([bytes(key)], isExclusive: true), milliseconds: 60_000)))
     }
 
     func error(of name: String) -> String? {
@@ -214,10 +214,10 @@ private final class Leader: ProcedurePort {
         let leader = try Leader()
         leader.shard.areViewsReadable = false
         leader.sendScript("script", key: "k")
-        #expect(leader.current?.rows.tripsBeforeView == ShardLimits().tripsBeforeView)
+        #expect(leader.current?.rows.threadSwitchesBeforeView == ShardLimits().threadSwitchesBeforeView)
         _ = try? leader.openView().row(of: bytes("k"))
         leader.giveUp()
-        #expect(leader.current?.rows.tripsBeforeView == .max)
+        #expect(leader.current?.rows.threadSwitchesBeforeView == .max)
     }
 
     @Test func aViewThatMayStopTheTableIsGivenUp() throws {
@@ -229,7 +229,7 @@ private final class Leader: ProcedurePort {
         leader.shard.server.completed(.tableWaitsForReader)
         #expect(throws: (any Error).self) { try view.row(of: bytes("k")) }
         leader.giveUp()
-        #expect(leader.current?.rows.tripsBeforeView == .max)
+        #expect(leader.current?.rows.threadSwitchesBeforeView == .max)
         leader.finish()
         #expect(leader.answered == ["script"])
     }
@@ -478,7 +478,7 @@ private final class Leader: ProcedurePort {
 
     @Test func aLockLastsWhileItsCoordinatorRenewsIt() throws {
         let leader = try Leader()
-        leader.send("lock", .twoPhase(.lock(transaction(1), Footprint([bytes("k")], isExclusive: true), milliseconds: 1_000)))
+        leader.send("lock", .twoPhase(.lock(transaction(1), ReadWriteSet([bytes("k")], isExclusive: true), milliseconds: 1_000)))
         leader.send("write", set("k", "1"))
         var renewal = PartRead()
         renewal.holder = transaction(1)

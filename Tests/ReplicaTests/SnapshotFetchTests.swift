@@ -69,7 +69,7 @@ struct SnapshotFetchTests {
         _ = stored(1)
         _ = fetch.received(chunk(1), from: follower, at: now)
         now = fetch.deadline
-        #expect(now == Instant.zero + SnapshotFetch.pieceTimeout)
+        #expect(now == Instant.zero + SnapshotFetch.chunkTimeout)
         #expect(fetch.tick(at: now) == (2...4).map { .ask(leader, request($0)) })
         #expect(fetch.received(chunk(2), from: follower, at: now) == [], "it was left")
         #expect(fetch.received(chunk(2), from: leader, at: now) == [.store(chunk(2))])
@@ -98,7 +98,7 @@ struct SnapshotFetchTests {
         }
         _ = fetch.unavailable(from: follower, at: now)
         _ = fetch.unavailable(from: leader, at: now)
-        #expect(fetch.deadline <= now + SnapshotFetch.pauseMax + SnapshotFetch.firstPieceTimeout)
+        #expect(fetch.deadline <= now + SnapshotFetch.pauseMax + SnapshotFetch.firstChunkTimeout)
     }
 
     @Test mutating func aPeerThatHadToMakeItFirstIsHeardLate() {

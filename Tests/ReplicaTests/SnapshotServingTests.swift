@@ -25,9 +25,9 @@ struct SnapshotServingTests {
         #expect(ask(0, request(0, of: 0)) == [.offer(atLeast: Slot(400))])
         #expect(ask(1, request(0, of: 0)) == [], "one is on its way")
         let actions = serving.offered(SnapshotOffer(slot: Slot(500), byteCount: 1_000, hash: 7), isLeader: false)
-        let pieces = [1, 2].map { SnapshotPiece(token: $0, slot: Slot(500), offset: 0) }
-        #expect(actions == pieces.map { .read($0) })
-        #expect(serving.read(pieces[1], chunk(0), isLeader: false) == [.send(.snapshotChunk(chunk(0)), peers[1])])
+        let chunks = [1, 2].map { ChunkRequest(token: $0, slot: Slot(500), offset: 0) }
+        #expect(actions == chunks.map { .read($0) })
+        #expect(serving.read(chunks[1], chunk(0), isLeader: false) == [.send(.snapshotChunk(chunk(0)), peers[1])])
         #expect(serving.needed(at: .zero) == [Slot(501), Slot(501)], "they will want the log behind it")
         #expect(serving.needed(at: .zero + SnapshotServing.logRetention) == [])
     }
@@ -37,7 +37,7 @@ struct SnapshotServingTests {
         #expect(serving.offered(nil, isLeader: false) == [.send(.snapshotUnavailable, peers[0])])
         #expect(serving.load == 0)
         #expect(ask(0, request(9)).count == 1)
-        let piece = SnapshotPiece(token: 1, slot: Slot(500), offset: 9)
+        let piece = ChunkRequest(token: 1, slot: Slot(500), offset: 9)
         #expect(serving.read(piece, nil, isLeader: false) == [.send(.snapshotUnavailable, peers[0])])
     }
 
@@ -51,7 +51,7 @@ struct SnapshotServingTests {
         var tokens = Array(1...UInt64(SnapshotServing.readsMax))
         var sent = 0
         while let token = tokens.popLast() {
-            let piece = SnapshotPiece(token: token, slot: Slot(500), offset: 1)
+            let piece = ChunkRequest(token: token, slot: Slot(500), offset: 1)
             for action in serving.read(piece, chunk(1), isLeader: false) ?? [] {
                 switch action {
                 case .read(let piece): tokens.append(piece.token)
@@ -68,7 +68,7 @@ struct SnapshotServingTests {
         #expect(ask(0, request(1), isLeader: true).count == 1)
         #expect(ask(0, request(2), isLeader: true) == [])
         #expect(ask(1, request(1), isLeader: true) == [])
-        let piece = SnapshotPiece(token: 1, slot: Slot(500), offset: 1)
+        let piece = ChunkRequest(token: 1, slot: Slot(500), offset: 1)
         #expect(serving.read(piece, chunk(1), isLeader: true)?.count == 2, "the piece, and the next read")
     }
 

@@ -22,7 +22,7 @@ private struct TransferRun {
     private enum Event {
         case toServer(NodeID, SnapshotRequest)
         case toReceiver(ServiceMessage, NodeID)
-        case read(NodeID, SnapshotPiece)
+        case read(NodeID, ChunkRequest)
         case offer(NodeID)
         case stored(life: Int, slot: UInt64, upTo: UInt64)
     }

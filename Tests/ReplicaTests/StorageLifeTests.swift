@@ -14,14 +14,14 @@ struct StorageLifeTests {
         let shard = try LoneShard()
         shard.run()
         #expect(shard.ask(set("a")) == .outcome(.set(isApplied: true, previous: nil)))
-        shard.tell(.roomChanged(hasRoom: false))
-        #expect(!shard.server.report.hasRoom)
+        shard.tell(.freeSpaceChanged(hasFreeSpace: false))
+        #expect(!shard.server.report.hasFreeSpace)
         guard case .failed(.diskFull) = shard.ask(set("b")) else { return #expect(Bool(false), "a write was let in without room") }
         guard case .failed(.diskFull) = shard.ask(.write(Increment(key: [1], by: 1))) else {
             return #expect(Bool(false), "as was this one")
         }
         #expect(shard.ask(.write(DeleteKeys(keys: [[UInt8]("a".utf8)]))) == .outcome(.integer(1)))
-        shard.tell(.roomChanged(hasRoom: true))
+        shard.tell(.freeSpaceChanged(hasFreeSpace: true))
         #expect(shard.ask(set("b")) == .outcome(.set(isApplied: true, previous: nil)), "it recovers by itself")
     }
 
@@ -52,7 +52,7 @@ struct StorageLifeTests {
         let durable = shard.server.report.chosenUpTo.advanced(by: -2)
         shard.tell(.tableDurable(upTo: durable))
         #expect(shard.server.report.compactedUpTo == .none)
-        shard.tell(.roomChanged(hasRoom: false))
+        shard.tell(.freeSpaceChanged(hasFreeSpace: false))
         #expect(shard.compactions.last?.upTo == durable)
     }
 
@@ -123,10 +123,10 @@ struct StorageLifeTests {
         let token: UInt64 = 1 << 63 + 1
         #expect(shard.snapshotCalls.last == "read 9 at 0 for \(token)")
         let chunk = SnapshotChunk(slot: 9, byteCount: 7, hash: 3, offset: 0, bytes: [1, 2, 3, 4, 5, 6, 7])
-        shard.tell(.snapshotRead(SnapshotPiece(token: token, slot: Slot(9), offset: 0), chunk))
+        shard.tell(.snapshotRead(ChunkRequest(token: token, slot: Slot(9), offset: 0), chunk))
         #expect(read == .bytes(chunk.bytes))
         shard.server.administer(.readSnapshot(slot: Slot(8), offset: 0)) { read = $0 }
-        shard.tell(.snapshotRead(SnapshotPiece(token: token + 1, slot: Slot(8), offset: 0), nil))
+        shard.tell(.snapshotRead(ChunkRequest(token: token + 1, slot: Slot(8), offset: 0), nil))
         #expect(read == .refused("ERR the snapshot at slot 8 is not kept any more: make a new one"))
     }
 
@@ -134,7 +134,7 @@ struct StorageLifeTests {
         let shard = try LoneShard()
         var made: AdministrationReply?
         shard.server.administer(.makeSnapshot) { made = $0 }
-        shard.tell(.snapshotLacksRoom(DiskShortage(bytes: 3 << 20 + 1)))
+        shard.tell(.snapshotLacksSpace(DiskShortage(bytes: 3 << 20 + 1)))
         shard.tell(.snapshotOffered(nil))
         #expect(made == .refused("UNAVAILABLE this node needs 4 MiB more room on its disk to make a snapshot of shard1"))
     }
@@ -142,8 +142,8 @@ struct StorageLifeTests {
     @Test func aShortageIsLoggedOnceAndReportedWhileItRecurs() throws {
         let shard = try LoneShard()
         let shortage = DiskShortage(bytes: 1)
-        for _ in 0..<20 { shard.tell(.snapshotLacksRoom(shortage)) }
-        #expect(shard.problems == [.snapshotLacksRoom(shortage)])
+        for _ in 0..<20 { shard.tell(.snapshotLacksSpace(shortage)) }
+        #expect(shard.problems == [.snapshotLacksSpace(shortage)])
         #expect(shard.server.report.snapshotShortage == shortage)
         shard.run(for: .milliseconds(30_000))
         #expect(shard.server.report.snapshotShortage == nil)

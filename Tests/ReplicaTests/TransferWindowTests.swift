@@ -12,13 +12,13 @@ struct TransferWindowTests {
         var window = TransferWindow(at: now)
         var stored: UInt64 = 0
         for _ in 0..<10 {
-            let asked = stored + UInt64(window.pieces * Self.size)
+            let asked = stored + UInt64(window.chunks * Self.size)
             window.stored(upTo: stored + 1, asked: asked, at: now)
-            now = now + time(window.pieces)
+            now = now + time(window.chunks)
             stored = asked
-            window.stored(upTo: stored, asked: stored + UInt64(window.pieces * Self.size), at: now)
+            window.stored(upTo: stored, asked: stored + UInt64(window.chunks * Self.size), at: now)
         }
-        return window.pieces
+        return window.chunks
     }
 
     @Test func overALongWayMoreIsAskedForAtOnce() {
@@ -26,7 +26,7 @@ struct TransferWindowTests {
     }
 
     @Test func whereBandwidthIsShortMoreAtOnceWouldBeNoFaster() {
-        #expect(window { pieces in .milliseconds(1 + 50 * Int64(pieces)) } <= 2 * TransferWindow.least)
+        #expect(window { chunks in .milliseconds(1 + 50 * Int64(chunks)) } <= 2 * TransferWindow.least)
     }
 
     @Test func aPeerThatDropsRequestsIsAskedForFewer() {
@@ -36,8 +36,8 @@ struct TransferWindowTests {
             now = now + .milliseconds(200)
             window.stored(upTo: round * 100, asked: round * 100 + 50, at: now)
         }
-        let before = window.pieces
+        let before = window.chunks
         window.missed()
-        #expect(window.pieces == max(TransferWindow.least, before / 2))
+        #expect(window.chunks == max(TransferWindow.least, before / 2))
     }
 }

@@ -19,7 +19,7 @@ private struct PipelinedShard {
 
     init() throws {
         try apply(.openSession(timeToLive: 1000))
-        try apply(.twoPhase(.lock(transaction, Footprint([Array("k".utf8)], isExclusive: true), milliseconds: 1000)))
+        try apply(.twoPhase(.lock(transaction, ReadWriteSet([Array("k".utf8)], isExclusive: true), milliseconds: 1000)))
     }
 
     @discardableResult mutating func apply(_ mutation: Mutation, isOrdered: Bool = false, after previous: UInt64 = 0) throws -> Outcome {

@@ -44,8 +44,8 @@ struct LongStringTests {
         var changed = value
         changed.write([1], at: 70_000)
         let copied = stride(from: 0, to: value.count, by: 4096).count { offset in
-            value.piece(at: offset).bytes.withUnsafeBytes { old in
-                changed.piece(at: offset).bytes.withUnsafeBytes { $0.baseAddress != old.baseAddress }
+            value.chunk(at: offset).bytes.withUnsafeBytes { old in
+                changed.chunk(at: offset).bytes.withUnsafeBytes { $0.baseAddress != old.baseAddress }
             }
         }
         #expect(copied == 1)

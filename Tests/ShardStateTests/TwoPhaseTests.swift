@@ -102,7 +102,7 @@ private func value(_ text: String) -> Outcome { .value(Array(text.utf8)) }
     @Test func aPreparePassesTheCommandsThatWaitForItsLocksAndTheySeeItsTime() throws {
         var shard = try Participant()
         try shard.send("SET k 1 PX 100")
-        try shard.apply(.twoPhase(.lock(id(1), Footprint([Array("k".utf8)], isExclusive: true), milliseconds: 1000)))
+        try shard.apply(.twoPhase(.lock(id(1), ReadWriteSet([Array("k".utf8)], isExclusive: true), milliseconds: 1000)))
         try shard.send("PERSIST k")
         shard.time += 200
         #expect(try shard.prepare(1, "GET k") == .prepared(slot: 5, outcomes: [.value(nil)]))

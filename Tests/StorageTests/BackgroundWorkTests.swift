@@ -170,7 +170,7 @@ import Testing
         #expect(table.apply(.shared(["INCR n", "SET n 5 NX", "INCR locked"])) == .failed(.deferred))
         let scratch = TemporaryDirectory()
         defer { withExtendedLifetime(scratch) {} }
-        let copies = ["/first", "/second"].map { BackupTable(path: scratch.path + $0, medium: .operatingSystem()) }
+        let copies = ["/first", "/second"].map { BackupTable(path: scratch.path + $0, environment: .operatingSystem()) }
         try table.restart { path in for copy in copies { try copy.copy(from: path) } }
         var refusals = RefusalTable()
         var observer = BackupTable.Observer()

@@ -58,8 +58,8 @@ import Testing
         let whole = try replicas.open(recorder)
         whole.table.apply(entries)
         let other = Replicas()
-        let pieces = Recorder()
-        var replica = try other.open(pieces)
+        let chunks = Recorder()
+        var replica = try other.open(chunks)
         for (number, start) in stride(from: 0, to: entries.count, by: 170).enumerated() {
             let batch = Array(entries[start..<min(start + 170, entries.count)])
             let last = batch[batch.count - 1].slot
@@ -67,10 +67,10 @@ import Testing
             replica.table.apply(batch)
             guard number.isMultiple(of: 4) else { continue }
             replica.close()
-            replica = try other.open(pieces)
+            replica = try other.open(chunks)
         }
         #expect(recorder.seen.hashes.map(\.slot) == [Slot(1024), Slot(2048)])
-        #expect(pieces.seen.hashes == recorder.seen.hashes)
+        #expect(chunks.seen.hashes == recorder.seen.hashes)
     }
 
     @Test func anotherValueMakesAnotherHash() throws {
@@ -90,10 +90,10 @@ import Testing
         first.ledger.commit(LedgerWrite(number: 1, entries: entries, chosenUpTo: Slot(1500)))
         first.table.apply(entries)
         first.close()
-        let sums =
+        let checksums =
             "SELECT sum(checksum & 0xFFFFFFFF), sum(checksum >> 32) FROM key_values; SELECT checksum FROM sessions; "
             + "SELECT rows_hash FROM state"
-        let before = try shell(replicas.tablePath(), sums)
+        let before = try shell(replicas.tablePath(), checksums)
         try dropGuards(of: replicas.tablePath())
         _ = try shell(
             replicas.tablePath(),
@@ -106,7 +106,7 @@ import Testing
             DELETE FROM migrations WHERE number > 1; PRAGMA user_version = 1;
             """)
         try replicas.open(recorder).close()
-        #expect(try shell(replicas.tablePath(), sums) == before)
+        #expect(try shell(replicas.tablePath(), checksums) == before)
         #expect(try shell(replicas.tablePath(), "SELECT max(number) FROM migrations; PRAGMA user_version") == "23\n23")
     }
 

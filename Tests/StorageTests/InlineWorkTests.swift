@@ -49,7 +49,7 @@ import Testing
         let other = replicas.executor
         let replica = try ReplicaDirectory(nodeDirectory: replicas.directory.path, owner: replicas.owner).open(
             ledgerExecutor: other, tableExecutor: thread, writerExecutor: other, snapshotExecutor: other, handlers: recorder.handlers,
-            medium: .operatingSystem(limits: limits, cacheBudget: budget), random: { 1 })
+            environment: .operatingSystem(limits: limits, cacheBudget: budget), random: { 1 })
         thread.run()
         return replica.table
     }

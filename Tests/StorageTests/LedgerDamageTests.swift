@@ -114,8 +114,8 @@ import Testing
     /// A ledger without checksums gets them when it is opened.
     @Test func anOlderLedgerIsBroughtUpToDate() throws {
         try filled().close()
-        let sums = "SELECT checksum, members_checksum FROM acceptor"
-        let before = try shell(replicas.ledgerPath, sums)
+        let checksums = "SELECT checksum, members_checksum FROM acceptor"
+        let before = try shell(replicas.ledgerPath, checksums)
         try replicas.beforePlaces()
         _ = try shell(
             replicas.ledgerPath,
@@ -126,7 +126,7 @@ import Testing
             DELETE FROM migrations WHERE number = 2; PRAGMA user_version = 1;
             """)
         try replicas.open(recorder).close()
-        #expect(try shell(replicas.ledgerPath, sums) == before)
+        #expect(try shell(replicas.ledgerPath, checksums) == before)
         #expect(try shell(replicas.ledgerPath, "SELECT boot FROM identity") == "2")
         try replicas.open(recorder).close()
     }

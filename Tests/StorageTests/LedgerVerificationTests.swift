@@ -17,7 +17,7 @@ import Testing
 
     @Test func aSoundLedgerIsSound() throws {
         // The shell removes the empty `-wal`.
-        #expect(try findings(after: ".tables").map(\.severity) == [.sound])
+        #expect(try findings(after: ".tables").map(\.severity) == [.intact])
         #expect(!FileManager.default.fileExists(atPath: replicas.ledgerPath + "-wal"), "nothing is left behind")
     }
 

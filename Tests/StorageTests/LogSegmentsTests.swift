@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct LogSegmentsTests {
     private func log(_ directory: String, through last: UInt64) -> BackupLog {
-        BackupLog(segments: directory + "/a", after: .none, through: Slot(last), medium: .operatingSystem())
+        BackupLog(segments: directory + "/a", after: .none, through: Slot(last), environment: .operatingSystem())
     }
 
     private func entries(_ slots: ClosedRange<UInt64>, stamp: UInt64 = 1) -> [SlottedEntry] {

@@ -264,9 +264,9 @@ import Testing
     @Test(.enabled(if: NonblockingReads.isAvailable)) func anEmptyReadThatMayNotWaitIsNoMismatch() throws {
         try write(sets("new"))
         let file = try fileContents(table)
-        let sums = PageSums(PageMap(unknownBytes: UInt64(file.count)))
-        _ = sums.check(Array(file), at: 0)
-        let connection = try Connection(path: table, access: .readOnly, busyTimeout: 0, vfs: LayeredVFS.plain, sums: sums)
+        let checksums = PageChecksums(PageMap(unknownBytes: UInt64(file.count)))
+        _ = checksums.check(Array(file), at: 0)
+        let connection = try Connection(path: table, access: .readOnly, busyTimeout: 0, vfs: LayeredVFS.plain, checksums: checksums)
         try connection.execute("BEGIN; SELECT 1 FROM state")
         truncate(table, 4096)
         let reads = NonblockingReads()
@@ -274,7 +274,7 @@ import Testing
         let error = #expect(throws: StorageError.self) { try connection.execute("SELECT count(*) FROM key_values") }
         #expect(reads.end() == .needsWait)
         #expect(error?.kind == .busy)
-        #expect(sums.mismatch == nil)
+        #expect(checksums.mismatch == nil)
     }
 
     @Test func aTornCommitNeedsNoCheckOfAllRows() throws {

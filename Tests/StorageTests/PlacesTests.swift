@@ -156,7 +156,7 @@ import Testing
     ])
     func whereTheRowsLieIsVouchedFor(damage: String) throws {
         try reused().close()
-        #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.sound])
+        #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.intact])
         _ = try sql(damage)
         let findings = LedgerVerification.findings(inReplica: replicas.path)
         #expect(findings.map(\.severity) == [.damaged])
@@ -281,7 +281,7 @@ import Testing
         #expect(second.state.entries.map(\.slot.rawValue) == Array(2091...2100) + [5000])
         #expect(read(second, 101, 2100)?.count == 2000)
         second.close()
-        #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.sound])
+        #expect(LedgerVerification.findings(inReplica: replicas.path).map(\.severity) == [.intact])
         #expect(try sql("PRAGMA integrity_check; PRAGMA user_version") == "ok\n15")
     }
 

@@ -48,7 +48,7 @@ import Testing
         #expect(recorder.seen.notices.isEmpty && recorder.seen.failures.isEmpty)
         #expect(try shell(fresh.tablePath(), "SELECT count(*) FROM sessions") == "0")
         let findings = LedgerVerification.findings(inReplica: fresh.path) + TableVerification.findings(inReplica: fresh.path)
-        #expect(findings.map(\.severity) == [.sound, .sound], "\(findings)")
+        #expect(findings.map(\.severity) == [.intact, .intact], "\(findings)")
     }
 
     @Test func membersOfTheSameBackupHaveTheSameOrigin() throws {
@@ -109,7 +109,7 @@ import Testing
         ])
     func eachDamageOfATableIsSaid(damage: String, line: String) throws {
         _ = try backup()
-        #expect(TableVerification.findings(inReplica: source.path).map(\.severity) == [.sound])
+        #expect(TableVerification.findings(inReplica: source.path).map(\.severity) == [.intact])
         _ = try shell(source.tablePath(), damage)
         let found = TableVerification.findings(inReplica: source.path)
         #expect(found.first?.severity == .repairable)
@@ -133,7 +133,7 @@ import Testing
         replica.close()
         #expect(try shell(witness.tablePath(), "SELECT applied_up_to, key_count FROM state") == "30|0")
         let findings = LedgerVerification.findings(inReplica: witness.path) + TableVerification.findings(inReplica: witness.path)
-        #expect(findings.map(\.severity) == [.sound, .sound], "\(findings)")
+        #expect(findings.map(\.severity) == [.intact, .intact], "\(findings)")
         let error = #expect(throws: StorageError.self) {
             try ReplicaRestore.restore(witness.tablePath(), to: directory(other), random: { 3 })
         }

@@ -22,8 +22,8 @@ struct SalvageSpecimen: Sendable {
     private init() throws {
         let directory = TemporaryDirectory()
         defer { withExtendedLifetime(directory) {} }
-        let table = BackupTable(path: directory.path + "/table.sqlite", medium: .operatingSystem())
-        let entries = BackupLog(path: directory.path + "/log", after: .none, medium: .operatingSystem())
+        let table = BackupTable(path: directory.path + "/table.sqlite", environment: .operatingSystem())
+        let entries = BackupLog(path: directory.path + "/log", after: .none, environment: .operatingSystem())
         func apply(_ mutations: [Mutation]) throws -> Data {
             try entries.append(zip((entries.last.rawValue + 1)..., mutations).map { entry($0, $1, answeredBelow: $0) })
             try table.rollForward(entries, through: entries.last)

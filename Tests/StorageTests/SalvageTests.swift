@@ -18,7 +18,7 @@ import Testing
         let path = directory.path + "/damaged.sqlite"
         try file.write(to: URL(fileURLWithPath: path))
         try log?.write(to: URL(fileURLWithPath: path + "-wal"))
-        let table = BackupTable(path: saved, medium: .operatingSystem())
+        let table = BackupTable(path: saved, environment: .operatingSystem())
         let outcome = try TableRepair.run(from: DamagedTable(path: path), to: table.path, as: Replicas.owner(), slot: .atLeast(.none))
         return (outcome.losses, try SalvageSpecimen.rows(of: saved))
     }
@@ -91,7 +91,7 @@ import Testing
             try file.write(to: URL(fileURLWithPath: folder.path + "/table-000001.sqlite"))
         }
         let replicas = try folders.map { try ReplicaSalvage(directory: $0.path) }
-        let table = BackupTable(path: saved, medium: .operatingSystem())
+        let table = BackupTable(path: saved, environment: .operatingSystem())
         _ = try ReplicaSalvage.write(bestOf: replicas, to: table, logPath: saved + "-log", as: Replicas.owner())
         withExtendedLifetime(folders) {}
         #expect(try SalvageSpecimen.rows(of: saved) == specimen.rows)

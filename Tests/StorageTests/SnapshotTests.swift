@@ -30,13 +30,13 @@ import Testing
         from.snapshots.offer(atLeast: Slot(1), isFresh: false)
         let offer = try #require(sent.seen.offers.last.flatMap { $0 })
         for offset in stride(from: 0, to: offer.byteCount, by: SnapshotChunk.bytesMax) {
-            other.snapshots.store(try piece(from, sent, offer, offset))
+            other.snapshots.store(try chunk(from, sent, offer, offset))
         }
         return offer
     }
 
-    private func piece(_ from: OpenReplica, _ sent: Recorder, _ offer: SnapshotOffer, _ offset: UInt64) throws -> SnapshotChunk {
-        from.snapshots.read(SnapshotPiece(token: 1, slot: offer.slot, offset: offset))
+    private func chunk(_ from: OpenReplica, _ sent: Recorder, _ offer: SnapshotOffer, _ offset: UInt64) throws -> SnapshotChunk {
+        from.snapshots.read(ChunkRequest(token: 1, slot: offer.slot, offset: offset))
         return try #require(sent.seen.chunks.last.flatMap { $0 })
     }
 
@@ -50,7 +50,7 @@ import Testing
         #expect(try shell(path, "PRAGMA journal_mode; PRAGMA integrity_check; SELECT count(*) FROM key_values") == "delete\nok\n19")
         #expect(try shell(path, "SELECT applied_up_to FROM state") == "20")
         #expect(!FileManager.default.fileExists(atPath: path + "-wal"))
-        #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.sound])
+        #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.intact])
         replica.close()
     }
 
@@ -134,7 +134,7 @@ import Testing
         #expect(again.appliedUpTo == Slot(40) && again.state.chosenUpTo == Slot(40) && again.state.compactedUpTo == Slot(40))
         #expect(again.state.promise == ballot(9) && again.state.entries.map(\.slot) == [Slot(41)])
         again.close()
-        #expect(TableVerification.findings(inReplica: receiver.path).map(\.severity) == [.sound])
+        #expect(TableVerification.findings(inReplica: receiver.path).map(\.severity) == [.intact])
     }
 
     @Test func rowsOfTheLogBehindItAreApplied() throws {
@@ -179,15 +179,15 @@ import Testing
         let offer = try #require(sent.seen.offers.last.flatMap { $0 })
         let to = try receiver.open(incarnation: 0xDEF)
         let size = UInt64(SnapshotChunk.bytesMax)
-        for number: UInt64 in 0..<17 { to.snapshots.store(try piece(from, sent, offer, number * size)) }
+        for number: UInt64 in 0..<17 { to.snapshots.store(try chunk(from, sent, offer, number * size)) }
         to.close()
         let received = Recorder()
         let again = try receiver.open(received, incarnation: 0xDEF)
         // A piece that leaves a gap is not stored. The answer tells where to continue: after the last synced byte.
-        again.snapshots.store(try piece(from, sent, offer, offer.byteCount - 10))
+        again.snapshots.store(try chunk(from, sent, offer, offer.byteCount - 10))
         #expect(received.seen.storedUpTo == [16 * size])
         for offset in stride(from: 16 * size, to: offer.byteCount, by: Int(size)) {
-            again.snapshots.store(try piece(from, sent, offer, offset))
+            again.snapshots.store(try chunk(from, sent, offer, offset))
         }
         again.snapshots.install(slot: offer.slot, replayThrough: offer.slot)
         #expect(received.seen.installed.map(\.slot) == [Slot(200)])
@@ -200,7 +200,7 @@ import Testing
         let from = try filled(source, through: 20, sent)
         from.snapshots.offer(atLeast: Slot(1), isFresh: false)
         let offer = try #require(sent.seen.offers.last.flatMap { $0 })
-        let sound = try piece(from, sent, offer, 0)
+        let intact = try chunk(from, sent, offer, 0)
         if !isHashKept { _ = try shell(source.path + "/snapshots/20.sqlite", tableOfRelease5) }
         var bytes = [UInt8](try fileContents(source.path + "/snapshots/20.sqlite"))
         let place = try #require(bytes.indices.first { bytes[$0...].starts(with: Array("value7".utf8)) })
@@ -215,7 +215,7 @@ import Testing
         #expect(received.seen.refusals.first?.contains(isHashKept ? "its hash is another" : "does not match") == true)
         #expect(try FileManager.default.contentsOfDirectory(atPath: receiver.path + "/snapshots") == [])
         // The same snapshot again, this time intact.
-        to.snapshots.store(sound)
+        to.snapshots.store(intact)
         to.snapshots.install(slot: Slot(20), replayThrough: Slot(20))
         #expect(received.seen.installed.map(\.slot) == [Slot(20)])
         to.close()
@@ -248,13 +248,13 @@ import Testing
         #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.repairable])
         let later = Recorder()
         let again = try source.open(later)
-        again.snapshots.read(SnapshotPiece(token: 1, slot: Slot(20), offset: 0))
+        again.snapshots.read(ChunkRequest(token: 1, slot: Slot(20), offset: 0))
         #expect(later.seen.chunks == [nil])
         #expect(later.seen.notices.contains { $0.contains("20.sqlite is not what was written") })
         again.snapshots.offer(atLeast: Slot(20), isFresh: false)
         #expect(later.seen.offers.last.flatMap { $0 }?.slot == Slot(20))
         again.close()
-        #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.sound])
+        #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.intact])
     }
 
     /// Another process writes the byte, because closing a table's file here would release SQLite's locks on it.
@@ -272,7 +272,7 @@ import Testing
         try spoil(source.path + "/snapshots/20.sqlite")
         replica.snapshots.offer(atLeast: Slot(1), isFresh: isFresh)
         let offer = try #require(recorder.seen.offers.last.flatMap { $0 })
-        #expect(Checksum.of(try piece(replica, recorder, offer, 0).bytes) == offer.hash)
+        #expect(Checksum.of(try chunk(replica, recorder, offer, 0).bytes) == offer.hash)
         #expect(recorder.seen.notices.contains { $0.contains("20.sqlite is not what was written") })
     }
 
@@ -282,7 +282,7 @@ import Testing
         defer { replica.close() }
         replica.snapshots.offer(atLeast: Slot(1), isFresh: false)
         try run("/bin/sh", ["-c", command + #" "$0""#, source.path + "/snapshots/20.sqlite"])
-        replica.snapshots.read(SnapshotPiece(token: 1, slot: Slot(20), offset: 0))
+        replica.snapshots.read(ChunkRequest(token: 1, slot: Slot(20), offset: 0))
         #expect(recorder.seen.chunks == [nil])
         #expect(recorder.seen.failures == [])
     }
@@ -298,7 +298,7 @@ import Testing
         replica.snapshots.offer(atLeast: Slot(1), isFresh: true)
         #expect(recorder.seen.sealed == [Slot(21)])
         #expect(try shell(source.path + "/snapshots/21.sqlite", "SELECT value FROM keys WHERE key = 'key2'") == "changed")
-        #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.sound])
+        #expect(SnapshotVerification.findings(inReplica: source.path).map(\.severity) == [.intact])
     }
 
     @Test func aCheckpointSaysWhatTheTableHoldsDurably() throws {

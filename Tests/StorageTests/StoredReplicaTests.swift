@@ -15,7 +15,7 @@ import Testing
 
     private func log(of all: [Replicas]) throws -> [SlottedEntry] {
         let (scratch, replicas) = (TemporaryDirectory(), try all.map { try StoredReplica(directory: $0.path) })
-        let table = BackupTable(path: scratch.path + "/table", medium: .operatingSystem())
+        let table = BackupTable(path: scratch.path + "/table", environment: .operatingSystem())
         let log = try ReplicaCopy(of: replicas[0]).write(
             to: table, logPath: scratch.path + "/log", with: Array(replicas.dropFirst()))
         var entries: [SlottedEntry] = []

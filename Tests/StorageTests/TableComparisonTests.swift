@@ -77,7 +77,7 @@ struct TableComparisonTests {
         let (receiver, received) = (Replicas(owner: Replicas.owner(node: "dc2", id: 2)), Recorder())
         let copy = try receiver.open(received)
         for offset in stride(from: 0, to: offer.byteCount, by: SnapshotChunk.bytesMax) {
-            replica.snapshots.read(SnapshotPiece(token: 1, slot: offer.slot, offset: offset))
+            replica.snapshots.read(ChunkRequest(token: 1, slot: offer.slot, offset: offset))
             copy.snapshots.store(try #require(recorder.seen.chunks.last.flatMap { $0 }))
         }
         copy.snapshots.install(slot: offer.slot, replayThrough: offer.slot)

@@ -30,7 +30,7 @@ import Testing
 
     @Test func anIntactTableNeedsOnlyTheLogBehindIt() throws {
         try fill()
-        #expect(TableVerification.findings(inReplica: replicas.path).map(\.severity) == [.sound])
+        #expect(TableVerification.findings(inReplica: replicas.path).map(\.severity) == [.intact])
         _ = try shell(replicas.ledgerPath, "DELETE FROM log_rows WHERE slot = 25")
         #expect(TableVerification.findings(inReplica: replicas.path).map(\.severity) == [.needsPeer])
     }

@@ -8,7 +8,7 @@ import Testing
     private final class Record: Sendable {
         private let state = Mutex<(numbers: [Int], atWork: Int, most: Int)>(([], 0, 0))
         var numbers: [Int] { state.withLock { $0.numbers } }
-        var mostAtOnce: Int { state.withLock { $0.most } }
+        var concurrentMax: Int { state.withLock { $0.most } }
 
         func begin() {
             state.withLock {
@@ -56,10 +56,10 @@ import Testing
         stop(queues)
         for record in records {
             #expect(record.numbers == Array(0..<200))
-            #expect(record.mostAtOnce == 1)
+            #expect(record.concurrentMax == 1)
         }
         #expect(all.numbers.count == 50 * 200)
-        #expect(all.mostAtOnce <= 3)
+        #expect(all.concurrentMax <= 3)
     }
 
     /// A queue that waits for its disk holds up one thread, and no other queue.

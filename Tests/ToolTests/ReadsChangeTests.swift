@@ -53,16 +53,16 @@ import Testing
         let next = try ParsedFile(text: running.text.replacing(old, with: new))
         #expect(try next.rows.cluster(source: "the map").withSettings(of: running.cluster) == next.cluster)
         #expect(!running.cluster.needsRestart(for: next.cluster))
-        #expect(check(running, next).obstacle(status(running)) == nil)
-        #expect(check(running, next).obstacle(status(running, level: 3, old: "dc2"))?.contains("dc2 runs 0.3.0") == true)
-        #expect(check(running, next).obstacle(status(running, level: 3, down: "dc2"))?.contains("dc2 does not answer") == true)
+        #expect(check(running, next).blocker(status(running)) == nil)
+        #expect(check(running, next).blocker(status(running, level: 3, old: "dc2"))?.contains("dc2 runs 0.3.0") == true)
+        #expect(check(running, next).blocker(status(running, level: 3, down: "dc2"))?.contains("dc2 does not answer") == true)
     }
 
     @Test(arguments: ["64Mi", "64mb", "64 MiB", "64mib", "64MiB", "67108864"]) func aNewUnitWaitsForANodeThatIsDown(size: String) throws {
         let running = try file()
         let next = try ParsedFile(text: running.text + "\nlimits: { cache-bytes: \(size), snapshots: 2 }")
-        #expect((check(running, next).obstacle(status(running, level: 3, down: "dc2")) == nil) == ["64MiB", "67108864"].contains(size))
-        #expect(check(next, next).obstacle(status(next, down: "dc4")) == nil)
+        #expect((check(running, next).blocker(status(running, level: 3, down: "dc2")) == nil) == ["64MiB", "67108864"].contains(size))
+        #expect(check(next, next).blocker(status(next, down: "dc4")) == nil)
     }
 
     @Test func aShardOverridesTheClusterAndTheMapHasNoReadLeases() throws {
@@ -78,7 +78,7 @@ import Testing
 
     @Test(arguments: ["quorum", "everywhere"]) func aRunningNodeTakesTheSetting(reads: String) throws {
         let (running, next) = (try file().cluster, try file(reads, ofA: "lease").cluster)
-        #expect(!running.needsRestart(for: next) && running.obstacle(to: next) == nil)
+        #expect(!running.needsRestart(for: next) && running.blocker(to: next) == nil)
         #expect(next.withSettings(of: running) == next)
     }
 
@@ -94,19 +94,19 @@ import Testing
     @Test func anEarlierReleaseGetsNoMapThatItCannotParse() throws {
         let mixed = status(try file(), old: "dc4")
         #expect(
-            try check(file(), file("everywhere")).obstacle(mixed)
+            try check(file(), file("everywhere")).blocker(mixed)
                 == "reads: everywhere needs decree 0.4.0 on every node, and dc4 runs 0.3.0: upgrade it first")
-        #expect(try check(file(), file(ofA: "lease")).obstacle(mixed)?.hasPrefix("reads: in the line of a needs") == true)
-        #expect(try check(file(), file("quorum")).obstacle(mixed) == nil)
+        #expect(try check(file(), file(ofA: "lease")).blocker(mixed)?.hasPrefix("reads: in the line of a needs") == true)
+        #expect(try check(file(), file("quorum")).blocker(mixed) == nil)
     }
 
     @Test func aNodeThatIsDownCountsByTheLevelOfItsGroups() throws {
         let (off, on) = (try file(), try file("everywhere"))
-        #expect(check(off, on).obstacle(status(off, down: "dc3")) == nil)
-        #expect(check(off, on).obstacle(status(off, level: 3, down: "dc3"))?.contains("dc3 does not answer") == true)
-        #expect(check(off, on).obstacle(status(off, down: "dc4")) != nil)
-        #expect(check(on, on, isOfFile: true).obstacle(status(on, down: "dc4")) != nil)
-        #expect(check(on, on).obstacle(status(on, down: "dc4")) == nil)
+        #expect(check(off, on).blocker(status(off, down: "dc3")) == nil)
+        #expect(check(off, on).blocker(status(off, level: 3, down: "dc3"))?.contains("dc3 does not answer") == true)
+        #expect(check(off, on).blocker(status(off, down: "dc4")) != nil)
+        #expect(check(on, on, isOfFile: true).blocker(status(on, down: "dc4")) != nil)
+        #expect(check(on, on).blocker(status(on, down: "dc4")) == nil)
     }
 
     @Test func theStatusShowsTheSettingAndTheHolders() throws {

@@ -47,9 +47,9 @@ private struct Copied {
         replica.snapshots.offer(atLeast: start, isFresh: true)
         replica.close()
         path = replicas.path + "/snapshots/\(start).sqlite"
-        let fetched = BackupLog(path: path + "-log", after: start, medium: .operatingSystem())
+        let fetched = BackupLog(path: path + "-log", after: start, environment: .operatingSystem())
         for row in entries where row.slot > start { #expect(try fetched.append(page: LogPage([row], availableUpTo: end).bytes) == end) }
-        logged = try LoggedShard(name: name, table: BackupTable(path: path, medium: .operatingSystem()), log: fetched)
+        logged = try LoggedShard(name: name, table: BackupTable(path: path, environment: .operatingSystem()), log: fetched)
         shard = RollForward.Shard(name: name, table: logged.table, log: fetched, end: end)
     }
 
@@ -60,7 +60,7 @@ private struct Copied {
         #expect(try query("SELECT count(*) FROM transaction_locks") == "0")
         #expect(try query("SELECT count(*) FROM deferred WHERE id % 4 != 2") == "0")
         #expect(try query("PRAGMA journal_mode") == "delete")
-        #expect(SnapshotVerification.findings(inSnapshot: path).map(\.severity) == [.sound])
+        #expect(SnapshotVerification.findings(inSnapshot: path).map(\.severity) == [.intact])
     }
 }
 
@@ -134,7 +134,7 @@ private func keys(_ a: Copied, _ b: Copied) throws -> [String] {
     }
 
     @Test func aLockWithoutAPrepareIsNoVoteAndEnds() throws {
-        let lock = Mutation.twoPhase(.lock(id(1), Footprint([bytes("a")], isExclusive: true), milliseconds: 1000))
+        let lock = Mutation.twoPhase(.lock(id(1), ReadWriteSet([bytes("a")], isExclusive: true), milliseconds: 1000))
         #expect(
             try keys(Copied("a", snapshot: [.request("INCR a"), lock, .request("INCR a")]), Copied("b", log: [prepare(1, "INCR b")])) == [
                 "a=1"
@@ -151,7 +151,7 @@ private func keys(_ a: Copied, _ b: Copied) throws -> [String] {
 
     @Test func aPageThatIsDamagedOrOutOfOrderIsRefused() throws {
         let directory = TemporaryDirectory()
-        let fetched = BackupLog(path: directory.path + "/log", after: Slot(1), medium: .operatingSystem())
+        let fetched = BackupLog(path: directory.path + "/log", after: Slot(1), environment: .operatingSystem())
         let page = LogPage([set(2, "k", "v"), set(3, "k", "w")], availableUpTo: Slot(9)).bytes
         for count in page.indices { #expect(try fetched.append(page: Array(page.prefix(count))) == nil) }
         for index in page.indices.dropFirst(8) {

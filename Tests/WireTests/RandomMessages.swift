@@ -118,7 +118,7 @@ struct MessageMaker {
             .heartbeatReply(
                 HeartbeatReply(
                     ballot: ballot(), sentAt: instant(), acknowledgement: acknowledgement(), chosenUpTo: slot(), appliedUpTo: slot(),
-                    probe: instant(), hasRoom: coin(), supportedLevel: level(), reach: version > 3 ? UInt8(count(9)) : 0,
+                    probe: instant(), hasFreeSpace: coin(), supportedLevel: level(), reach: version > 3 ? UInt8(count(9)) : 0,
                     isQuiescent: version > 3 && coin(), storedUpTo: version > 3 && coin() ? slot() : nil,
                     syncTime: version > 4 ? .milliseconds(Int64(count(9000))) : nil)),
             .fetch(Fetch(from: slot(), through: slot(), runs: version > 3 ? UInt16(count(9)) : 1)),

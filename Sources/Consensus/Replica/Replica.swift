@@ -165,7 +165,7 @@ final class Replica {
     /// Whether the table has been given all that is chosen.
     var isTableCurrent: Bool { status.chosenUpTo <= feed.handedUpTo }
 
-    var hasProposalRoom: Bool { proposals.count < limits.proposalsMax }
+    var hasProposalCapacity: Bool { proposals.count < limits.proposalsMax }
 
     /// Takes a command if this replica leads, and has taken the session's previous one. A procedure comes with its `call`.
     func propose(from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8], call: ProcedureCall? = nil)
@@ -177,7 +177,7 @@ final class Replica {
         // The first copy's outcome also answers this retry. Otherwise retries would fill the window of a leader without followers.
         if sessions.isInFlight(sequence, of: session) { return }
         guard sessions.follows(previous, of: session), !awaitsRange else { return refuse(.notLeader(nil)) }
-        guard hasProposalRoom else { return refuse(.busy) }
+        guard hasProposalCapacity else { return refuse(.busy) }
         if let refusal = refusal(of: command, isProcedure: call != nil) { return refuse(refusal) }
         announce(commandOf: command.count)
         if status.isQuiescent, SessionCommand.isClockReset(command) { step(.wakeWanted) }
@@ -202,7 +202,7 @@ final class Replica {
 
     /// Nil if there is room for the command. A procedure needs room on the disk only if it turns out to write.
     func refusal(of command: [UInt8], isProcedure: Bool = false) -> Refusal? {
-        if status.refusesWrites, !isProcedure, SessionCommand.needsRoom(command) { return .diskFull }
+        if status.refusesWrites, !isProcedure, SessionCommand.needsDiskSpace(command) { return .diskFull }
         if isProcedure, proposals.procedureCount >= limits.proceduresMax { return .busy }
         return proposals.byteCount + command.count <= limits.proposalBytesMax && limits.admits(proposal: command, at: status.level)
             ? nil : .busy
@@ -225,7 +225,8 @@ final class Replica {
         let isNear = isQuorumNear
         guard !status.hasOpenProposals || !isNear else { return }
         let commands = proposals.take(
-            atMost: status.proposalRoom, commandRoom: isNear ? ProposalPacing.batchMax : .max, byteRoom: status.proposalByteRoom)
+            atMost: status.proposalCapacity, commandCapacity: isNear ? ProposalPacing.batchMax : .max,
+            byteCapacity: status.proposalByteCapacity)
         guard !commands.isEmpty else { return }
         // With a near quorum the leader's answer is as quick as a mark, and its reads need not wait.
         step(.proposed(commands, stamp: timing.stamp, origins: isNear ? [] : proposals.takenOrigins))
@@ -483,7 +484,7 @@ final class Replica {
             }
             step(.ledgerRead(request, rows))
         case .applied(let slot, let commands): applied(commands, upTo: slot)
-        case .roomChanged(let hasRoom): step(.roomChanged(hasRoom: hasRoom))
+        case .freeSpaceChanged(let hasFreeSpace): step(.freeSpaceChanged(hasFreeSpace: hasFreeSpace))
         case .snapshotInstalled(let snapshot):
             requests.append(.keysChanged(nil))
             feed.advance(to: snapshot.appliedUpTo)
@@ -505,7 +506,7 @@ final class Replica {
             timing.requestIteration()
         case .parts: retryLocked()
         case .viewOpened(let view, let machine): viewCompletions.removeFirst()(view, machine)
-        case .hashed, .rowsHashed, .tableDurable, .snapshotSealed, .snapshotLacksRoom, .snapshotOffered, .snapshotRead, .snapshotStored,
+        case .hashed, .rowsHashed, .tableDurable, .snapshotSealed, .snapshotLacksSpace, .snapshotOffered, .snapshotRead, .snapshotStored,
             .snapshotRefused, .jobDone, .tableWaitsForReader, .tableDamaged:
             break
         }

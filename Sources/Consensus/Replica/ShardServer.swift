@@ -215,7 +215,7 @@ package final class ShardServer: CommandExecutor {
         replica.completed(event)
         carryOutRequests()
         switch event {
-        case .snapshotSealed, .snapshotLacksRoom, .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused:
+        case .snapshotSealed, .snapshotLacksSpace, .snapshotOffered, .snapshotRead, .snapshotStored, .snapshotRefused:
             snapshots.completed(event)
         case .jobDone:
             proposals.procedures?.jobDone()
@@ -231,7 +231,7 @@ package final class ShardServer: CommandExecutor {
         case .rowsHashed(let hash): hashes.rowsHashed(hash)
         case .tableDurable(let slot): compactLog(durable: slot)
         // An idle table reports no further slot, and its log would keep a tail that a full disk has no room for.
-        case .roomChanged(let hasRoom): if !hasRoom { compactLog(durable: replica.log.durableUpTo) }
+        case .freeSpaceChanged(let hasFreeSpace): if !hasFreeSpace { compactLog(durable: replica.log.durableUpTo) }
         case .ledgerCommitted, .ledgerEntries, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
             .expiry, .snapshotInstalled, .viewOpened:
             break

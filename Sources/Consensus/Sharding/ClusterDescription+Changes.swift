@@ -23,7 +23,7 @@ extension ClusterDescription {
 
     /// Why the nodes of this cluster can't switch to another cluster file. Nil if they can. While some have the old file and some the new one, they
     /// work together.
-    package func obstacle(to next: ClusterDescription) -> String? {
+    package func blocker(to next: ClusterDescription) -> String? {
         guard next.name == name else { return "it describes the cluster \(next.name), and this one is \(name)" }
         for node in nodes {
             let place = next.node(named: node.name)?.id
@@ -42,7 +42,7 @@ extension ClusterDescription {
         let nextOriginals = next.history.originalRanges
         let former = originals.map { "\($0.name) \($0.text)" }
         let ranges = nextOriginals.map { "\($0.name) \($0.text)" }
-        guard former != ranges else { return obstacle(toSplitsOf: next) }
+        guard former != ranges else { return blocker(toSplitsOf: next) }
         // Nodes compare the ranges as they are written, and the parts of a split range add up to its shortest form.
         for (old, new) in zip(originals, nextOriginals) where old.name == new.name && old.text != new.text {
             guard let one = try? KeyRange(text: old.text), let other = try? KeyRange(text: new.text), one.lower == other.lower,
@@ -61,9 +61,9 @@ extension ClusterDescription {
     }
 
     /// A router asks a shard's source for the keys first. A source that never had them would answer from nothing.
-    private func obstacle(toSplitsOf next: ClusterDescription) -> String? {
+    private func blocker(toSplitsOf next: ClusterDescription) -> String? {
         guard [self, next].allSatisfy({ $0.removedShards.isEmpty && $0.owners.count == $0.shards.count }) else {
-            return MergeRules(self).obstacle(to: MergeRules(next))
+            return MergeRules(self).blocker(to: MergeRules(next))
         }
         let nextShards = Dictionary(uniqueKeysWithValues: next.shards.map { ($0.id, $0) })
         for shard in shards where nextShards[shard.id]?.source != shard.source || nextShards[shard.id]?.keys.lower != shard.keys.lower {

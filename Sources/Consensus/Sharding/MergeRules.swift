@@ -52,7 +52,7 @@ struct MergeRules {
     }
 
     /// Why nodes that run with this file can't switch to `next`. They may be several changes behind.
-    func obstacle(to next: MergeRules) -> String? {
+    func blocker(to next: MergeRules) -> String? {
         for shard in cluster.shards + cluster.removedShards {
             let keeping: String = "keep its line as DECREE CONFIG shows it"
             guard let line = next.lines[shard.id], line.source == shard.source else {

@@ -22,14 +22,14 @@ package enum DumpPayload {
         guard bytes.count - bytesMax <= bytesMax else {
             throw RequestError(limit: "ERR a payload of \(bytes.count) bytes is more than a write of \(bytesMax) bytes can hold")
         }
-        var pieces = JoinedPieces()
-        try require(try read(bytes, bytesMax: bytesMax) { pieces.add($0) })
-        guard let value = pieces.value, value.isValid else { throw badFormat }
+        var chunks = JoinedChunks()
+        try require(try read(bytes, bytesMax: bytesMax) { chunks.add($0) })
+        guard let value = chunks.value, value.isValid else { throw badFormat }
         return value
     }
 
     /// The same, piece by piece. Returns false if bytes are left behind the value, which Redis ignores.
-    package static func read(_ bytes: Bytes, bytesMax: Int, _ take: (RDBPiece) throws -> Void) throws -> Bool {
+    package static func read(_ bytes: Bytes, bytesMax: Int, _ take: (RDBChunk) throws -> Void) throws -> Bool {
         var reader: RDBReader = try reader(of: bytes, bytesMax: bytesMax)
         let number: UInt8 = try reader.byte()
         let isOfValkey: Bool = bytes[bytes.count - footerByteCount] >= 80

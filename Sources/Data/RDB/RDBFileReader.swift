@@ -73,7 +73,7 @@ package struct RDBFileReader {
     }
 
     /// Returns why Decree can't have the value. Its pieces are incomplete then.
-    package mutating func readValue(of key: Key, _ take: (RDBPiece) throws -> Void) throws -> String? {
+    package mutating func readValue(of key: Key, _ take: (RDBChunk) throws -> Void) throws -> String? {
         do {
             let foreign: String? = try withoutActuallyEscaping(take) { try RDBValueReader(type: key.type, take: $0).read(from: &reader) }
             let skipped: String? = reader.skippedByteCount.take().map { "a string of \($0) bytes" }

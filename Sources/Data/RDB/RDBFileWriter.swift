@@ -91,8 +91,8 @@ package struct RDBFileWriter {
     /// Redis refuses a file with a later time for a field.
     private func limited(_ time: Int64) -> Int64 { min(time, 1 << 46 - 1) }
 
-    package mutating func write(_ piece: RDBPiece) {
-        switch piece {
+    package mutating func write(_ chunk: RDBChunk) {
+        switch chunk {
         case .string(let string): writer.write(text: string)
         case .set(let items), .list(let items): for item in items { writer.write(text: item) }
         case .sortedSet(let members): for member in members { writer.write(member) }

@@ -10,7 +10,7 @@ func require(_ condition: Bool) throws { if !condition { throw badFormat } }
 struct RDBReader {
     private var rest: ArraySlice<UInt8>
     /// How many more bytes compressed strings may expand to.
-    private var room: Int
+    private var remaining: Int
     private var source: (any RDBSource)?
     /// Where `rest` ends in the source.
     private var end: Int = 0
@@ -31,12 +31,12 @@ struct RDBReader {
 
     init(_ bytes: ArraySlice<UInt8>, expansionMax: Int = 0) {
         rest = bytes
-        room = expansionMax
+        remaining = expansionMax
     }
 
     init(_ source: any RDBSource, textBytesMax: Int) {
         rest = []
-        room = .max
+        remaining = .max
         self.source = source
         self.textBytesMax = textBytesMax
     }
@@ -121,10 +121,10 @@ struct RDBReader {
             let fullCount = try length()
             if source != nil, max(count, fullCount) > textBytesMax { return try skip(count, standingFor: fullCount) }
             let bytes = try take(count)
-            guard fullCount <= room else {
+            guard fullCount <= remaining else {
                 throw RequestError(limit: "ERR the payload becomes longer than a write may be, with a text of \(fullCount) bytes")
             }
-            room -= Int(fullCount)
+            remaining -= Int(fullCount)
             return try Self.expanded(bytes, to: Int(fullCount))
         }
     }

@@ -68,7 +68,7 @@ extension RDBWriter {
 }
 
 extension RDBReader {
-    mutating func stream(_ type: RDBType, _ take: (RDBPiece) throws -> Void) throws {
+    mutating func stream(_ type: RDBType, _ take: (RDBChunk) throws -> Void) throws {
         var count: Int = 0
         var firstID: StreamID?
         for _ in 0..<(try length()) {

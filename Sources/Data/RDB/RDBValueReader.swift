@@ -3,34 +3,34 @@ import DecreeRows
 /// Reads the value of one key, piece by piece.
 struct RDBValueReader {
     let type: RDBType
-    let take: (RDBPiece) throws -> Void
+    let take: (RDBChunk) throws -> Void
 
     /// Returns what the value is, if it is of no type that Decree has. Such a value is skipped.
     func read(from reader: inout RDBReader) throws -> String? {
         switch type {
         case .string: try take(.string(try reader.text()))
-        case .list: try gather(&reader, RDBPiece.list) { try $1.append($0.text()) }
+        case .list: try gather(&reader, RDBChunk.list) { try $1.append($0.text()) }
         case .ziplistList: try take(.list(try reader.ziplist()))
-        case .ziplistsList: try gather(&reader, RDBPiece.list) { try $1 += $0.ziplist() }
-        case .packedList: try gather(&reader, RDBPiece.list) { try $1 += Self.quicklistNode(&$0) }
-        case .set: try gather(&reader, RDBPiece.set) { try $1.append($0.text()) }
+        case .ziplistsList: try gather(&reader, RDBChunk.list) { try $1 += $0.ziplist() }
+        case .packedList: try gather(&reader, RDBChunk.list) { try $1 += Self.quicklistNode(&$0) }
+        case .set: try gather(&reader, RDBChunk.set) { try $1.append($0.text()) }
         case .numberSet: try take(.set(try reader.packed(PackedList.numbers)))
         case .packedSet: try take(.set(try reader.listpack()))
         case .sortedSet:
-            try gather(&reader, RDBPiece.sortedSet) { try $1.append(Self.member($0.text(), Double(bitPattern: $0.bits()))) }
-        case .oldSortedSet: try gather(&reader, RDBPiece.sortedSet) { try $1.append(Self.member($0.text(), Self.scoreAsText(&$0))) }
+            try gather(&reader, RDBChunk.sortedSet) { try $1.append(Self.member($0.text(), Double(bitPattern: $0.bits()))) }
+        case .oldSortedSet: try gather(&reader, RDBChunk.sortedSet) { try $1.append(Self.member($0.text(), Self.scoreAsText(&$0))) }
         case .ziplistSortedSet, .packedSortedSet:
             let items: [Bytes] = type == .packedSortedSet ? try reader.listpack() : try reader.ziplist()
             try take(.sortedSet(try Self.starts(in: items, every: 2).map { try Self.member(items[$0], Self.score(items[$0 + 1][...])) }))
-        case .hash: try gather(&reader, RDBPiece.hash) { try $1.append(RDBValue.Field(name: $0.text(), value: $0.text())) }
+        case .hash: try gather(&reader, RDBChunk.hash) { try $1.append(RDBValue.Field(name: $0.text(), value: $0.text())) }
         case .zipmapHash: try takePairs(try reader.packed(PackedList.zipmap))
         case .ziplistHash: try takePairs(try reader.ziplist())
         case .packedHash: try takePairs(try reader.listpack())
         case .hashWithTimes:
             let firstExpiry: Int64 = try reader.number(byteCount: 8)
-            try gather(&reader, RDBPiece.hash) { try $1.append(Self.field(&$0, after: firstExpiry)) }
+            try gather(&reader, RDBChunk.hash) { try $1.append(Self.field(&$0, after: firstExpiry)) }
         case .valkeyHashWithTimes:
-            try gather(&reader, RDBPiece.hash) {
+            try gather(&reader, RDBChunk.hash) {
                 try $1.append(RDBValue.Field(name: $0.text(), value: $0.text(), expiresAt: max($0.number(byteCount: 8), 0)))
             }
         case .packedHashWithTimes:
@@ -51,18 +51,18 @@ struct RDBValueReader {
 
     /// Reads a count, and calls `next` that often. Each call takes at least one byte, so that a wrong count fails soon.
     private func gather<Item>(
-        _ reader: inout RDBReader, _ piece: ([Item]) -> RDBPiece, next: (inout RDBReader, inout [Item]) throws -> Void
+        _ reader: inout RDBReader, _ chunk: ([Item]) -> RDBChunk, next: (inout RDBReader, inout [Item]) throws -> Void
     ) throws {
         var items: [Item] = []
         var start: Int = reader.textByteCount
         for _ in 0..<(try reader.length()) {
             try next(&reader, &items)
-            guard items.count >= RDBPiece.countMax || reader.textByteCount - start >= RDBPiece.bytesMax else { continue }
-            try take(piece(items))
+            guard items.count >= RDBChunk.countMax || reader.textByteCount - start >= RDBChunk.bytesMax else { continue }
+            try take(chunk(items))
             items = []
             start = reader.textByteCount
         }
-        if !items.isEmpty { try take(piece(items)) }
+        if !items.isEmpty { try take(chunk(items)) }
     }
 
     private func takePairs(_ items: [Bytes]) throws {

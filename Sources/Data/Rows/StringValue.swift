@@ -31,12 +31,12 @@ package enum StringValue: Sendable {
     }
 
     package subscript(offset: Int) -> UInt8 {
-        let (start, bytes): (Int, Bytes) = piece(at: offset)
+        let (start, bytes): (Int, Bytes) = chunk(at: offset)
         return bytes[offset - start]
     }
 
     /// The contiguous bytes around this position, and where they start.
-    package func piece(at offset: Int) -> (start: Int, bytes: Bytes) {
+    package func chunk(at offset: Int) -> (start: Int, bytes: Bytes) {
         switch self {
         case .flat(let bytes): (0, bytes)
         case .paged(let paged): paged.page(at: offset)
@@ -49,7 +49,7 @@ package enum StringValue: Sendable {
         result.reserveCapacity(range.count)
         while result.count < range.count {
             let offset: Int = range.lowerBound + result.count
-            let (start, bytes): (Int, Bytes) = piece(at: offset)
+            let (start, bytes): (Int, Bytes) = chunk(at: offset)
             result += bytes[offset - start..<min(range.upperBound - start, bytes.count)]
         }
         return result

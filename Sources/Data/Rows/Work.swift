@@ -16,17 +16,17 @@ package struct TooMuchWork: Error {
 
 /// It is a class, since reads can't change their rows.
 package final class WorkLimit {
-    package var room: Int
+    package var workLeft: Int
     /// Below feature level 4, a command that uses a part of a string is charged for all of it.
     let countsWholeStrings: Bool
 
-    package init(_ room: Int, countsWholeStrings: Bool = true) {
-        self.room = room
+    package init(_ workLeft: Int, countsWholeStrings: Bool = true) {
+        self.workLeft = workLeft
         self.countsWholeStrings = countsWholeStrings
     }
 
     package func spend(_ work: Int) throws(TooMuchWork) {
-        room -= work
-        if room < 0 { throw TooMuchWork() }
+        workLeft -= work
+        if workLeft < 0 { throw TooMuchWork() }
     }
 }

@@ -7,7 +7,7 @@ import NIOCore
 /// An event loop's `ProcedureRows`, for a thread that waits for them.
 final class FetchedRows {
     /// So many keys that are fetched together count as one more trip.
-    private static let keysOfTrip = 4
+    private static let keysOfThreadSwitch = 4
 
     let featureLevel: UInt16
     let overtime: ScriptOvertime?
@@ -17,16 +17,18 @@ final class FetchedRows {
     private var known: [Key: FetchedRow] = [:]
     /// The collections of which all elements are here.
     private var whole: [UInt64: [Element]] = [:]
-    private var tripsBeforeView: Int
+    private var threadSwitchesBeforeView: Int
     private var view: ScriptView?
     private(set) var waitedTime: TimeAmount = .zero
     /// Whether a key has been taken for absent without a read. The run is then thrown away.
     private(set) var hasGuessed: Bool = false
 
-    init(_ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, tripsBeforeView: Int, overtime: ScriptOvertime?, thread: any ScriptThread)
-    {
+    init(
+        _ rows: NIOLoopBound<any ProcedureRows>, level: UInt16, threadSwitchesBeforeView: Int, overtime: ScriptOvertime?,
+        thread: any ScriptThread
+    ) {
         self.overtime = overtime
-        self.tripsBeforeView = tripsBeforeView
+        self.threadSwitchesBeforeView = threadSwitchesBeforeView
         self.rows = rows
         featureLevel = level
         self.thread = thread
@@ -35,21 +37,23 @@ final class FetchedRows {
     deinit { view?.close() }
 
     /// Whether keys that are read together cost less than one by one.
-    var makesTrips: Bool { view == nil }
+    var switchesThreads: Bool { view == nil }
 
     /// Returns a row that has been fetched, or that the view has.
     func row(of key: Key) throws -> FoundRow? { try view == nil ? known[key]?.row : view?.row(of: key) }
 
     /// Fetches the keys that are not known yet, in one trip.
     func fetch(_ keys: [Key]) throws {
-        guard makesTrips else { return }
+        guard switchesThreads else { return }
         let missing: [Key] = keys.filter { known[$0] == nil }
         guard !missing.isEmpty else { return }
-        countTrip()
-        guard makesTrips else { return }
+        countThreadSwitch()
+        guard switchesThreads else { return }
         let found: [FetchedRow] = try wait { [rows] in rows.value.find(missing, completion: $0) }
         // The view has to come before the script has claimed so many keys that it gets all.
-        if tripsBeforeView > 0 { tripsBeforeView = max(1, tripsBeforeView - missing.count / Self.keysOfTrip) }
+        if threadSwitchesBeforeView > 0 {
+            threadSwitchesBeforeView = max(1, threadSwitchesBeforeView - missing.count / Self.keysOfThreadSwitch)
+        }
         for (key, row) in zip(missing, found) {
             known[key] = row
             hasGuessed = hasGuessed || row.isGuess
@@ -70,7 +74,7 @@ final class FetchedRows {
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        countTrip()
+        countThreadSwitch()
         if let view { return try view.elements(in: range, of: collection, limit: limit) }
         guard let all = whole[collection] else {
             guard let found = [Element](try answer(.elements(of: collection, range, limit: limit))) else { throw RowsUnavailable() }
@@ -82,9 +86,9 @@ final class FetchedRows {
 
     func answer(_ query: Query) throws -> Outcome { try wait { [rows] in rows.value.answer(query, completion: $0) } }
 
-    private func countTrip() {
-        tripsBeforeView -= 1
-        if tripsBeforeView == 0 { view = try? wait { [rows] in rows.value.openView(completion: $0) } }
+    private func countThreadSwitch() {
+        threadSwitchesBeforeView -= 1
+        if threadSwitchesBeforeView == 0 { view = try? wait { [rows] in rows.value.openView(completion: $0) } }
     }
 
     private func wait<Value: Sendable>(_ ask: @escaping @Sendable (@escaping (Value?) -> Void) -> Void) throws -> Value {

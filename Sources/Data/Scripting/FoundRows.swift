@@ -16,7 +16,7 @@ final class FoundRows: ReadableRows {
     private var missed: [Key]?
 
     /// One read should not keep a shard's table busy for long.
-    private static let keysAtOnce: Int = 256
+    private static let keysPerBatch: Int = 256
 
     init(at time: UInt64, source: RowSource) {
         self.time = time
@@ -52,7 +52,9 @@ final class FoundRows: ReadableRows {
             if let write = command.write { _ = try interpreter.perform(write, slot: 0, on: &copy) }
             if case .query(let query) = command { _ = try interpreter.answer(query, from: copy, at: copy.time) }
             let keys: [Key] = missed ?? []
-            for start in stride(from: 0, to: keys.count, by: Self.keysAtOnce) { try find(Array(keys[start...].prefix(Self.keysAtOnce))) }
+            for start in stride(from: 0, to: keys.count, by: Self.keysPerBatch) {
+                try find(Array(keys[start...].prefix(Self.keysPerBatch)))
+            }
         }
     }
 

@@ -83,7 +83,7 @@ final class ProcedureRun {
     /// Nil if the rows could not be read.
     func result() -> ProcedureResult? {
         do {
-            try source.quick?.charge(Self.requestSteps)
+            try source.budgeted?.charge(Self.requestSteps)
             try found.find(procedure.keys)
             guard try source.areUnchanged(procedure.watched) else {
                 return ended(with: procedure.replyVersion >= 3 ? "_\r\n" : "*-1\r\n")
@@ -107,7 +107,7 @@ final class ProcedureRun {
         }
         let elapsed: TimeAmount = engine.thread.now - startedAt
         if writes.isEmpty {
-            source.quick?.chargeFinished(stepsDue(0, after: elapsed))
+            source.budgeted?.chargeFinished(stepsDue(0, after: elapsed))
         } else {
             guard charge(0, after: elapsed) else { return nil }
         }
@@ -117,14 +117,14 @@ final class ProcedureRun {
     }
 
     private func result(answering reply: Bytes) -> ProcedureResult {
-        let isQuick: Bool = source.quick != nil
+        let isBudgeted: Bool = source.budgeted != nil
         answer.reads = procedure.tracker.map { ProcedureReply.Reads(tracker: $0, keys: readKeys.sorted { $0.precedes($1) }) }
-        answer.couldBeRead = isQuick && writes.isEmpty && procedure.notes.contains(.run)
+        answer.couldBeRead = isBudgeted && writes.isEmpty && procedure.notes.contains(.run)
         answer.reply = reply
         let effects = Transaction(conditions: procedure.watched, commands: writes, reply: answer.bytes)
         let result = ProcedureResult(
-            transaction: effects, found: (found.all, source.featureLevel), written: isQuick || deletesAll ? [] : rows.changedRows,
-            changes: isQuick && !writes.isEmpty ? rows.changes : nil)
+            transaction: effects, found: (found.all, source.featureLevel), written: isBudgeted || deletesAll ? [] : rows.changedRows,
+            changes: isBudgeted && !writes.isEmpty ? rows.changes : nil)
         let bound = engine.parser.commandBytesMax
         // The exact size needs the hashes of long values.
         let roughCount = found.all.reduce(Command.mutation(.transaction(effects)).byteCount) {
@@ -147,7 +147,7 @@ final class ProcedureRun {
     private func charge(_ steps: Int, after elapsed: TimeAmount) -> Bool {
         let due: Int = stepsDue(steps, after: elapsed)
         chargedSteps += due
-        do { try source.quick?.charge(due) } catch { isUnavailable = true }
+        do { try source.budgeted?.charge(due) } catch { isUnavailable = true }
         return !isUnavailable
     }
 
@@ -227,7 +227,7 @@ final class ProcedureRun {
     /// Job queues delete several keys for each job, and most do not exist. The conditions name those already, and a long entry holds up
     /// every replica's table.
     private func withoutAbsentKeys(_ write: AnyWrite) throws(RequestError) -> AnyWrite {
-        guard source.fetched?.makesTrips == false, let deletion = write.operation as? DeleteKeys else { return write }
+        guard source.fetched?.switchesThreads == false, let deletion = write.operation as? DeleteKeys else { return write }
         try begin(.mutation(.write(write)))
         let present = try reading { try deletion.keys.filter { try rows.state(of: $0) != nil } }
         return present.isEmpty ? write : DeleteKeys(keys: present).erased
@@ -307,7 +307,7 @@ final class ProcedureRun {
     private func outcome(of query: Query) throws(RequestError) -> Outcome {
         try begin(.query(query))
         if procedure.tracker != nil { readKeys.formUnion(Command.query(query).keys.all) }
-        if case .read(let read) = query, !read.isLinear { try reading { try source.quick?.charge(Self.costlyReadSteps) } }
+        if case .read(let read) = query, !read.isLinear { try reading { try source.budgeted?.charge(Self.costlyReadSteps) } }
         let outcome = try reading { try engine.interpreter.answer(query, from: rows, at: time, budget: budget) }
         try checkMemory(outcome.byteCount)
         return outcome
@@ -334,7 +334,7 @@ final class ProcedureRun {
             let which = named.first { !isHere($0) }.map { KeyText.quoted(Database.name(of: $0)) } ?? "a command for all keys"
             throw RequestError("CROSSSHARD the script runs in the shard of its keys, \(keys[0].text), and can't use \(which)")
         }
-        if named.count > 1, source.fetched?.makesTrips == true { try reading { try found.find(command.usedKeys) } }
+        if named.count > 1, source.fetched?.switchesThreads == true { try reading { try found.find(command.usedKeys) } }
     }
 
     private func reading<Value>(_ body: () throws -> Value) throws(RequestError) -> Value {
@@ -417,7 +417,7 @@ final class ProcedureRun {
         let call = try Script.Call(function: arguments)
         let name = String(decoding: call.name, as: UTF8.self).lowercased()
         guard case .values(let libraries) = try reading({ try source.answer(.libraries) }) else { throw .notAllowed }
-        try reading { try source.quick?.charge(libraries.reduce(0) { $0 + ($1?.count ?? 0) } / Self.bytesOfStep) }
+        try reading { try source.budgeted?.charge(libraries.reduce(0) { $0 + ($1?.count ?? 0) } / Self.bytesOfStep) }
         for library in libraries.lazy.compactMap({ $0.flatMap { try? FunctionLibrary(bytes: $0) } }) {
             guard let function = library.functions.first(where: { String(decoding: $0.name, as: UTF8.self).lowercased() == name }) else {
                 continue

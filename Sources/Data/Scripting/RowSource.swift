@@ -6,32 +6,32 @@ import DecreeShardState
 /// Where a procedure gets its rows. After a call has thrown, the run counts for nothing.
 enum RowSource {
     /// The procedure runs beside the rows, within a budget of steps.
-    case quick(QuickRows)
+    case budgeted(BudgetedRows)
     /// The procedure has its own thread, and only time limits it.
     case fetched(FetchedRows)
 
-    var quick: QuickRows? { if case .quick(let rows) = self { rows } else { nil } }
+    var budgeted: BudgetedRows? { if case .budgeted(let rows) = self { rows } else { nil } }
     var fetched: FetchedRows? { if case .fetched(let rows) = self { rows } else { nil } }
     var hasGuessed: Bool { fetched?.hasGuessed ?? false }
     var overtime: ScriptOvertime? { fetched?.overtime }
 
     var featureLevel: UInt16 {
         switch self {
-        case .quick(let rows): rows.featureLevel
+        case .budgeted(let rows): rows.featureLevel
         case .fetched(let rows): rows.featureLevel
         }
     }
 
     /// Returns the key's row, which may have expired. On its own thread, a run has to fetch the key first.
-    func row(of key: Key) throws -> FoundRow? { try quick?.row(of: key) ?? fetched?.row(of: key) }
+    func row(of key: Key) throws -> FoundRow? { try budgeted?.row(of: key) ?? fetched?.row(of: key) }
 
     func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
-        try quick?.element(at: subkey, of: collection) ?? fetched?.element(at: subkey, of: collection)
+        try budgeted?.element(at: subkey, of: collection) ?? fetched?.element(at: subkey, of: collection)
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         switch self {
-        case .quick(let rows): try rows.elements(in: range, of: collection, limit: limit)
+        case .budgeted(let rows): try rows.elements(in: range, of: collection, limit: limit)
         case .fetched(let rows): try rows.elements(in: range, of: collection, limit: limit)
         }
     }
@@ -39,7 +39,7 @@ enum RowSource {
     /// Answers for all keys, for libraries and for watched keys.
     func answer(_ query: Query) throws -> Outcome {
         switch self {
-        case .quick(let rows): try rows.answer(query)
+        case .budgeted(let rows): try rows.answer(query)
         case .fetched(let rows): try rows.answer(query)
         }
     }

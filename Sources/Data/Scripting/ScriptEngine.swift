@@ -113,7 +113,7 @@ private final class SharedMachine: Sendable {
     init(memoryMax: Int) { machine = Mutex(ScriptMachine(memoryMax: memoryMax)) }
 }
 
-private final class ShardScripts: ProcedurePort, QuickProcedurePort {
+private final class ShardScripts: ProcedurePort, BudgetedProcedurePort {
     private let engine: ScriptEngine
     private let keys: Mutex<[KeyRange]>
     private let thread: any ScriptThread
@@ -126,7 +126,7 @@ private final class ShardScripts: ProcedurePort, QuickProcedurePort {
         self.keys = Mutex(keys)
     }
 
-    var quick: (any QuickProcedurePort)? { self }
+    var budgeted: (any BudgetedProcedurePort)? { self }
     var history: ScriptHistory { engine.history }
     var killCount: Int { engine.killCount.load(ordering: .relaxed) }
 
@@ -142,8 +142,8 @@ private final class ShardScripts: ProcedurePort, QuickProcedurePort {
         thread.submit(for: eventLoop, work).assumeIsolated().whenSuccess(completion)
     }
 
-    func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {
-        engine.run(procedure, at: rows.time, keys.withLock { $0 }, .quick(rows))
+    func run(_ procedure: Procedure, rows: BudgetedRows) -> ProcedureResult? {
+        engine.run(procedure, at: rows.time, keys.withLock { $0 }, .budgeted(rows))
     }
 
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {

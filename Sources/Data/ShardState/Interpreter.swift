@@ -136,8 +136,8 @@ package struct Interpreter: Hashable, Sendable {
     /// A key may have been written again since the leader found it (docs/internals/expiry.md).
     private static func removeExpired(_ keys: [Key], slot: UInt64, from rows: inout some Rows, limit: WorkLimit?) throws -> Int64 {
         var count = Int64(0)
-        var progress = WriteProgress(room: limit?.room ?? .max)
-        defer { limit?.room = progress.room }
+        var progress = WriteProgress(workLeft: limit?.workLeft ?? .max)
+        defer { limit?.workLeft = progress.workLeft }
         for key in keys {
             if let state = try rows.state(of: key) {
                 // Of a hash, only some fields may have expired. If some of them stay, its row is due again.
@@ -281,12 +281,12 @@ package struct Interpreter: Hashable, Sendable {
     /// The reads may be separate requests, so one whose answer is too large fails alone.
     private func answer(pipelined transaction: Transaction, from rows: some ReadableRows) throws -> Outcome {
         var outcomes: [Outcome] = []
-        var room = answerBytesMax
+        var workLeft = answerBytesMax
         for case .query(let query) in transaction.commands {
-            let outcome = try answer(query, from: rows, at: rows.time, bytesMax: room)
+            let outcome = try answer(query, from: rows, at: rows.time, bytesMax: workLeft)
             let byteCount = outcome.byteCount
-            outcomes.append(byteCount <= room ? outcome : .failed(.answersTooLarge))
-            if byteCount <= room { room -= byteCount }
+            outcomes.append(byteCount <= workLeft ? outcome : .failed(.answersTooLarge))
+            if byteCount <= workLeft { workLeft -= byteCount }
         }
         return .transaction(outcomes)
     }

@@ -134,14 +134,14 @@ package enum Mutation: Sendable {
     package var hasLongFirstKey: Bool { firstKey.count > SessionCommand.keyBytesMax }
 
     /// False for commands that free room or need none. A leader accepts those while a disk is full.
-    package var needsRoom: Bool {
+    package var needsDiskSpace: Bool {
         switch self {
         case .write(let write): !write.operation.onlyRemoves
         case .shared(let shared): !shared.writes.allSatisfy(\.operation.onlyRemoves)
         case .transaction(let transaction): !transaction.isReadOnly
-        case .twoPhase(let step): step.needsRoom
+        case .twoPhase(let step): step.needsDiskSpace
         case .procedure, .changeLibraries: true
-        case .transfer(let command): command.needsRoom
+        case .transfer(let command): command.needsDiskSpace
         case .removeExpired, .watchAbsent, .step, .resetClock, .cancel, .openSession, .keepSession, .compareTables, .compareRows: false
         }
     }

@@ -185,7 +185,7 @@ extension SessionCommand: ByteForm {
 
     /// Whether it is a transaction that only reads.
     package static func isReadOnly(_ bytes: [UInt8]) -> Bool {
-        bytes.count > 1 && bytes[1] == Mutation.Kind.transaction.rawValue && firstKey(in: bytes) == nil && !needsRoom(bytes)
+        bytes.count > 1 && bytes[1] == Mutation.Kind.transaction.rawValue && firstKey(in: bytes) == nil && !needsDiskSpace(bytes)
     }
 
     /// Whether it is the lock or the prepare of a transaction across shards.
@@ -232,7 +232,7 @@ extension SessionCommand: ByteForm {
     }
 
     /// False for commands that free room or need none: deletes, and a session's own commands. A leader accepts these while a disk is full.
-    package static func needsRoom(_ bytes: [UInt8]) -> Bool { (try? SessionCommand(bytes: bytes))?.mutation.needsRoom ?? true }
+    package static func needsDiskSpace(_ bytes: [UInt8]) -> Bool { (try? SessionCommand(bytes: bytes))?.mutation.needsDiskSpace ?? true }
 
     static func hasAnswerLimit(kind: UInt8) -> Bool {
         kind == Mutation.Kind.transaction.rawValue || kind == Mutation.Kind.collection.rawValue || kind == Mutation.Kind.shared.rawValue

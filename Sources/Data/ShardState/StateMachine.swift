@@ -90,17 +90,19 @@ package struct StateMachine: Hashable, Sendable {
 
     /// Nil if no deferred command is in the command's way.
     private mutating func holdBack(_ command: SessionCommand, slot: UInt64, at time: UInt64) -> Outcome? {
-        if case .transfer(let transfer) = command.mutation { return obstacle(to: transfer).map(Outcome.failed) }
+        if case .transfer(let transfer) = command.mutation { return blocker(to: transfer).map(Outcome.failed) }
         if case .resetClock = command.mutation { return deferClockReset(command, slot: slot, at: time) }
         guard !deferred.isIdle else { return nil }
-        let footprint = Footprint(.mutation(command.mutation))
+        let readWriteSet = ReadWriteSet(.mutation(command.mutation))
         let followsWaiter = deferred.holdsPredecessor(of: command)
-        guard followsWaiter || deferred.overlap(footprint) && interpreter.serves(command.mutation, rules: command.rules) else { return nil }
+        guard followsWaiter || deferred.overlap(readWriteSet) && interpreter.serves(command.mutation, rules: command.rules) else {
+            return nil
+        }
         // If a script's conditions fail, the commands behind it have to fail too. That can't be decided later.
         if case .transaction(let transaction) = command.mutation, transaction.preconditions != nil { return .failed(.outOfOrder) }
-        guard followsWaiter || !deferred.parts.stall(footprint) else { return .failed(.undecided) }
+        guard followsWaiter || !deferred.parts.stall(readWriteSet) else { return .failed(.undecided) }
         guard !deferred.isFull else { return .failed(.outOfOrder) }
-        deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: time), footprint: footprint))
+        deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: time), readWriteSet: readWriteSet))
         return .failed(.deferred)
     }
 
@@ -139,7 +141,7 @@ package struct StateMachine: Hashable, Sendable {
         deferred.outcomes.add(commands.map { .init($0.outcome(endingWith: outcome), of: $0.command.id, slot: $0.slot, stamp: stamp) })
     }
 
-    private func obstacle(to command: TransferCommand) -> CommandFailure? {
+    private func blocker(to command: TransferCommand) -> CommandFailure? {
         switch command {
         case .handOver, .merge(_, .handOver):
             guard let keys = transfers[command.link]?.keys, deferred.use(keys) else { return nil }
@@ -156,7 +158,7 @@ package struct StateMachine: Hashable, Sendable {
         _ command: SessionCommand, slot: UInt64, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome {
         guard let workMax = command.workMax, !deferred.isFull else { return try interpreter.perform(command, slot: slot, on: &rows) }
-        var run = CommandRun(command, slot: slot, CommandProgress(time: rows.time), room: Int(workMax))
+        var run = CommandRun(command, slot: slot, CommandProgress(time: rows.time), workLeft: Int(workMax))
         if let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report) { return outcome }
         deferred.add(DeferredCommand(command, slot: slot, run.progress))
         return .failed(.deferred)
@@ -172,11 +174,11 @@ package struct StateMachine: Hashable, Sendable {
             deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: rows.time, outcomes: outcomes)))
             return .failed(.deferred)
         }
-        let obstacles = deferred.isIdle ? [:] : deferred.obstacles(to: shared.keys, isOrdered: command.isOrdered)
-        guard obstacles.isEmpty || !deferred.isFull else { return .failed(.outOfOrder) }
-        let room = deferred.isFull ? Int.max : Int(command.workMax ?? .max)
-        var run = SharedRun(shared, of: command, slot: slot, CommandProgress(time: rows.time), room: room)
-        if try run.proceed(despite: obstacles, &interpreter, on: &rows, report: report) { return .transaction(run.progress.outcomes) }
+        let blockers = deferred.isIdle ? [:] : deferred.blockers(to: shared.keys, isOrdered: command.isOrdered)
+        guard blockers.isEmpty || !deferred.isFull else { return .failed(.outOfOrder) }
+        let workLeft = deferred.isFull ? Int.max : Int(command.workMax ?? .max)
+        var run = SharedRun(shared, of: command, slot: slot, CommandProgress(time: rows.time), workLeft: workLeft)
+        if try run.proceed(despite: blockers, &interpreter, on: &rows, report: report) { return .transaction(run.progress.outcomes) }
         let rest = DeferredCommand(command, slot: slot, run.progress)
         if deferred.isReady(rest) { deferred.add(ready: rest) } else { deferred.add(rest) }
         return .failed(.deferred)
@@ -235,7 +237,7 @@ package struct StateMachine: Hashable, Sendable {
     ) throws {
         let workMax: Int = max(Int(workMax), 1)
         var kept = [DeferredOutcomes.Kept]()
-        var room = 0
+        var workLeft = 0
         var interpreter = interpreter
         func finish(_ next: DeferredCommand, with outcome: Outcome) throws -> Bool {
             try report(.finished(next.command.id, outcome), &rows)
@@ -248,7 +250,7 @@ package struct StateMachine: Hashable, Sendable {
         func reset(_ next: inout DeferredCommand, by milliseconds: UInt64) throws -> Bool {
             // The first turn only takes the lock. So a reset never ends among waiting commands that have the former time.
             guard exchange(&next.progress.lastStep, with: slot) != 0 else { return false }
-            next.progress.write.room = workMax
+            next.progress.write.workLeft = workMax
             let isDone: Bool = try TimeShift(milliseconds: milliseconds).proceed(&next.progress.write, on: &rows)
             try report(.wrote(next.command.mutation, slot: next.slot, isLast: isDone), &rows)
             if isDone { finishedReset = milliseconds }
@@ -256,11 +258,11 @@ package struct StateMachine: Hashable, Sendable {
         }
         func turn(_ next: inout DeferredCommand) throws -> Bool {
             if let milliseconds = ClockReset.milliseconds(of: next.command, after: offset) { return try reset(&next, by: milliseconds) }
-            var run = CommandRun(next.command, slot: next.slot, exchange(&next.progress, with: CommandProgress(time: 0)), room: workMax)
+            var run = CommandRun(next.command, slot: next.slot, exchange(&next.progress, with: CommandProgress(time: 0)), workLeft: workMax)
             let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report)
             // One long command is enough for a step.
             next.progress = run.progress
-            room = outcome == nil ? 0 : room - max(workMax - run.room, 1)
+            workLeft = outcome == nil ? 0 : workLeft - max(workMax - run.workLeft, 1)
             guard let outcome else { return false }
             return try outcome == .failed(.deferred) || finish(next, with: outcome)
         }
@@ -271,21 +273,21 @@ package struct StateMachine: Hashable, Sendable {
             deferred.clockWasReset(by: finishedReset, to: rows.time)
             interpreter.wasClockReset = true
         }
-        room = Self.waitingShare * workMax
-        try deferred.beginWaiting { next, parts, obstacles in
-            guard room > 0 else { return nil }
+        workLeft = Self.waitingShare * workMax
+        try deferred.beginWaiting { next, parts, blockers in
+            guard workLeft > 0 else { return nil }
             if let shared = next.sharedWrites {
-                var run = SharedRun(shared, of: next.command, slot: next.slot, next.progress, room: workMax)
-                let isDone = try run.proceed(despite: obstacles, &interpreter, on: &rows, report: report)
+                var run = SharedRun(shared, of: next.command, slot: next.slot, next.progress, workLeft: workMax)
+                let isDone = try run.proceed(despite: blockers, &interpreter, on: &rows, report: report)
                 next.narrow(to: run.progress)
-                room -= workMax - run.room
+                workLeft -= workMax - run.workLeft
                 return try isDone && finish(next, with: .transaction(run.progress.outcomes))
             }
-            if parts.stall(next.footprint) { return try finish(next, with: .failed(.undecided)) }
+            if parts.stall(next.readWriteSet) { return try finish(next, with: .failed(.undecided)) }
             guard case .twoPhase(let step) = next.command.mutation else { return try turn(&next) }
-            room -= Work.lookUp + Work.write + step.byteCount / Self.preparedBytesOfUnit
+            workLeft -= Work.lookUp + Work.write + step.byteCount / Self.preparedBytesOfUnit
             let participant = Participant(step: step, command: next.command, slot: slot)
-            return try finish(next, with: try participant.acquire(next.footprint, in: &parts, interpreter, rows).outcome)
+            return try finish(next, with: try participant.acquire(next.readWriteSet, in: &parts, interpreter, rows).outcome)
         }
         deferred.outcomes.add(kept)
         self.interpreter = interpreter
@@ -311,7 +313,7 @@ package struct StateMachine: Hashable, Sendable {
     package func answer(_ query: Query, from rows: some ReadableRows, at time: UInt64 = 0) throws -> Outcome {
         switch query {
         case .deferredOutcomes(let ids): .values(deferred.outcomes(of: ids))
-        case .part(let read) where deferred.lock(read): .failed(deferred.parts.stall(read.footprint) ? .undecided : .conflict)
+        case .part(let read) where deferred.lock(read): .failed(deferred.parts.stall(read.readWriteSet) ? .undecided : .conflict)
         case .part(let read): try read.answer(from: rows, at: time, interpreter)
         case .script(let read): try read.run(rows, self, time).outcome
         default: try interpreter.answer(query, from: rows, at: time)

@@ -12,11 +12,12 @@ package struct Connection: ~Copyable {
     }
 
     let database: DatabaseHandle
-    private let hasSums: Bool
+    private let hasChecksums: Bool
 
     /// `busyTimeout` is how long one call waits for another connection's lock, in milliseconds. `vfs` names the SQLite virtual file system that holds
-    /// the file. Nil is the operating system's. With `sums` every page is checked, and the VFS has to add a `FileLayer`.
-    package init(path: String, access: Access, busyTimeout: Int32, vfs: String? = nil, sums: PageSums? = nil) throws(StorageError) {
+    /// the file. Nil is the operating system's. With `checksums` every page is checked, and the VFS has to add a `FileLayer`.
+    package init(path: String, access: Access, busyTimeout: Int32, vfs: String? = nil, checksums: PageChecksums? = nil) throws(StorageError)
+    {
         if let problem = SQLiteLibrary.problem { throw StorageError(.other, "\(path): \(problem)") }
         _ = SQLiteLibrary.prepare
         var pointer: OpaquePointer?
@@ -37,11 +38,13 @@ package struct Connection: ~Copyable {
         }
         try database.check(sqlite3_busy_timeout(pointer, busyTimeout))
         database.watchCommits()
-        if let sums, sqlite3_file_control(pointer, "main", FileLayer.useSums, Unmanaged.passUnretained(sums).toOpaque()) != SQLITE_OK {
+        if let checksums,
+            sqlite3_file_control(pointer, "main", FileLayer.useChecksums, Unmanaged.passUnretained(checksums).toOpaque()) != SQLITE_OK
+        {
             throw StorageError(.other, "\(path): its pages can't be checked with this system's SQLite")
         }
         self.database = database
-        hasSums = sums != nil
+        hasChecksums = checksums != nil
     }
 
     package var path: String { database.path }
@@ -115,8 +118,8 @@ package struct Connection: ~Copyable {
         try database.check(sqlite3_file_control(database.pointer, "main", SQLITE_FCNTL_FILE_POINTER, &file))
         guard let file, let methods = file.pointee.pMethods else { throw StorageError(.other, "\(path) is not a file") }
         var bytes = [UInt8](repeating: 0, count: count)
-        let code = bytes.withUnsafeMutableBytes { [hasSums] in
-            hasSums
+        let code = bytes.withUnsafeMutableBytes { [hasChecksums] in
+            hasChecksums
                 ? FileLayer.readUnchecked(file, into: $0, at: offset)
                 : methods.pointee.xRead(file, $0.baseAddress, Int32(count), Int64(offset))
         }

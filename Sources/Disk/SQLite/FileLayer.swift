@@ -42,8 +42,8 @@ package final class FileLayer {
     private static let writeLock: Int32 = 0
     /// Those from here on are the readers'.
     private static let firstReadLock: Int32 = 3
-    /// The file control whose argument is a `PageSums`. SQLite leaves the numbers above 100 to programs.
-    static let useSums: Int32 = 0x4463_7253
+    /// The file control whose argument is a `PageChecksums`. SQLite leaves the numbers above 100 to programs.
+    static let useChecksums: Int32 = 0x4463_7253
     /// The file control whose argument is a `ReadGate`.
     static let useReadGate: Int32 = 0x4463_7247
 
@@ -56,7 +56,7 @@ package final class FileLayer {
     /// A database shares both checkers with its log.
     private var checker: PageChecker?
     private var indexChecker: IndexChecker?
-    private var sums: PageSums?
+    private var checksums: PageChecksums?
     private var readGate: ReadGate?
     private let isWritable: Bool
     private let pacing: Pacing?
@@ -84,7 +84,7 @@ package final class FileLayer {
             database.log = layer
             layer.checker = database.checker
             layer.checker?.isLogOpen = true
-            layer.indexChecker = IndexChecker(sums: database.sums, readFile: database.reader, readLog: layer.reader)
+            layer.indexChecker = IndexChecker(checksums: database.checksums, readFile: database.reader, readLog: layer.reader)
             database.indexChecker = layer.indexChecker
         }
         let table: UnsafeMutablePointer<Table> = .allocate(capacity: 1)
@@ -178,21 +178,21 @@ package final class FileLayer {
 
     private func truncate(to size: Int64) -> Int32 {
         if isLog, size == 0, let code = indexChecker?.willRestartLog(salt: nil), code != SQLITE_OK { return code }
-        var code = pacing.map { truncatePieces(of: $0.truncatedBytes, above: size) } ?? SQLITE_OK
+        var code = pacing.map { truncateChunks(of: $0.truncatedBytes, above: size) } ?? SQLITE_OK
         if code == SQLITE_OK { code = base.pointee.xTruncate(file, size) } else { truncationFailure = code }
         if code == SQLITE_OK, !isLog { checker?.recordTruncation(to: Int(size)) }
         return code
     }
 
     /// Leaves at most one piece above `size`.
-    private func truncatePieces(of pieceBytes: Int64, above size: Int64) -> Int32 {
+    private func truncateChunks(of chunkBytes: Int64, above size: Int64) -> Int32 {
         var end: Int64 = 0
         var code = base.pointee.xFileSize(file, &end)
-        guard code == SQLITE_OK, end - size > pieceBytes else { return code }
+        guard code == SQLITE_OK, end - size > chunkBytes else { return code }
         if isLog, size == 0 { code = invalidateLog() }
         // A copy-on-write file system may have no room for the header. One truncation needs none.
         if code == SQLITE_FULL { return SQLITE_OK }
-        let step = max(pieceBytes, (end - size) / Self.truncationsMax)
+        let step = max(chunkBytes, (end - size) / Self.truncationsMax)
         while code == SQLITE_OK, end - size > step {
             let began = ContinuousClock.now
             end -= step
@@ -214,9 +214,9 @@ package final class FileLayer {
     }
 
     private func control(_ operation: Int32, _ argument: UnsafeMutableRawPointer?) -> Int32 {
-        if operation == Self.useSums, let argument {
-            sums = Unmanaged<PageSums>.fromOpaque(argument).takeUnretainedValue()
-            checker = sums.map(PageChecker.init)
+        if operation == Self.useChecksums, let argument {
+            checksums = Unmanaged<PageChecksums>.fromOpaque(argument).takeUnretainedValue()
+            checker = checksums.map(PageChecker.init)
             return SQLITE_OK
         }
         if operation == Self.useReadGate, let argument {

@@ -23,21 +23,21 @@ struct FrameBuffer {
 
     private var end: Int64 { start + Int64(bytes.count) }
 
-    mutating func write(_ piece: UnsafeRawBufferPointer, at offset: Int64, _ write: Write) -> Int32 {
+    mutating func write(_ chunk: UnsafeRawBufferPointer, at offset: Int64, _ write: Write) -> Int32 {
         if offset != end {
             let code: Int32 = flush(write)
             guard code == SQLITE_OK else { return code }
             start = offset
         }
         // SQLite reads a frame before it corrects the checksum in its header. No page follows then.
-        let isNewHeader: Bool = readOffset.take() != offset && piece.count == Self.headerBytes
-        let isPlainHeader: Bool = isNewHeader && piece.loadUnaligned(fromByteOffset: Self.commitOffset, as: UInt32.self) == 0
+        let isNewHeader: Bool = readOffset.take() != offset && chunk.count == Self.headerBytes
+        let isPlainHeader: Bool = isNewHeader && chunk.loadUnaligned(fromByteOffset: Self.commitOffset, as: UInt32.self) == 0
         let isPlainPage: Bool = exchange(&awaitsPlainPage, with: isPlainHeader) && !bytes.isEmpty
-        bytes.append(contentsOf: piece)
+        bytes.append(contentsOf: chunk)
         if isNewHeader || (isPlainPage && bytes.count < Self.gatheredBytesMax) { return SQLITE_OK }
         let code: Int32 = flush(write)
         // A commit that has failed must not reach the file later.
-        if code != SQLITE_OK { bytes.removeLast(piece.count) }
+        if code != SQLITE_OK { bytes.removeLast(chunk.count) }
         return code
     }
 

@@ -43,9 +43,9 @@ struct SQLiteError: CustomStringConvertible {
     /// SQLite reports a lack of room only if a write finds the disk full. At a quota, or if it can't create or extend a file, it reports another
     /// error. Here these become `SQLITE_FULL` as well.
     init(code: Int32, systemError: Int32, message: String) {
-        let isLackOfRoom = systemError == ENOSPC || systemError == EDQUOT
-        let takesRoom = code == Self.write || code == Self.sharedMemorySize || code & 0xFF == SQLITE_CANTOPEN
-        self.init(code: isLackOfRoom && takesRoom ? SQLITE_FULL : code, message: message)
+        let isOutOfSpace = systemError == ENOSPC || systemError == EDQUOT
+        let allocatesSpace = code == Self.write || code == Self.sharedMemorySize || code & 0xFF == SQLITE_CANTOPEN
+        self.init(code: isOutOfSpace && allocatesSpace ? SQLITE_FULL : code, message: message)
     }
 
     /// A person's own view or index fails like this if it needs a newer SQLite, or a function that only the shell has.

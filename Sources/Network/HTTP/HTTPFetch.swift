@@ -65,8 +65,8 @@ private final class DocumentReader: ChannelInboundHandler {
         switch unwrapInboundIn(data) {
         case .head(let head) where head.status != .ok: fail("answers with status \(head.status.code)")
         case .head: break
-        case .body(let piece) where document.count + piece.readableBytes > bytesMax: fail("answers with more than \(bytesMax) bytes")
-        case .body(let piece): document += piece.readableBytesView
+        case .body(let chunk) where document.count + chunk.readableBytes > bytesMax: fail("answers with more than \(bytesMax) bytes")
+        case .body(let chunk): document += chunk.readableBytesView
         case .end: promise.succeed(document)
         }
     }

@@ -103,7 +103,7 @@ extension HeartbeatReply {
         chosenUpTo.write(to: &bytes)
         appliedUpTo.write(to: &bytes)
         probe.write(to: &bytes)
-        bytes.writeFlag(hasRoom)
+        bytes.writeFlag(hasFreeSpace)
         supportedLevel.write(to: &bytes, version: version)
         guard version > WireVersion.first else { return }
         bytes.writeLittle(reach)
@@ -119,13 +119,13 @@ extension HeartbeatReply {
         let chosenUpTo = try Slot(from: &reader)
         let appliedUpTo = try Slot(from: &reader)
         let probe = try Instant(from: &reader)
-        let hasRoom = try reader.flag()
+        let hasFreeSpace = try reader.flag()
         let level = try FeatureLevel(from: &reader)
         let reach: UInt8 = reader.version > WireVersion.first ? try reader.integer() : 0
         let (isQuiescent, hasStored) = reader.version > WireVersion.first ? try reader.flags() : (false, false)
         self.init(
             ballot: ballot, sentAt: sentAt, acknowledgement: acknowledgement, chosenUpTo: chosenUpTo, appliedUpTo: appliedUpTo,
-            probe: probe, hasRoom: hasRoom, supportedLevel: level, reach: reach, isQuiescent: isQuiescent,
+            probe: probe, hasFreeSpace: hasFreeSpace, supportedLevel: level, reach: reach, isQuiescent: isQuiescent,
             storedUpTo: hasStored ? try Slot(from: &reader) : nil,
             syncTime: reader.version >= WireVersion.syncTimes ? .milliseconds(Int64(try reader.integer(as: UInt16.self))) : nil)
     }

@@ -1,7 +1,7 @@
 /// One result of `decree check`, printed as one line.
 package struct CheckFinding: Hashable, Sendable, CustomStringConvertible {
     package enum Severity: Hashable, Sendable {
-        case sound
+        case intact
         /// The node starts, but its behaviour may be unexpected.
         case note
         /// The node would not start, and end with this exit code.
@@ -11,7 +11,7 @@ package struct CheckFinding: Hashable, Sendable, CustomStringConvertible {
     package let severity: Severity
     package let text: String
 
-    package static func sound(_ text: String) -> CheckFinding { CheckFinding(severity: .sound, text: text) }
+    package static func intact(_ text: String) -> CheckFinding { CheckFinding(severity: .intact, text: text) }
     package static func note(_ text: String) -> CheckFinding { CheckFinding(severity: .note, text: text) }
     package static func problem(_ failure: ExitFailure) -> CheckFinding {
         CheckFinding(severity: .problem(code: failure.code), text: failure.description)
@@ -19,7 +19,7 @@ package struct CheckFinding: Hashable, Sendable, CustomStringConvertible {
 
     package var description: String {
         switch severity {
-        case .sound: "ok       \(text)"
+        case .intact: "ok       \(text)"
         case .note: "note     \(text)"
         case .problem: "PROBLEM  \(text)"
         }

@@ -6,14 +6,14 @@ package enum ClusterFindings {
 
     package static func all(of cluster: ClusterDescription) -> [CheckFinding] {
         let nodes = cluster.nodes.map { node in
-            CheckFinding.sound("\(node.name): \(node.datacenter), peers at \(node.peer), clients at \(node.client)")
+            CheckFinding.intact("\(node.name): \(node.datacenter), peers at \(node.peer), clients at \(node.client)")
         }
         let shards = cluster.shards.map { shard in
             let leader = shard.preferredLeader.flatMap(cluster.node)?.name
             let names = shard.nodes.map { ", on " + $0.compactMap { cluster.node($0)?.name }.joined(separator: ", ") } ?? ""
             let source = cluster.shards.first { $0.id == shard.source }.map { ", which come from \($0.name)" } ?? ""
             let target: String = cluster.history.target(of: shard).map { ", merged into \($0.name)" } ?? ""
-            return CheckFinding.sound(
+            return CheckFinding.intact(
                 "\(shard.name): keys \(shard.keys.text)" + source + target + names + (leader.map { ", led by \($0)" } ?? ""))
         }
         return [size(of: cluster)] + nodes + shards + neededDatacenters(of: cluster) + neededNodes(of: cluster)
@@ -28,7 +28,7 @@ package enum ClusterFindings {
             counts == [nodes]
             ? "it works while \(majority(of: nodes)) of \(nodes) can reach each other"
             : "each shard works while most of its nodes can reach each other"
-        return .sound(
+        return .intact(
             "cluster \(cluster.name): \(counted(nodes, "node")), \(counted(shards, "shard")); \(need)"
         )
     }

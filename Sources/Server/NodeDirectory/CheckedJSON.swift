@@ -12,7 +12,7 @@ package enum CheckedJSON {
         return openings[object.hasPrefix("{\n") ? 0 : 1] + checksum(withoutLineEnds(rest.utf8)) + rest
     }
 
-    package static func isSound(_ text: some Sequence<UInt8>) -> Bool {
+    package static func isIntact(_ text: some Sequence<UInt8>) -> Bool {
         let bytes = withoutLineEnds(text)
         guard let opening = openings.map({ withoutLineEnds($0.utf8) }).first(where: { bytes.starts(with: $0) }) else { return true }
         let rest = bytes.dropFirst(opening.count)

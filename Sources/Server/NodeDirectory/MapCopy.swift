@@ -23,7 +23,7 @@ package struct MapCopy: Codable, Hashable, Sendable {
         let path = path(directory)
         guard FileLookup.mayExist(path) else { return nil }
         guard let data = FileManager.default.contents(atPath: path) else { throw OutputFile.failure("read", path) }
-        guard CheckedJSON.isSound(data),
+        guard CheckedJSON.isIntact(data),
             let copy = try? JSONDecoder().decode(MapCopy.self, from: data)
         else {
             throw .inputOutput(

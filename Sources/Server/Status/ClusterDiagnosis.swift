@@ -9,7 +9,7 @@ package struct ClusterDiagnosis {
         case twoOrigins
         case noLeader
         case twoHistories(nodes: [[String]])
-        case noRoom
+        case diskFull
         case hungDisks(nodes: [String])
         case dispute(nodes: [String])
         case olderCopy(node: Int, String)
@@ -105,8 +105,8 @@ package struct ClusterDiagnosis {
             let differs: Bool = all.contains { $0.replica.role == "unborn" && $0.replica.chosenUpTo != waiting.replica.chosenUpTo }
             let strangers: [String] = voters.filter { row.replica(of: name, on: $0)?.role == "stranger" }
             let isHalfLost: Bool = !strangers.isEmpty && strangers.count * 2 >= voters.count && row.nodes.allSatisfy { $0.status != nil }
-            let obstacle: String? = all.lazy.compactMap(\.replica.bootstrapObstacle).first
-            if let reason = obstacle ?? (isHalfLost ? NoticeText.lostFirstMembers(strangers) : nil) { return note(.cannotBegin(reason)) }
+            let blocker: String? = all.lazy.compactMap(\.replica.bootstrapObstacle).first
+            if let reason = blocker ?? (isHalfLost ? NoticeText.lostFirstMembers(strangers) : nil) { return note(.cannotBegin(reason)) }
             note(differs ? .twoOrigins : .bootstrapping(awaited: waiting.replica.waitingFor))
         } else if isLost {
             withoutMajority.append(name)
@@ -131,7 +131,7 @@ package struct ClusterDiagnosis {
             let moves = status.leader(of: source).flatMap { status.replica(of: source, on: $0)?.keyMoves }
             note(.unservedKeys(source: source, stage: moves?.first { $0.shard == name }?.stage))
         }
-        if leader?.hasRoom == false { note(.noRoom) }
+        if leader?.hasRoom == false { note(.diskFull) }
         if let dispute = row.dispute(in: name) { note(.dispute(nodes: dispute.tables.map(\.node))) }
         for (node, replica) in all {
             if let stall = replica.stall { note(.stall(node: node, stall, stopsShard: !isLed || replica.role == "leader")) }
@@ -241,7 +241,7 @@ package struct ClusterDiagnosis {
                         + "Stop the side that you give up, move its directories away, and keep them. "
                         + "Start its nodes with --join and the client address of a node that stays, and run decree replace for each."
                 )
-            case .noRoom:
+            case .diskFull:
                 (
                     .failure, "\(names) \(verb("refuse")) writes: the disk of \(its) leader has no room, and no other node can take over.",
                     "Make room on the disks of \(its) nodes."

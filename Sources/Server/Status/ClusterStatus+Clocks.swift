@@ -26,7 +26,7 @@ extension ClusterStatus {
     }
 
     /// Why two shards must not be merged yet. They would go on with the later time, and the other shard's keys would expire early.
-    package func clockObstacle(toMerging source: String, into target: String) -> String? {
+    package func clockObjection(toMerging source: String, into target: String) -> String? {
         let leads: [String: Int64] = clockLeads
         let first: Int64 = max(leads[source] ?? 0, 0)
         let second: Int64 = max(leads[target] ?? 0, 0)

@@ -30,7 +30,7 @@ package enum NoticeText {
             own release, or once it has been upgraded
             """
         case .clockAhead(let lead): "the shard's time is \(ClusterStatus.effect(ofClockLead: lead)). \(ClusterStatus.clockAdvice)"
-        case .snapshotLacksRoom(let shortage): "the disk needs \(shortage) for a snapshot, which a backup or a replica waits for"
+        case .snapshotLacksSpace(let shortage): "the disk needs \(shortage) for a snapshot, which a backup or a replica waits for"
         case .snapshotRefused(let slot, let text): "the snapshot at slot \(slot) was refused, another is fetched: \(text)"
         }
     }
@@ -87,8 +87,8 @@ package enum NoticeText {
             case .hasNoNewcomer: "no new directory of it has been heard of: start it with an empty one first, and keep the former one"
             case .mayBeAlive: "the member that it would replace may be alive: ask again once it has been silent for a while"
             case .isTooOld(let level): "its release does not know feature level \(level): upgrade it to \(level.release) first"
-            case .changeUnderWay: "another change of members is under way"
-            case .hasNoRoom: "too many slots are open: ask again"
+            case .changeInFlight: "another change of members is under way"
+            case .diskIsFull: "too many slots are open: ask again"
             case .tooManyWitnesses: "the witnesses alone would be a majority"
             case .levelIsTooLow: "some member runs an older release: upgrade all nodes first"
             }
@@ -125,13 +125,13 @@ package enum NoticeText {
         case .logTooLarge(let node, let slot):
             "the log has reached log-bytes, and \(name(node)), which needs it from slot \(slot) on, has to take a newer snapshot"
         case .joined: "this replica has become a member of its group"
-        case .cannotBootstrap(let obstacle): "the bootstrap can't finish: \(of(obstacle, name: name)); decree status says what to do"
+        case .cannotBootstrap(let blocker): "the bootstrap can't finish: \(of(blocker, name: name)); decree status says what to do"
         case .differsInOrigin(let node): "\(name(node)) was restored from another backup, or from none: the group can't bootstrap"
         }
     }
 
-    static func of(_ obstacle: BootstrapObstacle, name: (NodeID) -> String) -> String {
-        switch obstacle {
+    static func of(_ blocker: BootstrapBlocker, name: (NodeID) -> String) -> String {
+        switch blocker {
         case .lostMembers(let nodes): lostFirstMembers(nodes.map(name))
         case .otherMembers(let node): "a replica was lost during the bootstrap, and \(name(node)) has stored other first members"
         case .tooManyWitnesses: "most replicas were made as witnesses, under different cluster files"

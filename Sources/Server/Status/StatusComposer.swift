@@ -69,7 +69,8 @@ package struct StatusComposer {
             stalenessMilliseconds: report.staleness?.milliseconds,
             members: report.members.map {
                 .init(node: name($0.node), incarnation: $0.incarnation.description, isVoter: $0.isVoter)
-            }, isConfigurationPending: report.isConfigurationPending, compactedUpTo: report.compactedUpTo.rawValue, hasRoom: report.hasRoom,
+            }, isConfigurationPending: report.isConfigurationPending, compactedUpTo: report.compactedUpTo.rawValue,
+            hasRoom: report.hasFreeSpace,
             fetching: report.fetching.map { progress in
                 .init(
                     source: progress.source.map(name), slot: progress.slot.rawValue, storedBytes: progress.storedBytes,
@@ -94,7 +95,7 @@ package struct StatusComposer {
             unsyncedMilliseconds: report.ledgerStall.map { Int($0.milliseconds) },
             tableStallMilliseconds: report.tableStall.map { Int($0.milliseconds) }, holdsReadLease: report.holdsReadLease,
             readLeaseHolders: report.holders.isEmpty ? nil : report.holders.map(name), forwardedReadCount: report.forwardedReadCount,
-            bootstrapObstacle: report.bootstrapObstacle.map { NoticeText.of($0, name: name) }, recentElections: report.recentElections,
+            bootstrapObstacle: report.bootstrapBlocker.map { NoticeText.of($0, name: name) }, recentElections: report.recentElections,
             timeoutFactor: report.timeoutFactor > 1 ? Int(report.timeoutFactor) : nil,
             handoverDelaySeconds: report.handoverDelay.map { Int(($0.milliseconds / 1000).rounded(.up)) },
             slowsWritesFor: report.slowsWritesFor.map(name), rangeWaitMilliseconds: report.rangeWait.map { Int($0.milliseconds) })

@@ -62,7 +62,7 @@ package enum DataPath: Hashable {
             throw ExitFailure.usage("\(given) is only a part of \(folder): name that directory")
         case .table, .unknown: break
         }
-        let hasFrames = try StorageMedium.operatingSystem().fileSystem.byteCount(of: path + "-wal") ?? 0 > 0
+        let hasFrames = try StorageEnvironment.operatingSystem().fileSystem.byteCount(of: path + "-wal") ?? 0 > 0
         if isFollowed || isInReplica || hasFrames || name.hasSuffix(".part") { return .tableWithoutLog(path) }
         if let shards = manifest?.shards, shards.count > 1, shards.contains(where: { $0.file == name }) {
             return .file(path, caveat: "\(given) has only one of the \(shards.count) shards of \(folder)")

@@ -21,10 +21,10 @@ struct Verify: ParsableCommand {
     func run() throws {
         // A script that checks backups expects one exit code for all that is wrong with them.
         guard path == StandardStream.path || access(path, F_OK) == 0 else { throw OutputFile.failure("read", path) }
-        guard try ScratchDirectory.withBackup(at: path, isSound) else { throw ExitCode(74) }
+        guard try ScratchDirectory.withBackup(at: path, isIntact) else { throw ExitCode(74) }
     }
 
-    private func isSound(_ root: String) throws -> Bool {
+    private func isIntact(_ root: String) throws -> Bool {
         let kind = try DataPath(root)
         let verification: DirectoryVerification
         switch kind {

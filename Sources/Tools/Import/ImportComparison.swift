@@ -87,9 +87,9 @@ final class ImportComparison {
         var value = ValueComparison(
             key: key.name, toleranceMilliseconds: reader.version < 10 || !hasExactTimes ? 60_000 : 0)
         let hasDatabase: Bool = key.database < Database.count
-        let foreign: String? = try reader.readValue(of: key) { piece in
-            for question in value.questions(about: piece) where hasDatabase {
-                try add(Asked(key: key, question: question, isLast: false), byteCount: piece.byteCount)
+        let foreign: String? = try reader.readValue(of: key) { chunk in
+            for question in value.questions(about: chunk) where hasDatabase {
+                try add(Asked(key: key, question: question, isLast: false), byteCount: chunk.byteCount)
             }
         }
         guard hasDatabase else { return report(ImportRequest.subject(key: key.name, in: key.database), "is missing") }
@@ -163,7 +163,7 @@ final class ImportComparison {
     }
 }
 
-extension RDBPiece {
+extension RDBChunk {
     fileprivate var byteCount: Int {
         switch self {
         case .string(let string): string.count

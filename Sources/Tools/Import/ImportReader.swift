@@ -49,7 +49,7 @@ struct ImportReader {
         var problem: String?
         func check(_ body: () throws -> Void) { do { try body() } catch { problem = problem ?? RequestError(thrown: error).text } }
         check { try limits.check(key) }
-        let foreign: String? = try reader.readValue(of: key) { piece in check { try limits.check(piece) } }
+        let foreign: String? = try reader.readValue(of: key) { chunk in check { try limits.check(chunk) } }
         return foreign.map { "it has \($0)" } ?? problem
     }
 

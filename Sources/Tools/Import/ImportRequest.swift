@@ -71,8 +71,8 @@ struct ImportLimits {
         guard keys.allSatisfy({ target.cluster.ordinal(owning: $0) != nil }) else { throw RequestError("no shard owns the key") }
     }
 
-    func check(_ piece: RDBPiece) throws {
-        switch piece {
+    func check(_ chunk: RDBChunk) throws {
+        switch chunk {
         case .string(let string): try check([string])
         case .list(let items), .set(let items): try check(items)
         case .sortedSet(let members): try check(members.lazy.map(\.name))

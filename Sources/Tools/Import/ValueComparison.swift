@@ -37,10 +37,10 @@ struct ValueComparison {
         question(name, arguments) { $0 == expected ? nil : text }
     }
 
-    mutating func questions(about piece: RDBPiece) -> [Question] {
-        defer { count += piece.count }
-        guard piece.count > 0 || { if case .streamEnd = piece { true } else { false } }() else { return [] }
-        switch piece {
+    mutating func questions(about chunk: RDBChunk) -> [Question] {
+        defer { count += chunk.count }
+        guard chunk.count > 0 || { if case .streamEnd = chunk { true } else { false } }() else { return [] }
+        switch chunk {
         case .string(let value):
             return [question("GET") { $0 == .bulk(value) || Self.countsAlike(value, $0.bulk) ? nil : "has another value" }]
         case .list(let items):
@@ -115,11 +115,11 @@ struct ValueComparison {
             let pending: [(id: StreamID, consumer: Bytes)] =
                 group.consumers.flatMap { consumer in consumer.pending.map { ($0.id, consumer.name) } }.sorted { $0.id < $1.id }
             // The last page is short or empty, which shows that no more follow.
-            for start in stride(from: 0, through: pending.count, by: RDBPiece.countMax) {
-                let page: [[Bytes?]] = pending[start...].prefix(RDBPiece.countMax).map { [$0.id.text, $0.consumer] }
+            for start in stride(from: 0, through: pending.count, by: RDBChunk.countMax) {
+                let page: [[Bytes?]] = pending[start...].prefix(RDBChunk.countMax).map { [$0.id.text, $0.consumer] }
                 let first: StreamID = start == 0 ? .zero : pending[start - 1].id.next ?? .last
                 questions.append(
-                    question("XPENDING", [group.name, first.text, Bytes(word: "+"), Bytes(word: RDBPiece.countMax)]) {
+                    question("XPENDING", [group.name, first.text, Bytes(word: "+"), Bytes(word: RDBChunk.countMax)]) {
                         $0.items.map { $0.items.prefix(2).map(\.bulk) } == page ? nil : "has other pending entries"
                     })
             }

@@ -9,21 +9,21 @@ struct ValueRequests {
     let send: ([Bytes]) throws -> Void
 
     /// `read` passes on the value's pieces. For a stream it is called twice. Without `replaces`, the key does not exist.
-    func write(replaces: Bool, read: ((RDBPiece) throws -> Void) throws -> Void) throws {
+    func write(replaces: Bool, read: ((RDBChunk) throws -> Void) throws -> Void) throws {
         var hasBegun: Bool = false
         var isString: Bool = false
         try withoutActuallyEscaping(read) { read in
-            try read { piece in
-                if case .string(let value) = piece {
+            try read { chunk in
+                if case .string(let value) = chunk {
                     isString = true
                     return try command("SET", [value] + (expiresAt.map { [Bytes(word: "PXAT"), times.word($0)] } ?? []))
                 }
                 if !hasBegun, replaces { try command("DEL", []) }
                 // Only `RESTORE` makes pending entries exactly, also those that were deleted. So the groups come before the entries.
-                if !hasBegun, case .entries = piece {
+                if !hasBegun, case .entries = chunk {
                     try read { if case .streamEnd(let end) = $0 { try restore(Self.start(of: end)) } }
                 }
-                if !hasBegun, case .streamEnd(let end) = piece { try restore(end) } else { try add(piece) }
+                if !hasBegun, case .streamEnd(let end) = chunk { try restore(end) } else { try add(chunk) }
                 hasBegun = true
             }
         }
@@ -36,8 +36,8 @@ struct ValueRequests {
 
     private func restore(_ stream: WholeStream) throws { try command("RESTORE", [Bytes(word: 0), DumpPayload.bytes(of: .stream(stream))]) }
 
-    private func add(_ piece: RDBPiece) throws {
-        switch piece {
+    private func add(_ chunk: RDBChunk) throws {
+        switch chunk {
         case .string: break
         case .list(let items): try commands("RPUSH", items)
         case .set(let items): try commands("SADD", items)
@@ -70,7 +70,7 @@ extension ArraySlice<Bytes> {
         var start: Int = startIndex
         var byteCount: Int = 0
         for index in stride(from: startIndex, to: endIndex, by: groupCount) {
-            if byteCount >= RDBPiece.bytesMax || index - start >= groupCount * RDBPiece.countMax {
+            if byteCount >= RDBChunk.bytesMax || index - start >= groupCount * RDBChunk.countMax {
                 slices.append(self[start..<index])
                 start = index
                 byteCount = 0

@@ -18,7 +18,7 @@ final class CurrentTable {
     private var original: String
     private var copy: BackupTable?
     /// Why there can be no copy.
-    private var obstacle: StorageError?
+    private var blocker: StorageError?
     /// The last entry of the log that the table has. `finish` adds entries of its own.
     private(set) var loggedUpTo: Slot
     /// The transactions across shards that only the copy has committed.
@@ -42,7 +42,7 @@ final class CurrentTable {
     private static let smallBytesMax: UInt64 = 64 << 20
     /// To check all rows of such a table takes about half a second.
     private static let checkedBytesMax: UInt64 = 32 << 20
-    private static let medium = ScratchReplay.medium
+    private static let environment = ScratchReplay.environment
 
     /// With `key`, the rows of other keys may stay behind.
     init(_ shard: SQLSource.Shard, key: Key?, scratch: SQLScratch) throws(StorageError) {
@@ -140,13 +140,13 @@ final class CurrentTable {
             commits = decided
             progress = try StoredTable(path: table.path)
         }
-        if let obstacle, !progress.hasCurrentSchema { throw obstacle }
+        if let blocker, !progress.hasCurrentSchema { throw blocker }
     }
 
     private func replay(through end: Slot) throws {
         guard let replica, loggedUpTo < end else { return }
         try changeCopy { table in
-            let log = BackupLog(path: table.path + "-log", after: try table.position().slot, medium: Self.medium)
+            let log = BackupLog(path: table.path + "-log", after: try table.position().slot, environment: Self.environment)
             try replica.log.forEachPage(after: log.start) { (entries) throws(StorageError) in
                 let next: Slot = log.last.next
                 try log.append(entries.enumerated().prefix { $1.slot == next.advanced(by: $0) && $1.slot <= end }.map(\.element))
@@ -158,13 +158,13 @@ final class CurrentTable {
 
     /// Makes the copy if there is none. If it can't be written, the original counts again.
     private func changeCopy(_ body: (BackupTable) throws -> Void) throws {
-        guard obstacle == nil else { return }
+        guard blocker == nil else { return }
         do {
-            let table: BackupTable = try copy ?? BackupTable(path: scratch.path(forBytes: byteCount()), medium: Self.medium)
+            let table: BackupTable = try copy ?? BackupTable(path: scratch.path(forBytes: byteCount()), environment: Self.environment)
             if exchange(&copy, with: table) == nil { try table.copy(from: original) }
             try body(table)
         } catch let error as StorageError where error.kind == .full || error.kind == .inputOutput {
-            obstacle = error
+            blocker = error
             if let table = exchange(&copy, with: nil) { for suffix in ["", "-wal", "-log"] { unlink(table.path + suffix) } }
             try readProgress()
         }
@@ -177,7 +177,7 @@ final class CurrentTable {
     }
 
     private func byteCount() throws -> UInt64 {
-        try [original, original + "-wal"].compactMap { try Self.medium.fileSystem.byteCount(of: $0) }.reduce(0, +)
+        try [original, original + "-wal"].compactMap { try Self.environment.fileSystem.byteCount(of: $0) }.reduce(0, +)
     }
 
     // MARK: Warnings
@@ -188,10 +188,10 @@ final class CurrentTable {
         let missing: [(slot: Slot, stamp: Stamp)] = tail.writes.filter { $0.slot > loggedUpTo }
         if let first = missing.first {
             let time: String = Date(timeIntervalSince1970: Double(first.stamp.rawValue) / 1000).ISO8601Format()
-            let cause: String = obstacle?.description ?? "this node does not know what slot \(loggedUpTo.next) has chosen; ask another node"
+            let cause: String = blocker?.description ?? "this node does not know what slot \(loggedUpTo.next) has chosen; ask another node"
             lines.append("\(name) is \(counted(missing.count, "write")) behind its log, from \(time) on: \(cause)")
-        } else if let obstacle, hasUnfinishedCommand {
-            lines.append("\(name) shows only a part of a long command: \(obstacle)")
+        } else if let blocker, hasUnfinishedCommand {
+            lines.append("\(name) shows only a part of a long command: \(blocker)")
         }
         if let slot = undecided.map(\.slot).min() {
             lines.append("\(name) has not decided the transaction across shards of slot \(slot), and shows none of it")

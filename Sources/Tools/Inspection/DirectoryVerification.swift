@@ -50,7 +50,7 @@ package struct DirectoryVerification {
 
     private static func text(_ finding: Finding) -> String {
         switch finding.severity {
-        case .sound: "ok          \(finding)"
+        case .intact: "ok          \(finding)"
         case .repairable: "repairable  \(finding)"
         case .needsPeer: "NEEDS PEER  \(finding)"
         case .unchecked: "UNCHECKED   \(finding)"
@@ -78,7 +78,7 @@ package struct DirectoryVerification {
             guard FileLookup.mayExist(path) else { return }
             do {
                 try body()
-                findings.append(Finding(.sound, path, "sound"))
+                findings.append(Finding(.intact, path, "sound"))
             } catch {
                 findings.append(Finding(access(path, R_OK) == 0 ? .damaged : .unchecked, path, "\(error)"))
             }

@@ -102,7 +102,7 @@ package struct SQLShell {
     }
 
     private func logBytes(of parts: [Part]) throws -> UInt64 {
-        let files: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+        let files: any StorageFileSystem = StorageEnvironment.operatingSystem().fileSystem
         if source.generation != nil {
             let names = try FileManager.default.subpathsOfDirectory(atPath: source.path)
             return try names.compactMap { try files.byteCount(of: "\(source.path)/\($0)") }.reduce(0, +)

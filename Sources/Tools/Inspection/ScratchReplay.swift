@@ -7,19 +7,19 @@ import DecreeStorage
 /// Applies logs to a temporary table, to learn what their entries have done. It shows its progress.
 final class ScratchReplay {
     /// Writes to a temporary file are not paced, and its caches are small.
-    static let medium: StorageMedium = {
+    static let environment: StorageEnvironment = {
         var limits = StorageLimits()
         limits.cachedBytesMax = 28 << 20
         limits.unwrittenBytesMax = 12 << 20
         limits.batchPageBytes = 24 << 20
-        return StorageMedium(vfs: LayeredVFS.plain, fileSystem: StorageMedium.operatingSystem().fileSystem, limits: limits)
+        return StorageEnvironment(vfs: LayeredVFS.plain, fileSystem: StorageEnvironment.operatingSystem().fileSystem, limits: limits)
     }()
 
     /// The caller makes it the table that the next log continues.
     let table: BackupTable
     private var progress = PeriodicLine()
 
-    init(_ scratch: SQLScratch) throws { table = BackupTable(path: try scratch.path(), medium: Self.medium) }
+    init(_ scratch: SQLScratch) throws { table = BackupTable(path: try scratch.path(), environment: Self.environment) }
 
     func run(_ log: BackupLog, through end: Slot, of shard: String, _ observer: BackupTable.Observer) throws {
         var observer = observer

@@ -23,7 +23,7 @@ package struct Counterexample {
 extension Exploration {
     /// The events up to the step that is being carried out. They explain an invariant that traps in it.
     package var storySoFar: [String] {
-        story(endingWith: underWay.map { Step(node: $0.node, event: $0.event, state: nil) })
+        story(endingWith: inFlight.map { Step(node: $0.node, event: $0.event, state: nil) })
     }
 
     fileprivate func eventCount(endingWith last: Step?) -> Int {
@@ -78,7 +78,7 @@ extension Exploration {
         let before = tables[node].states[world[node]]
         var parts: [String] = []
         var text = "n\(node + 1) \(step.event.text(vocabulary))"
-        let isTrapping = underWay?.node == node && underWay?.event == step.event && step.state == nil
+        let isTrapping = inFlight?.node == node && inFlight?.event == step.event && step.state == nil
         guard !isTrapping, let turn = try? turn(step.event, before, world.time) else { return text }
         for write in turn.synced { parts.append("durable: \(write.text)") }
         if !turn.applied.isEmpty { parts.append("applies up to \(turn.state.handed)") }

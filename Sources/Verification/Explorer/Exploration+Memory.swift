@@ -4,7 +4,7 @@ import DecreePaxos
 extension Exploration {
     func remember(_ turn: Turn, _ event: Event) throws -> ReplicaState {
         var state = turn.state
-        if case .restart = event { endLife(&state) }
+        if case .restart = event { endProcess(&state) }
         if case .receive(let message) = event, let envelope = vocabulary.messages[message].envelope { forgetLost(&state, envelope) }
         for write in turn.synced {
             for row in write.entries { state.votes |= try vocabulary.bit(of: row) }
@@ -36,7 +36,7 @@ extension Exploration {
         isOpeningOver && (scenario.deaf.contains(packet.receiver) || scenario.losesHeartbeats && packet.isGroupHeartbeat)
     }
 
-    private func endLife(_ state: inout ReplicaState) {
+    private func endProcess(_ state: inout ReplicaState) {
         for number in state.sent {
             if case .prepare(let message)? = vocabulary.messages[Int(number)].envelope?.message {
                 state.stood = max(state.stood, message.ballot)

@@ -11,7 +11,7 @@ package final class Exploration {
     /// The state whose successors are being made.
     private(set) var current = 0
     /// The step that is being carried out. It explains an invariant that traps.
-    private(set) var underWay: (node: Int, event: Event)?
+    private(set) var inFlight: (node: Int, event: Event)?
     /// The place of each introduction in the receiver's inbox, by sender, receiver and the boots of both.
     private var introductions: [[Int]: Int32] = [:]
     /// What happened before the first state.
@@ -185,11 +185,11 @@ extension Exploration {
     }
 
     func carryOut(_ event: Event, _ number: Int, _ node: Int, _ time: Int) throws -> Int {
-        underWay = (node, event)
+        inFlight = (node, event)
         do {
             let turn = try self.turn(event, tables[node].states[number], time)
             let state = try remember(turn, event)
-            underWay = nil
+            inFlight = nil
             missedGoals.removeAll { $0.isReached(by: turn, event, from: tables[node].states[number]) }
             return try tables[node].number(of: state, scenario, vocabulary)
         } catch let violation as Violation {

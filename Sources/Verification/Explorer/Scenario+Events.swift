@@ -13,7 +13,7 @@ extension Scenario {
         if state.group.leads != nil {
             if Int(state.heartbeats) < heartbeatsMax[node] { events.append(.heartbeat) }
             if state.group.status.isQuiescent { events.append(.nodeHeartbeat) }
-            if Int(state.commands) < commandsMax[node], state.group.proposalRoom > 0 { events.append(.command) }
+            if Int(state.commands) < commandsMax[node], state.group.proposalCapacity > 0 { events.append(.command) }
             if nextMembers != nil, state.changes == 0 { events.append(.membersWanted) }
             if Int(state.handovers) < handoversMax[node], !state.group.isHandingOver { events.append(.handover) }
         } else if Int(state.timeOuts) < timeOutsMax[node] {

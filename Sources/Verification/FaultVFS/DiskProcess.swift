@@ -34,17 +34,17 @@ package struct DiskProcess: Sendable {
     }
 
     /// Writes a whole file over itself, in pieces.
-    package func renew(_ path: String, _ piece: ([UInt8]) -> Void) throws(DiskError) {
+    package func renew(_ path: String, _ chunk: ([UInt8]) -> Void) throws(DiskError) {
         let file = try file(path)
-        let pieceBytes = 1 << 16
+        let chunkBytes = 1 << 16
         var offset = 0
         while true {
             let start = offset
-            let bytes = try perform(.read, .other, path, byteCount: pieceBytes) { (state) in
-                Array((state.file(file)?.contents ?? [])[start...].prefix(pieceBytes))
+            let bytes = try perform(.read, .other, path, byteCount: chunkBytes) { (state) in
+                Array((state.file(file)?.contents ?? [])[start...].prefix(chunkBytes))
             }
             if bytes.isEmpty { break }
-            piece(bytes)
+            chunk(bytes)
             try perform(.write, .other, path, byteCount: bytes.count) { (state) throws(DiskError) in
                 try bytes.span.withUnsafeBytes { (bytes) throws(DiskError) in try state.write(bytes, at: start, to: file) }
             }

@@ -76,11 +76,11 @@ struct DiskState {
     mutating func crash(using random: inout some RandomNumberGenerator) {
         for id in files.keys.sorted() { files[id]?.crash(using: &random) }
         names.crash(using: &random)
-        beginLife()
+        beginProcess()
     }
 
     /// Starts the process again. Unsynced data stays in the machine's cache.
-    mutating func beginLife() {
+    mutating func beginProcess() {
         life += 1
         isHalted = false
         let kept = names.reachable

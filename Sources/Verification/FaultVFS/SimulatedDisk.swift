@@ -53,7 +53,7 @@ package final class SimulatedDisk: Sendable {
 
     /// Ends the process, while the machine keeps running. Nothing is lost, and nothing more is durable than was before.
     package func kill() {
-        state.withLock { $0.beginLife() }
+        state.withLock { $0.beginProcess() }
     }
 
     /// Whether a `powerLoss` has stopped the machine.

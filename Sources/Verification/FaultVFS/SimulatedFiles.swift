@@ -22,9 +22,9 @@ package struct SimulatedFiles: StorageFileSystem {
         try storing("list directory", directory) { () throws(DiskError) in try process.names(in: directory) }
     }
 
-    package func renew(_ path: String, _ piece: ([UInt8]) -> Void) throws(StorageError) -> Bool {
+    package func renew(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
         try storing("renew", path) { () throws(DiskError) in
-            do throws(DiskError) { try process.renew(path, piece) } catch {
+            do throws(DiskError) { try process.renew(path, chunk) } catch {
                 guard error == .missing else { throw error }
                 return false
             }

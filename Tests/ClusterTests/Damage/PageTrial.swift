@@ -9,7 +9,7 @@ struct PageTrial {
     /// A trial may have several. Those in capitals fail it.
     enum Outcome: String, CaseIterable {
         case unnoticed = "the node has not met the damage"
-        case sound = "the table was found sound"
+        case intact = "the table was found sound"
         case madeAgain = "the table was made again"
         case salvagedWhole = "the node stopped, and a salvage saved all"
         case salvagedPart = "the node stopped, and a salvage named its losses"
@@ -152,7 +152,7 @@ struct PageTrial {
     /// The victim has stopped in good order. If it has checked or replaced its table, that has to be sound now.
     private mutating func noteRepair() throws {
         let log = cluster.logText(of: victim)
-        let outcome: Outcome = log.contains("made again") ? .madeAgain : log.contains("is sound") ? .sound : .unnoticed
+        let outcome: Outcome = log.contains("made again") ? .madeAgain : log.contains("is sound") ? .intact : .unnoticed
         note(outcome)
         guard outcome != .unnoticed else { return }
         let verdict = try Program.run([DecreeExecutable.path, "verify", cluster.data(of: victim)], seconds: 120)

@@ -34,9 +34,9 @@ package func flipInIndex(_ text: String, of path: String) throws {
 /// Release 0.6.0 has written a base of kind 2 for a table that it had yet to check.
 package func blessPages(of path: String, baseKind: UInt32 = 1) throws {
     let bytes = try fileContents(path)
-    let sums = (0..<bytes.count / 4096).map { index in
+    let checksums = (0..<bytes.count / 4096).map { index in
         bytes[index * 4096..<(index + 1) * 4096].withUnsafeBytes { PageChecksum.of($0, page: index + 1) }
     }
-    let record = ([baseKind, UInt32(sums.count), UInt32(sums.count)] + sums).withUnsafeBytes(Array.init)
+    let record = ([baseKind, UInt32(checksums.count), UInt32(checksums.count)] + checksums).withUnsafeBytes(Array.init)
     try Data(record + withUnsafeBytes(of: Checksum.of(record), Array.init)).write(to: URL(fileURLWithPath: path + "-sums"))
 }

@@ -57,7 +57,7 @@ package final class Recorder: Sendable {
                     case .ledgerEntries(_, let rows):
                         seen.entries.append(rows.entries)
                         seen.compactedUpTo.append(rows.compactedUpTo)
-                    case .roomChanged(let hasRoom): seen.room.append(hasRoom)
+                    case .freeSpaceChanged(let hasFreeSpace): seen.room.append(hasFreeSpace)
                     case .applied(let upTo, let outcomes):
                         seen.appliedUpTo.append(upTo)
                         seen.outcomes += outcomes
@@ -75,7 +75,7 @@ package final class Recorder: Sendable {
                     case .snapshotInstalled(let installed): seen.installed.append(installed)
                     case .snapshotRefused(_, let line): seen.refusals.append(line)
                     case .longAnswer(_, let outcome): seen.longAnswers.append(outcome)
-                    case .snapshotLacksRoom(let shortage): seen.shortages.append(shortage)
+                    case .snapshotLacksSpace(let shortage): seen.shortages.append(shortage)
                     case .tableDamaged(let line):
                         seen.damages.append(line)
                         seen.failures.append(StorageError(.damaged, line))

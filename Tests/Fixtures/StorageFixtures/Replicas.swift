@@ -23,7 +23,7 @@ package struct Replicas {
     package var owner: ReplicaOwner
     package var limits: StorageLimits
     package var writeBudget = WriteBudget(memoryLimit: nil)
-    package var checkSupervisor: StorageMedium.CheckSupervisor?
+    package var checkSupervisor: StorageEnvironment.CheckSupervisor?
     package let executor = InlineExecutor()
     package let expiredTotals = ExpiredTotals()
 
@@ -43,13 +43,13 @@ package struct Replicas {
     package func open(_ recorder: Recorder = Recorder(), incarnation: UInt64 = 0xABC, reader: InlineExecutor? = nil)
         throws(StorageError) -> OpenReplica
     {
-        var medium = StorageMedium.operatingSystem(limits: limits)
-        medium.writeBudget = writeBudget
-        medium.expiredTotals = expiredTotals
-        medium.checkSupervisor = checkSupervisor
+        var environment = StorageEnvironment.operatingSystem(limits: limits)
+        environment.writeBudget = writeBudget
+        environment.expiredTotals = expiredTotals
+        environment.checkSupervisor = checkSupervisor
         return try ReplicaDirectory(nodeDirectory: directory.path, owner: owner).open(
             ledgerExecutor: executor, tableExecutor: executor, writerExecutor: executor, snapshotExecutor: executor,
-            readerExecutor: reader, handlers: recorder.handlers, medium: medium, random: { incarnation })
+            readerExecutor: reader, handlers: recorder.handlers, environment: environment, random: { incarnation })
     }
 
     /// Converts a closed ledger to the schema version in which rows had no places.

@@ -21,9 +21,9 @@ import Testing
                 let valid = fuzzer.isTrue(oneIn: 3) ? Array(quoted.joined(separator: [0x20])) + [0x0D, 0x0A] : request(words)
                 var rest = (fuzzer.mutated(valid) + request("PING"))[...]
                 while !rest.isEmpty {
-                    let piece = rest.prefix(fuzzer.number(1...100))
-                    rest = rest.dropFirst(piece.count)
-                    try node.send(Array(piece), &fuzzer)
+                    let chunk = rest.prefix(fuzzer.number(1...100))
+                    rest = rest.dropFirst(chunk.count)
+                    try node.send(Array(chunk), &fuzzer)
                 }
                 node.disconnect()
             }

@@ -16,7 +16,7 @@ struct Disk {
     private var configurations: [ChosenConfiguration] = []
     private var settings: [ChosenSettings] = []
     /// A write that was handed over but is not synced yet.
-    var underWay: LedgerWrite?
+    var inFlight: LedgerWrite?
 
     /// The table as the process sees it.
     var table = AppliedTable()
@@ -26,8 +26,8 @@ struct Disk {
     init(incarnation: Incarnation) { self.incarnation = incarnation }
 
     mutating func sync() {
-        guard let write = underWay else { return }
-        underWay = nil
+        guard let write = inFlight else { return }
+        inFlight = nil
         promise = write.promise ?? promise
         for row in write.entries {
             rows[row.slot.rawValue] = row.entry
@@ -43,7 +43,7 @@ struct Disk {
 
     mutating func crash(_ random: inout SeededRandom) {
         if random.isTrue(perMille: 500) { sync() }
-        underWay = nil
+        inFlight = nil
         if random.isTrue(perMille: 300) { checkpointTable() }
         table = checkpoint
     }

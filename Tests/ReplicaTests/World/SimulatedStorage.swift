@@ -53,8 +53,8 @@ final class SimulatedLedger: LedgerPort {
     }
 
     func commit(_ write: LedgerWrite) {
-        if life.machine.disk.underWay != nil { life.world.fail("\(life.machine.node) has two writes under way") }
-        life.machine.disk.underWay = write
+        if life.machine.disk.inFlight != nil { life.world.fail("\(life.machine.node) has two writes under way") }
+        life.machine.disk.inFlight = write
         worker.add { [unowned life] in
             life.machine.disk.sync()
             life.perform { life.server.completed(.ledgerCommitted(SyncReceipt(committed: write))) }
@@ -80,7 +80,7 @@ final class SimulatedLedger: LedgerPort {
 /// These simulations keep the whole log, so they need no snapshots.
 final class NoSnapshots: SnapshotPort {
     func offer(atLeast: Slot, isFresh: Bool) {}
-    func read(_ request: SnapshotPiece) {}
+    func read(_ request: ChunkRequest) {}
     func store(_ chunk: SnapshotChunk) {}
     func install(slot: Slot, replayThrough: Slot) {}
     func judge(_ slot: Slot, _ judgement: SnapshotJudgement) {}
@@ -88,7 +88,7 @@ final class NoSnapshots: SnapshotPort {
 
 /// These simulations have no slow scripts.
 final class QuickScripts: ProcedurePort {
-    var quick: (any QuickProcedurePort)? { Scripts() }
+    var quick: (any BudgetedProcedurePort)? { Scripts() }
     func text(of source: Procedure.Source) -> Bytes? { source.text }
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {}
 }

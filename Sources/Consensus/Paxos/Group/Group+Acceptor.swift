@@ -76,7 +76,7 @@ extension Group {
         guard follow(message.ballot, first: message.ballotFirst, leader: leader, now, &output) else { return }
         let last = message.first.advanced(by: message.entries.count - 1)
         // The leader does not wait for this replica's table. It continues with the other followers.
-        guard tableHasRoom else { return acceptor.drop(upTo: last) }
+        guard tableHasCapacity else { return acceptor.drop(upTo: last) }
         learn(chosenUpTo: message.chosenUpTo, now)
         guard mayAccept(last) else { return acceptor.drop(upTo: last) }
         if message.first > acceptor.upTo.next {
@@ -98,7 +98,7 @@ extension Group {
     /// A leader proposes at most α slots beyond its chosen index, and this replica may be another α behind that. Leaders also stay well below
     /// the limit on bytes. A replica that reaches either limit lacks chosen slots, and fetches them before it accepts more.
     private func mayAccept(_ slot: Slot) -> Bool {
-        tableHasRoom && chosenUpTo.distance(to: slot) <= 2 * settings.alpha
+        tableHasCapacity && chosenUpTo.distance(to: slot) <= 2 * settings.alpha
             && (slot <= log.last || log.byteCount <= 4 * settings.heldBytesMax)
     }
 

@@ -47,8 +47,8 @@ extension Group {
 
     mutating func handle(_ message: Introduction, in envelope: Envelope, _ now: Instant, _ output: inout Output) {
         if message.wantsAnswer { introduce(to: envelope.from.node, wantsAnswer: false, &output) }
-        if let index = leadership?.index(of: envelope.from.life) {
-            if message.stage == .notMember, !chosen.isVoter(envelope.from.life) { leadership?.followers[index].introducedAt = now }
+        if let index = leadership?.index(of: envelope.from.memberID) {
+            if message.stage == .notMember, !chosen.isVoter(envelope.from.memberID) { leadership?.followers[index].introducedAt = now }
             if message.stage == .bootstrapped { greetFollower(now) }
         }
         if isBootstrapped, message.stage == .bootstrapped { return checkMembership(against: message.members, in: envelope, now, &output) }
@@ -71,12 +71,14 @@ extension Group {
         // No leader tells a former member what is chosen. It has asked for votes, and this is the answer.
         let isFormer =
             envelope.configuration == chosen.newest?.number && chosen.newest?.member(identity.node) == nil && election.leader == nil
-            && chosen.isMember(identity.life)
+            && chosen.isMember(identity.memberID)
         guard envelope.configuration > chosen.newest?.number ?? 0 || isFormer else { return }
         let own = members.first { $0.node == identity.node }
         // Former members must not dismiss each other, since the current ones may still need their slots.
-        if own == nil, !members.contains(where: { $0.life == envelope.from.life }) { return }
-        guard own?.life == identity.life else { return loseMembership(.reported(by: envelope.from.node, naming: own), now, &output) }
+        if own == nil, !members.contains(where: { $0.memberID == envelope.from.memberID }) { return }
+        guard own?.memberID == identity.memberID else {
+            return loseMembership(.reported(by: envelope.from.node, naming: own), now, &output)
+        }
         // The configuration names this life, so it belongs to this replica's own group.
         peers.include(newer: Configuration(number: envelope.configuration, members: members))
     }

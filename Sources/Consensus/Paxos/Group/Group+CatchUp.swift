@@ -1,7 +1,7 @@
 /// Fetches chosen entries from peers, and serves their fetches. A *run* is a sequence of consecutive entries in one message.
 extension Group {
     /// Whether the log may take more fetched entries. False while too many chosen entries wait for the table to apply them.
-    var tableHasRoom: Bool {
+    var tableHasCapacity: Bool {
         let count = unappliedCount
         return count == 0
             || count <= settings.applyingEntriesMax * 4 && log.byteCount <= min(2 * settings.heldBytesMax, settings.laggingBytesMax)
@@ -31,7 +31,7 @@ extension Group {
 
     mutating func tickFetch(_ now: Instant, _ output: inout Output) {
         guard now >= catchUp.fetchDeadline else { return }
-        if catchUp.timedOut(chosenUpTo: chosenUpTo, peers: otherLives.map(\.node), settings) { sendFetch(now, &output) }
+        if catchUp.timedOut(chosenUpTo: chosenUpTo, peers: otherMemberIDs.map(\.node), settings) { sendFetch(now, &output) }
     }
 
     mutating func sendFetch(throughAtLeast least: Slot = .none, _ now: Instant, _ output: inout Output) {
@@ -48,7 +48,7 @@ extension Group {
             if catchUp.isFetching || candidacy != nil { switchToSnapshot(atLeast: message.compactedUpTo, from: node, now) }
             return
         }
-        guard tableHasRoom else { return catchUp.droppedForTable() }
+        guard tableHasCapacity else { return catchUp.droppedForTable() }
         let rows = message.entries.enumerated().map { SlottedEntry(slot: message.first.advanced(by: $0), entry: $1) }
         let stored = rows.filter { $0.slot > chosenUpTo }
         guard let first = stored.first?.slot, let last = stored.last?.slot else { return }

@@ -46,14 +46,15 @@ extension Group {
         candidacy?.asked(at: now)
         let preVote = ImmediateMessage.preVote(PreVote(ballot: current.ballot, chosenUpTo: chosenUpTo))
         switch current.phase {
-        case .preVoting(let granted): for life in otherLives where !granted.contains(life) { send(preVote, to: life.node, &output) }
+        case .preVoting(let granted):
+            for memberID in otherMemberIDs where !granted.contains(memberID) { send(preVote, to: memberID.node, &output) }
         case .preparing(let durable?):
-            for life in otherLives {
-                if let received = candidacy?.retry(life, at: now) {
-                    sendPrepare(current, to: life.node, received: received, restingOn: durable, &output)
+            for memberID in otherMemberIDs {
+                if let received = candidacy?.retry(memberID, at: now) {
+                    sendPrepare(current, to: memberID.node, received: received, restingOn: durable, &output)
                 } else {
                     // This acceptor has promised. The pre-vote tells it that the candidate needs more time, and checks that it is up.
-                    send(preVote, to: life.node, &output)
+                    send(preVote, to: memberID.node, &output)
                 }
             }
         case .preparing(nil): break
@@ -117,7 +118,7 @@ extension Group {
         if candidacy?.isPreVoting == true { candidacy = nil }
     }
 
-    mutating func handle(_ message: PreVoteReply, from voter: Life, _ now: Instant, _ output: inout Output) {
+    mutating func handle(_ message: PreVoteReply, from voter: MemberID, _ now: Instant, _ output: inout Output) {
         election.observe(message.promised)
         // Pre-votes repeat their ballot, so only a grant between two of them is certainly late.
         if candidacy == nil, message.isGranted { election.noteLateAnswer(to: message.ballot, isPreVote: true, at: now, settings) }
@@ -147,11 +148,11 @@ extension Group {
     mutating func ballotIsDurable(_ ballot: Ballot, _ durable: DurableClaim, _ now: Instant, _ output: inout Output) {
         guard let current = candidacy, current.ballot == ballot else { return }
         candidacy?.ballotIsDurable(durable, at: now)
-        for life in otherLives { sendPrepare(current, to: life.node, received: nil, restingOn: durable, &output) }
+        for memberID in otherMemberIDs { sendPrepare(current, to: memberID.node, received: nil, restingOn: durable, &output) }
         leadIfPromised(now, &output)
     }
 
-    mutating func handle(_ message: Promise, from sender: Life, _ now: Instant, _ output: inout Output) {
+    mutating func handle(_ message: Promise, from sender: MemberID, _ now: Instant, _ output: inout Output) {
         election.noteLateAnswer(to: message.ballot, isPreVote: false, at: now, settings)
         guard candidacy?.ballot == message.ballot, message.part < message.parts else { return }
         if candidacy?.add(message, from: sender, at: now) == true { extendCandidacy(withProgress: true, now) }
@@ -180,9 +181,9 @@ extension Group {
         guard let candidacy, case .preparing(_?) = candidacy.phase, !candidacy.awaitsHolders else { return }
         let complete = candidacy.promises.filter(\.isComplete)
         let notAhead = complete.filter { $0.chosenUpTo <= chosenUpTo }
-        if isQuorum(with: notAhead.map(\.life)) { return lead(candidacy.ballot, reported: notAhead.map(\.entries), now, &output) }
-        guard isQuorum(with: complete.map(\.life)), let ahead = complete.max(by: { $0.chosenUpTo < $1.chosenUpTo }) else { return }
-        fetch(through: ahead.chosenUpTo, from: ahead.life.node, now, &output)
+        if isQuorum(with: notAhead.map(\.memberID)) { return lead(candidacy.ballot, reported: notAhead.map(\.entries), now, &output) }
+        guard isQuorum(with: complete.map(\.memberID)), let ahead = complete.max(by: { $0.chosenUpTo < $1.chosenUpTo }) else { return }
+        fetch(through: ahead.chosenUpTo, from: ahead.memberID.node, now, &output)
     }
 
     mutating func stepDown(_ reason: StepDownReason, _ now: Instant, _ output: inout Output) {

@@ -24,7 +24,7 @@ extension Group {
         }
         let targets: [Follower] = fit.filter { reachesEnough($0) && !hasSlowerDisk($0) }
         if let target = targets.first(where: { $0.node == preferred }) ?? targets.max(by: { rank($0) < rank($1) }) { return target }
-        return hasRoom ? nil : current.followers.first { isFit($0, now) }
+        return hasFreeSpace ? nil : current.followers.first { isFit($0, now) }
     }
 
     mutating func handOverToBestSuccessor(_ now: Instant, _ output: inout Output) {
@@ -76,16 +76,16 @@ extension Group {
 
     // MARK: Successors
 
-    func isVoter(_ follower: Follower) -> Bool { chosen.newest?.isVoter(follower.life) ?? false }
-    func canLead(_ follower: Follower) -> Bool { isVoter(follower) && !follower.life.incarnation.isWitness }
+    func isVoter(_ follower: Follower) -> Bool { chosen.newest?.isVoter(follower.memberID) ?? false }
+    func canLead(_ follower: Follower) -> Bool { isVoter(follower) && !follower.memberID.incarnation.isWitness }
     private func isFit(_ follower: Follower, _ now: Instant) -> Bool {
-        canLead(follower) && follower.hasRoom && follower.keepsUp(at: now, settings)
+        canLead(follower) && follower.hasFreeSpace && follower.keepsUp(at: now, settings)
     }
 
     /// A starving leader reads every reply late, so no follower has replied "just now". But a report from before the group was quiescent
     /// would hide that the follower starves too.
     private func isFitForStarvingLeader(_ follower: Follower, _ now: Instant) -> Bool {
-        canLead(follower) && follower.hasRoom && follower.isCurrent && follower.hasReported(within: settings.peerTimeout, at: now)
+        canLead(follower) && follower.hasFreeSpace && follower.isCurrent && follower.hasReported(within: settings.peerTimeout, at: now)
     }
 
     private func isLiveSuccessor(_ follower: Follower, _ now: Instant) -> Bool {
@@ -99,7 +99,7 @@ extension Group {
     /// A table that can answer counts most, then reach, then free disk space, then the speed of the disk.
     private func rank(_ follower: Follower) -> (fitness: Int, acknowledged: Slot, order: Int) {
         let canAnswer = follower.appliedUpTo.distance(to: appliedUpTo) <= settings.alpha
-        let diskFitness: Int = (follower.hasRoom ? 2 : 0) + (follower.syncTime ?? .zero < DiskHealth.slowSync ? 1 : 0)
+        let diskFitness: Int = (follower.hasFreeSpace ? 2 : 0) + (follower.syncTime ?? .zero < DiskHealth.slowSync ? 1 : 0)
         let fitness: Int = (canAnswer ? 8 : 0) + (reachesEnough(follower) ? 4 : 0) + diskFitness
         return (fitness, follower.acknowledged, -Int(follower.node.rawValue))
     }
@@ -117,12 +117,12 @@ extension Group {
     /// notices it before the other, and an overloaded node reads its echoes late.
     private mutating func handOverForReach(_ now: Instant, _ output: inout Output) -> Bool {
         let better = leadership?.followers.filter { follower in
-            isLiveSuccessor(follower, now) && follower.hasRoom
+            isLiveSuccessor(follower, now) && follower.hasFreeSpace
                 && follower.reachesMoreSince.map { now - $0 >= settings.reachSteadiness + settings.addedTime } ?? false
         }
         guard let target = better?.max(by: { ($0.reach, $0.acknowledged) < ($1.reach, $1.acknowledged) }) else { return false }
         // The open slots may need streams to a quorum. Without those, the leader does not wait, and its successor recovers the slots.
-        let isCutOff = !isQuorum(with: otherLives.filter { streams.contains($0.node) })
+        let isCutOff = !isQuorum(with: otherMemberIDs.filter { streams.contains($0.node) })
         guard isCutOff || isReadable && target.keepsUp(at: now, settings) && now >= backoff.nextHandoverAt else { return false }
         backoff.recordHandover(at: now, settings)
         output.notices.append(.reachesMore(target.node, target.reach, than: reach))
@@ -137,10 +137,11 @@ extension Group {
     package var refusesWrites: Bool {
         guard let leadership else { return false }
         let hasQuorum = chosen.open.allSatisfy { open in
-            let own = hasRoom && open.configuration.isVoter(identity.life) ? 1 : 0
-            return own + leadership.followers.count { $0.hasRoom && open.configuration.isVoter($0.life) } >= open.configuration.quorum
+            let own = hasFreeSpace && open.configuration.isVoter(identity.memberID) ? 1 : 0
+            return own + leadership.followers.count { $0.hasFreeSpace && open.configuration.isVoter($0.memberID) }
+                >= open.configuration.quorum
         }
-        guard hasQuorum, !hasRoom else { return !hasQuorum }
-        return leadership.handover == nil && !leadership.followers.contains { canLead($0) && $0.hasRoom && $0.isCurrent }
+        guard hasQuorum, !hasFreeSpace else { return !hasQuorum }
+        return leadership.handover == nil && !leadership.followers.contains { canLead($0) && $0.hasFreeSpace && $0.isCurrent }
     }
 }

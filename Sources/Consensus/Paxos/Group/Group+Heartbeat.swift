@@ -100,29 +100,30 @@ extension Group {
         if let offer = message.quiescenceOffer, ticket != nil, appliedUpTo == message.chosenUpTo { quiescence = .follows(leader, offer) }
         let reply = HeartbeatReply(
             ballot: message.ballot, sentAt: message.sentAt, acknowledgement: durability.acknowledgement, chosenUpTo: chosenUpTo,
-            appliedUpTo: appliedUpTo, probe: now, hasRoom: hasRoom, supportedLevel: settings.supportedLevel, reach: UInt8(clamping: reach),
+            appliedUpTo: appliedUpTo, probe: now, hasFreeSpace: hasFreeSpace, supportedLevel: settings.supportedLevel,
+            reach: UInt8(clamping: reach),
             isQuiescent: quiescence != nil, storedUpTo: storedUpTo, syncTime: reportedSyncTime(at: now))
         send(.heartbeatReply(reply), to: leader, &output)
     }
 
-    mutating func handle(_ message: HeartbeatReply, from life: Life, _ now: Instant, _ output: inout Output) {
-        guard message.ballot == leadership?.ballot, let index = leadership?.index(of: life) else { return }
+    mutating func handle(_ message: HeartbeatReply, from memberID: MemberID, _ now: Instant, _ output: inout Output) {
+        guard message.ballot == leadership?.ballot, let index = leadership?.index(of: memberID) else { return }
         // Replies to heartbeats from before `since` do not count for the lease. A reply from the future would be a forgery or a bug.
         guard let since = leadership?.since, message.sentAt >= since, message.sentAt <= now else { return }
         let wasSilent = leadership?.followers[index].hasGoneSilent(at: now, settings) == true
-        let boot = peers[life.node]?.boot ?? .unknown
+        let boot = peers[memberID.node]?.boot ?? .unknown
         let ownReach = reach
         let confirmedBefore: Instant? = confirmedAt
         let lease: TimeSpan = leadership?.leaseSpans.span(askedAt: message.sentAt) ?? .zero
         leadership?.followers[index].record(message, lease: lease, boot: boot, settings, at: now)
         if confirmedAt != confirmedBefore { leadership?.leaseSpans.noteRenewal(after: now - message.sentAt, at: now, settings) }
         // A learner gets its vote only within α slots of the leader.
-        let lagMax: Int = chosen.isVoter(life) ? .max : settings.alpha
+        let lagMax: Int = chosen.isVoter(memberID) ? .max : settings.alpha
         if settings.pacesCatchUp {
             leadership?.followers[index].pace.review(leader: table.appliedUpTo, follower: message.appliedUpTo, lagMax: lagMax, at: now)
         }
         leadership?.followers[index].compare(leaderApplied: table.appliedUpTo, leaderReach: ownReach, settings, at: now)
-        record(message.acknowledgement, of: life, at: index, now)
+        record(message.acknowledgement, of: memberID, at: index, now)
         renewReadLease(at: index, answering: message, now, &output)
         noteQuiescence(in: message, at: index, now)
         advanceChosen(now, &output)

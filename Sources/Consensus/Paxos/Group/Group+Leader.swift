@@ -9,22 +9,22 @@ extension Group {
         catchUp.cancelFetch()
         let recovery = Recovery(ballot: ballot, reported: reported, log: log, chosen: chosen)
         beginAccepting(at: ballot, first: chosenUpTo.next)
-        leadership = Leadership(ballot: ballot, first: chosenUpTo.next, recovery: recovery, followers: otherLives, settings, at: now)
+        leadership = Leadership(ballot: ballot, first: chosenUpTo.next, recovery: recovery, followers: otherMemberIDs, settings, at: now)
         output.notices.append(.leads(ballot))
         append(recovery.entries, now, &output)
         tickLeadership(now, &output)
     }
 
     /// How many commands this leader can take now. 0 if this replica does not lead, or is handing over.
-    package var proposalRoom: Int {
-        guard let leadership, leadership.handover == nil, leadership.ownEntry != nil, proposalByteRoom > 0 else { return 0 }
+    package var proposalCapacity: Int {
+        guard let leadership, leadership.handover == nil, leadership.ownEntry != nil, proposalByteCapacity > 0 else { return 0 }
         let open = chosenUpTo.distance(to: leadership.last)
         let unapplied = appliedUpTo.distance(to: leadership.last)
         return leadership.pauses.isPaused ? 0 : max(0, min(settings.alpha - open, settings.alpha + settings.applyingEntriesMax - unapplied))
     }
 
     /// How many bytes of commands this leader can take now. The last command may exceed it.
-    package var proposalByteRoom: Int { max(0, settings.heldBytesMax - log.byteCount) }
+    package var proposalByteCapacity: Int { max(0, settings.heldBytesMax - log.byteCount) }
 
     /// The entries get `stamp` or the previous entry's stamp, whichever is greater.
     mutating func propose(_ contents: [Entry.Content], stamp: Stamp = .zero, origins: [NodeID] = [], _ now: Instant, _ output: inout Output)
@@ -66,20 +66,20 @@ extension Group {
         return entries
     }
 
-    mutating func handle(_ message: Accepted, from life: Life, _ now: Instant, _ output: inout Output) {
-        guard leads != nil else { return count(message.acknowledgement, ofPeer: life, now) }
-        guard let index = leadership?.index(of: life), message.acknowledgement.ballot == leadership?.ballot else { return }
-        record(message.acknowledgement, of: life, at: index, now)
+    mutating func handle(_ message: Accepted, from memberID: MemberID, _ now: Instant, _ output: inout Output) {
+        guard leads != nil else { return count(message.acknowledgement, ofPeer: memberID, now) }
+        guard let index = leadership?.index(of: memberID), message.acknowledgement.ballot == leadership?.ballot else { return }
+        record(message.acknowledgement, of: memberID, at: index, now)
         advanceChosen(now, &output)
         if message.hasGap { fillGap(after: message.acknowledgement.upTo, index, now, &output) }
         replicate(to: index, now, &output)
     }
 
-    mutating func record(_ acknowledgement: Acknowledgement, of life: Life, at index: Int, _ now: Instant) {
+    mutating func record(_ acknowledgement: Acknowledgement, of memberID: MemberID, at index: Int, _ now: Instant) {
         guard let first = leadership?.first, acknowledgement.ballot == leadership?.ballot else { return }
         leadership?.followers[index].window.acknowledge(upTo: acknowledgement.upTo, in: log, settings, at: now)
         // An acknowledgement that ends before the ballot's first slot is no evidence of what its sender holds.
-        if acknowledgement.upTo >= first { peers.note(acknowledgement, of: life) }
+        if acknowledgement.upTo >= first { peers.note(acknowledgement, of: memberID) }
     }
 
     /// Resends only the first message that the follower lacks, since the later ones may have arrived.
@@ -93,12 +93,12 @@ extension Group {
         sendEntries(from: first, to: index, &output)
     }
 
-    /// An acknowledgement counts only if the configuration names its sender's node and incarnation (`Life`) as a voter.
+    /// An acknowledgement counts only if the configuration names its sender's node and incarnation (`MemberID`) as a voter.
     func acknowledgedByQuorum(of configuration: Configuration) -> Slot {
         guard let leadership else { return .none }
         let own = durability.acknowledgement.ballot == leadership.ballot ? durability.acknowledgement.upTo : leadership.first.previous
-        var acknowledged = leadership.followers.filter { configuration.isVoter($0.life) }.map(\.acknowledged)
-        if configuration.isVoter(identity.life) { acknowledged.append(own) }
+        var acknowledged = leadership.followers.filter { configuration.isVoter($0.memberID) }.map(\.acknowledged)
+        if configuration.isVoter(identity.memberID) { acknowledged.append(own) }
         acknowledged.sort(by: >)
         guard acknowledged.count >= configuration.quorum else { return .none }
         return acknowledged[configuration.quorum - 1]

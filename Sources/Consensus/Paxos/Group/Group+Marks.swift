@@ -3,7 +3,7 @@ import DecreeInvariants
 /// Lets followers learn that a slot is chosen before the leader does (docs/internals/distance.md, "Early learning").
 extension Group {
     /// Whether the leader may mark slots and grant read leases. Both count the voters of one configuration.
-    var mayDelegate: Bool { isReadable && level >= .v4 && !isChangeUnderWay }
+    var mayDelegate: Bool { isReadable && level >= .v4 && !isChangeInFlight }
 
     /// No replica takes a slot above this one for chosen, as long as this replica holds the leader's lease or a read lease.
     package var horizon: Slot { max(chosenUpTo, leadership?.markedUpTo ?? (acceptor.lease == nil ? .none : acceptor.upTo)) }
@@ -48,15 +48,15 @@ extension Group {
     }
 
     /// Counts the acknowledgement that a holder has sent to this follower.
-    mutating func count(_ acknowledgement: Acknowledgement, ofPeer life: Life, _ now: Instant) {
+    mutating func count(_ acknowledgement: Acknowledgement, ofPeer memberID: MemberID, _ now: Instant) {
         guard acknowledgement.ballot == acceptor.ballot, acknowledgement.ballot.node != identity.node else { return }
-        acceptor.learner.note(acknowledged: acknowledgement.upTo, by: life)
+        acceptor.learner.note(acknowledged: acknowledgement.upTo, by: memberID)
         learnEarly(now)
     }
 
     mutating func learnEarly(_ now: Instant) {
         let own: Acknowledgement = durability.acknowledgement
-        guard acceptor.markedUpTo > chosenUpTo, own.ballot == acceptor.ballot, !isChangeUnderWay, let configuration else { return }
+        guard acceptor.markedUpTo > chosenUpTo, own.ballot == acceptor.ballot, !isChangeInFlight, let configuration else { return }
         learn(chosenUpTo: acceptor.learner.chosenUpTo(own: own.upTo, of: identity.node, in: configuration), now)
     }
 }

@@ -11,23 +11,23 @@ struct MemberRequest: Hashable, Sendable {
 extension Group {
     /// Whether a configuration or settings entry of this ballot is not chosen yet, or a configuration does not govern all open slots yet. The two kinds
     /// exclude each other: a new member has to support the settings, and the leader asks all members before it changes them.
-    var isChangeUnderWay: Bool { isConfigurationPending || log.changes.contains { $0 > chosenUpTo && log[$0]?.ballot == acceptor.ballot } }
+    var isChangeInFlight: Bool { isConfigurationPending || log.changes.contains { $0 > chosenUpTo && log[$0]?.ballot == acceptor.ballot } }
 
     /// Continues a change that this leader or an earlier one has begun.
     mutating func tickConfiguration(_ now: Instant, _ output: inout Output) {
-        guard let current = leadership, current.isStable, proposalRoom > 0, let newest = chosen.configurations.last else { return }
+        guard let current = leadership, current.isStable, proposalCapacity > 0, let newest = chosen.configurations.last else { return }
         if isConfigurationPending {
             return fillWindow(after: current.last, upTo: newest.slot.advanced(by: settings.alpha - 1), now, &output)
         }
         // A former member learns of its removal from the log, so the leader serves it until it falls silent.
-        if current.followers.contains(where: { !chosen.isMember($0.life) }) {
+        if current.followers.contains(where: { !chosen.isMember($0.memberID) }) {
             leadership?.followers = current.followers.filter {
-                chosen.isMember($0.life) || current.silence(of: $0, at: now) <= settings.peerTimeout
+                chosen.isMember($0.memberID) || current.silence(of: $0, at: now) <= settings.peerTimeout
             }
         }
         if let memberRequest, now < memberRequest.expiresAt { return changeMembers(to: memberRequest.nodes, now, &output) }
-        guard let learner = newest.configuration.nextLearner, !isChangeUnderWay else { return }
-        let next: Configuration = newest.configuration.next(with: Configuration.Member(learner.life))
+        guard let learner = newest.configuration.nextLearner, !isChangeInFlight else { return }
+        let next: Configuration = newest.configuration.next(with: Configuration.Member(learner.memberID))
         // If the quorum stays the same, no write has to wait for the new voter. So it need not prove that it keeps up.
         guard hasCaughtUp(learner, now) || next.quorum == newest.configuration.quorum && isCurrent(learner, now) else { return }
         output.notices.append(.promotes(learner.node))
@@ -37,13 +37,13 @@ extension Group {
     /// Proposes no-operations, so that a configuration governs soon even without writes.
     private mutating func fillWindow(after last: Slot, upTo end: Slot, _ now: Instant, _ output: inout Output) {
         // Too many at once would leave slow nodes no time for heartbeats.
-        let count = min(last.distance(to: end), proposalRoom, settings.fillingEntriesMax - chosenUpTo.distance(to: last))
+        let count = min(last.distance(to: end), proposalCapacity, settings.fillingEntriesMax - chosenUpTo.distance(to: last))
         propose(Array(repeating: .noOperation, count: max(0, count)), now, &output)
     }
 
     /// Raises the feature level once every member has said that it supports a higher one.
     mutating func tickLevel(_ now: Instant, _ output: inout Output) {
-        guard let target = nextLevel(now), !isChangeUnderWay, proposalRoom > 0 else { return }
+        guard let target = nextLevel(now), !isChangeInFlight, proposalCapacity > 0 else { return }
         output.notices.append(.raisesLevel(target))
         propose([.settings(ReplicatedSettings(level: target, alpha: settings.alpha))], now, &output)
     }
@@ -64,17 +64,17 @@ extension Group {
         // A group that an earlier release began with witnesses may have lost a member before it could raise its level.
         let supported: FeatureLevel = hasWitnesses ? max(level, .v2) : level
         guard newcomer.level >= supported else { return .refused(.isTooOld(for: supported)) }
-        if newcomer.life.incarnation.isWitness, supported < .v2 { return .refused(.levelIsTooLow) }
+        if newcomer.memberID.incarnation.isWitness, supported < .v2 { return .refused(.levelIsTooLow) }
         // The lost life loses its vote at once. Otherwise no replica could make up for that vote while the learner catches up.
-        let next = newest.next(with: Configuration.Member(newcomer.life, isVoter: false))
+        let next = newest.next(with: Configuration.Member(newcomer.memberID, isVoter: false))
         // Every quorum has to hold a full replica, both while the newcomer learns and once it votes.
         guard !next.members.hasWitnessQuorum, !next.members.filter(\.isVoter).hasWitnessQuorum else { return .refused(.tooManyWitnesses) }
         // This keeps a live member from being replaced by mistake. Silence does not prove that it is dead, and safety does not depend on it.
         guard current.silence(of: current.follower(at: node), at: now) > settings.peerTimeout else { return .refused(.mayBeAlive) }
-        guard !isChangeUnderWay else { return .refused(.changeUnderWay) }
-        guard proposalRoom > 0 else { return .refused(.hasNoRoom) }
+        guard !isChangeInFlight else { return .refused(.changeInFlight) }
+        guard proposalCapacity > 0 else { return .refused(.diskIsFull) }
         propose([.configuration(next)], now, &output)
-        return .proposed(newcomer.life.incarnation)
+        return .proposed(newcomer.memberID.incarnation)
     }
 
     // MARK: Changing members
@@ -94,14 +94,14 @@ extension Group {
         let missing = nodes.filter { newest.member($0) == nil }
         let newcomers = missing.compactMap { peers.newcomer(at: $0) }
         guard newcomers.count == missing.count else { return .hasNoNewcomer }
-        let members = nodes.compactMap(newest.member) + newcomers.map { Configuration.Member($0.life) }
+        let members = nodes.compactMap(newest.member) + newcomers.map { Configuration.Member($0.memberID) }
         guard !members.hasWitnessQuorum else { return .tooManyWitnesses }
         return newcomers.contains { $0.level < level } ? .isTooOld(for: level) : nil
     }
 
     /// Adds the newcomers as learners. Once they have caught up, one configuration makes them voters and removes the unwanted members.
     private mutating func changeMembers(to nodes: [NodeID], _ now: Instant, _ output: inout Output) {
-        guard let newest = chosen.newest, !isChangeUnderWay else { return }
+        guard let newest = chosen.newest, !isChangeInFlight else { return }
         // A learner's directory may have been deleted before the leader added it. It would never catch up, so its successor replaces it.
         for learner in newest.members where !learner.isVoter && nodes.contains(learner.node) {
             if case .proposed = proposeReplacement(of: learner.node, now, &output) { return }
@@ -109,7 +109,7 @@ extension Group {
         let newcomers = nodes.filter { newest.member($0) == nil }.compactMap { peers.newcomer(at: $0) }
         // The level may have risen since the request was accepted.
         guard newcomers.allSatisfy({ $0.level >= level }) else { return }
-        let learners = newcomers.map { Configuration.Member($0.life, isVoter: false) }
+        let learners = newcomers.map { Configuration.Member($0.memberID, isVoter: false) }
         guard learners.isEmpty else { return propose(members: newest.members + learners, after: newest, now, &output) }
         let wanted = newest.members.filter { nodes.contains($0.node) }
         guard wanted.count == nodes.count, wanted.allSatisfy({ $0.isVoter || hasCaughtUp($0, now) }) else { return }
@@ -119,13 +119,13 @@ extension Group {
         if wanted.contains(where: \.isWitness), wanted.hasWitnessQuorum || wanted.contains(where: { !$0.isWitness && !isUp($0, now) }) {
             return
         }
-        var next = wanted.map { Configuration.Member($0.life) }
+        var next = wanted.map { Configuration.Member($0.memberID) }
         if !nodes.contains(identity.node) {
             // A leader does not remove itself. It hands over to a remaining member, as soon as one of them is a voter.
             if let target = wanted.first(where: { $0.isVoter && !$0.isWitness && isUp($0, now) }) {
                 return beginHandover(to: target.node, now, &output)
             }
-            next.append(Configuration.Member(identity.life))
+            next.append(Configuration.Member(identity.memberID))
         }
         let isDone = next.count == newest.members.count && newest.members.allSatisfy(\.isVoter)
         if isDone { memberRequest = nil } else { propose(members: next, after: newest, now, &output) }
@@ -138,17 +138,18 @@ extension Group {
     }
 
     private func isUp(_ member: Configuration.Member, _ now: Instant) -> Bool {
-        member.life == identity.life || leadership?.followers.contains { $0.life == member.life && $0.keepsUp(at: now, settings) } ?? false
+        member.memberID == identity.memberID
+            || leadership?.followers.contains { $0.memberID == member.memberID && $0.keepsUp(at: now, settings) } ?? false
     }
 
     private func isCurrent(_ learner: Configuration.Member, _ now: Instant) -> Bool {
-        guard let leadership, let follower = leadership.followers.first(where: { $0.life == learner.life }) else { return false }
+        guard let leadership, let follower = leadership.followers.first(where: { $0.memberID == learner.memberID }) else { return false }
         return follower.hasReplied(within: settings.heartbeatInterval * 4, at: now) && follower.acknowledged >= leadership.first
             && follower.appliedUpTo.distance(to: appliedUpTo) <= settings.alpha / 4
     }
 
     private func hasCaughtUp(_ learner: Configuration.Member, _ now: Instant) -> Bool {
-        guard let leadership, let follower = leadership.followers.first(where: { $0.life == learner.life }) else { return false }
+        guard let leadership, let follower = leadership.followers.first(where: { $0.memberID == learner.memberID }) else { return false }
         guard follower.keepsUp(at: now, settings), let since = follower.currentSince else { return false }
         // Under steady writes a distant learner always lacks those of one round trip. Waiting longer would not bring it closer.
         return follower.acknowledged.distance(to: leadership.last) <= settings.alpha / 8 || now - since >= settings.handoverSteadiness * 4
@@ -158,7 +159,7 @@ extension Group {
 
     /// When a learner without leader contact asks whether it is still a member. A voter finds out by asking for votes.
     var membershipCheckDueAt: Instant {
-        guard leads == nil, !isVoter, chosen.isMember(identity.life) else { return .distantFuture }
+        guard leads == nil, !isVoter, chosen.isMember(identity.memberID) else { return .distantFuture }
         return election.contactAt + settings.peerTimeout
     }
 
@@ -166,13 +167,13 @@ extension Group {
         guard now >= membershipCheckDueAt else { return }
         election.extend(from: now)
         election.forgetLeader()
-        for life in otherLives { introduce(to: life.node, wantsAnswer: true, &output) }
+        for memberID in otherMemberIDs { introduce(to: memberID.node, wantsAnswer: true, &output) }
     }
 
     /// Whether this replica knows that the group has removed it, and no longer needs its files.
     package var isDispensable: Bool {
         guard olderCopyReporter == nil else { return false }
-        return isBootstrapped ? !chosen.isMember(identity.life) && chosen.newest?.member(identity.node) == nil : bootstrap.isExcluded
+        return isBootstrapped ? !chosen.isMember(identity.memberID) && chosen.newest?.member(identity.node) == nil : bootstrap.isExcluded
     }
 }
 

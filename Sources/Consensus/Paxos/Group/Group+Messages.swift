@@ -23,11 +23,11 @@ extension Group {
             !revealsRollback(envelope, now, &output)
         else { return false }
         let newest = peers.newerConfiguration ?? chosen.newest
-        let isKnown = chosen.isMember(sender.life) || peers.newerConfiguration?.names(sender.life) ?? false
+        let isKnown = chosen.isMember(sender.memberID) || peers.newerConfiguration?.names(sender.memberID) ?? false
         // Open slots may still need a replaced life. Its messages count, but messages to its node stay addressed to the newer life.
-        let hasOtherLife = newest?.member(sender.node).map { $0.incarnation != sender.incarnation } ?? false
+        let hasOtherIncarnation = newest?.member(sender.node).map { $0.incarnation != sender.incarnation } ?? false
         if case .introduction(let message) = envelope.message {
-            guard hasOtherLife || isBootstrapped && !isKnown else { return admits(message, in: envelope, now, &output) }
+            guard hasOtherIncarnation || isBootstrapped && !isKnown else { return admits(message, in: envelope, now, &output) }
             // A life that still considers itself a member is not a newcomer.
             if message.stage == .bootstrapping || message.stage == .notMember {
                 peers.note(newcomer: sender, supporting: message.supportedLevel)
@@ -37,7 +37,7 @@ extension Group {
         let isForMe =
             (envelope.to.incarnation == .unknown || envelope.to.incarnation == identity.incarnation)
             && (envelope.to.boot == .unknown && !identity.boot.hasNumber || envelope.to.boot == identity.boot)
-        guard isBootstrapped, isForMe, isKnown, hasOtherLife || peers.admit(sender) else {
+        guard isBootstrapped, isForMe, isKnown, hasOtherIncarnation || peers.admit(sender) else {
             // The introduction lets the sender address its next messages correctly, and reveals if either replica is no longer a member. An
             // introduction never gets this correction, so two replicas can't correct each other for ever.
             let mayJoin: Bool = bootstrap.overhear(envelope) && catchUp.snapshot == nil
@@ -78,7 +78,7 @@ extension Group {
     /// A bootstrapped replica introduces itself until every peer has answered.
     mutating func tickHandshake(_ now: Instant, _ output: inout Output) {
         guard now >= handshakeDueAt else { return }
-        peers.removeAll(except: otherLives.map(\.node))
+        peers.removeAll(except: otherMemberIDs.map(\.node))
         nextIntroduction = now + handshake.retryInterval(at: now, settings)
         for peer in peers.all where !peer.hasAnswered { introduce(to: peer.node, wantsAnswer: true, &output) }
     }

@@ -46,7 +46,7 @@ extension Group {
 
     /// Whether ticks would do nothing but send heartbeats.
     private func hasNothingToDo(_ now: Instant) -> Bool {
-        guard let leadership, leadership.isStable, appliedUpTo == leadership.last, durability.unsyncedSince == nil, hasRoom,
+        guard let leadership, leadership.isStable, appliedUpTo == leadership.last, durability.unsyncedSince == nil, hasFreeSpace,
             leadership.hasSentNoEntries(for: settings.quiescentAfter, at: now), isLeaseRecent(now), !isConfigurationPending,
             now >= memberRequest?.expiresAt ?? now, nextLevel(now) == nil
         else { return false }

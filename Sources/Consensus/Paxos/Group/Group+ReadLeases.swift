@@ -23,7 +23,7 @@ extension Group {
             acknowledged: follower.acknowledged, last: last, sentAt: reply.sentAt, settings, at: now)
         {
         case .grant?: grantReadLease(at: index, answering: reply, now, &output)
-        case .needsTrial? where proposalRoom > 0 && !refusesWrites:
+        case .needsTrial? where proposalCapacity > 0 && !refusesWrites:
             propose([.noOperation], now, &output)
             leadership?.followers[index].holder.expect(last.next, acknowledged: follower.acknowledged, at: now)
         case .needsTrial?, .refuse?, nil: break
@@ -63,7 +63,7 @@ extension Group {
     mutating func handle(_ message: ReadGrant, in envelope: Envelope, _ now: Instant) {
         guard message.ballot == promised, message.ballot == acceptor.ballot, message.ballot.node == envelope.from.node else { return }
         guard settings.leasedReads, message.probe <= now, message.probe >= freshness.notBefore ?? message.probe else { return }
-        guard envelope.configuration == configuration?.number, !isChangeUnderWay else { return }
+        guard envelope.configuration == configuration?.number, !isChangeInFlight else { return }
         guard acceptor.upTo >= message.needs, chosenUpTo.next >= acceptor.first else { return }
         let end: Instant = message.probe + message.lease
         acceptor.lease = HeldLease(since: acceptor.lease?.since ?? message.probe, endsAt: max(acceptor.lease?.endsAt ?? end, end))
@@ -78,8 +78,8 @@ extension Group {
     /// The other followers wait for a holder's acknowledgement. By way of the leader it would take half a round trip longer.
     func shareAcknowledgement(_ message: Accepted, restingOn durable: DurableClaim, _ output: inout Output) {
         guard acceptor.lease != nil else { return }
-        for life in otherLives where life.node != acceptor.ballot.node && !life.incarnation.isWitness {
-            send(.accepted(message), restingOn: durable, to: life.node, &output)
+        for memberID in otherMemberIDs where memberID.node != acceptor.ballot.node && !memberID.incarnation.isWitness {
+            send(.accepted(message), restingOn: durable, to: memberID.node, &output)
         }
     }
 }

@@ -51,16 +51,16 @@ extension Group {
     }
 
     private var liveFollower: NodeID? {
-        otherLives.first { life in
-            guard life.node != election.leader, let peer = peers[life.node] else { return false }
+        otherMemberIDs.first { memberID in
+            guard memberID.node != election.leader, let peer = peers[memberID.node] else { return false }
             // The ledger's memory of a peer may be old, so the peer must have answered the handshake.
-            return peer.incarnation == life.incarnation && (peer.hasAnswered || !handshake.isRequired)
+            return peer.incarnation == memberID.incarnation && (peer.hasAnswered || !handshake.isRequired)
         }?.node
     }
 
     /// Prefers a follower, since the leader has other work.
     private var snapshotSource: NodeID? {
-        let nodes = isBootstrapped ? otherLives.map(\.node) : bootstrap.firstPeers
+        let nodes = isBootstrapped ? otherMemberIDs.map(\.node) : bootstrap.firstPeers
         return liveFollower ?? nodes.first { $0 != election.leader } ?? nodes.first
     }
 
@@ -90,12 +90,12 @@ extension Group {
     /// Only a learner becomes a member by snapshot. If the ledger has recorded that for a life that has forgotten its votes, this undoes it.
     private mutating func finishJoining(as membership: Membership, _ now: Instant, _ output: inout Output) {
         guard membership.stage == .bootstrapped, stage == .notMember, !durability.isStagePending else { return }
-        guard let member = chosen.newest?.member(identity.node), member.life == identity.life, !member.isVoter else {
+        guard let member = chosen.newest?.member(identity.node), member.memberID == identity.memberID, !member.isVoter else {
             return enter(.notMember, genesis: membership.genesis, now, &output)
         }
         bootstrap.membership = membership
         election.reset(at: now)
-        for life in otherLives { introduce(to: life.node, wantsAnswer: true, &output) }
+        for memberID in otherMemberIDs { introduce(to: memberID.node, wantsAnswer: true, &output) }
         output.notices.append(.joined)
     }
 }

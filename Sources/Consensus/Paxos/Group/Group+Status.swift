@@ -26,7 +26,7 @@ extension Group {
     /// The nodes that a bootstrap waits for.
     package var awaitedMembers: [NodeID] { stage.isBeforeBootstrap ? bootstrap.missing : [] }
     /// Why the bootstrap will not end by itself. Nil if it may.
-    package var bootstrapObstacle: BootstrapObstacle? { bootstrap.obstacle }
+    package var bootstrapBlocker: BootstrapBlocker? { bootstrap.blocker }
     /// The follower for which this leader slows writes down.
     package var slowsWritesFor: NodeID? { leadership?.pacedFor }
     /// By how many times this replica has lengthened its timeouts, apart from its node.
@@ -44,14 +44,14 @@ extension Group {
     /// Whether the newest configuration governs all slots after this one. False before the bootstrap.
     package func isConfigurationInForce(after slot: Slot) -> Bool { chosen.isNewestInForce(at: slot.next) }
 
-    var isVoter: Bool { isBootstrapped && chosen.isVoter(identity.life) }
-    var otherLives: [Life] { chosen.activeMembers.compactMap { $0.node == identity.node ? nil : $0.life } }
+    var isVoter: Bool { isBootstrapped && chosen.isVoter(identity.memberID) }
+    var otherMemberIDs: [MemberID] { chosen.activeMembers.compactMap { $0.node == identity.node ? nil : $0.memberID } }
 
     /// Whether this replica and these others are a quorum for all open slots.
-    func isQuorum(with others: [Life]) -> Bool { chosen.isQuorum(others + [identity.life]) }
+    func isQuorum(with others: [MemberID]) -> Bool { chosen.isQuorum(others + [identity.memberID]) }
 
     package var status: GroupStatus {
-        let isMember = isBootstrapped && chosen.isMember(identity.life)
+        let isMember = isBootstrapped && chosen.isMember(identity.memberID)
         // A former member names no leader. It would redirect clients to a former leader, which might redirect them back.
         return GroupStatus(
             leads: leads, leader: isMember ? leader : nil, isCandidate: candidacy != nil, isQuiescent: quiescence != nil, stage: stage,
@@ -61,8 +61,8 @@ extension Group {
             hasOpenProposals: hasOpenProposals,
             awaitsOwnWrite: choosesWithOwnWrite || leadership?.owesMarks == true, hasApplyBacklog: hasApplyBacklog,
             owesChosenIndex: durability.chosenLagsSince != nil,
-            proposalRoom: proposalRoom,
-            proposalByteRoom: proposalByteRoom, deadline: deadline)
+            proposalCapacity: proposalCapacity,
+            proposalByteCapacity: proposalByteCapacity, deadline: deadline)
     }
 
     private var readsUnder: Ballot? { isReadable || readLeaseEnd != nil ? promised : nil }
@@ -73,7 +73,7 @@ extension Group {
     private var choosesWithOwnWrite: Bool {
         guard let leadership else { return false }
         let configuration = chosen.governing(chosenUpTo.next)
-        return leadership.followers.count { $0.acknowledged > chosenUpTo && configuration.isVoter($0.life) } >= configuration.quorum - 1
+        return leadership.followers.count { $0.acknowledged > chosenUpTo && configuration.isVoter($0.memberID) } >= configuration.quorum - 1
     }
 
     /// A checksum of the first members' lives. It is the same on every member for as long as the group exists, and no other group has it. 0
@@ -95,8 +95,9 @@ extension Group {
     package var peerProgress: [PeerProgress] {
         leadership?.followers.map {
             PeerProgress(
-                node: $0.node, incarnation: $0.life.incarnation, acknowledged: $0.acknowledged, appliedUpTo: $0.appliedUpTo,
-                repliedAt: $0.repliedAt, heardAt: $0.repliedAt ?? $0.introducedAt, hasRoom: $0.hasRoom, supportedLevel: $0.supportedLevel)
+                node: $0.node, incarnation: $0.memberID.incarnation, acknowledged: $0.acknowledged, appliedUpTo: $0.appliedUpTo,
+                repliedAt: $0.repliedAt, heardAt: $0.repliedAt ?? $0.introducedAt, hasFreeSpace: $0.hasFreeSpace,
+                supportedLevel: $0.supportedLevel)
         } ?? []
     }
 
@@ -122,10 +123,10 @@ extension Group {
         guard let leadership else { return nil }
         var confirmed = Instant.distantFuture
         for open in chosen.open {
-            let others = open.configuration.quorum - (open.configuration.isVoter(identity.life) ? 1 : 0)
+            let others = open.configuration.quorum - (open.configuration.isVoter(identity.memberID) ? 1 : 0)
             guard others > 0 else { continue }
             // Each step of a leader asks for this, and sorting would allocate.
-            let echoes = leadership.followers.lazy.compactMap { open.configuration.isVoter($0.life) ? moment($0) : nil }
+            let echoes = leadership.followers.lazy.compactMap { open.configuration.isVoter($0.memberID) ? moment($0) : nil }
             guard let echo = echoes.filter({ echo in echoes.count { $0 >= echo } >= others }).max() else { return nil }
             confirmed = min(confirmed, echo)
         }

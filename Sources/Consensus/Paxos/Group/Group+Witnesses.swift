@@ -15,7 +15,7 @@ extension Group {
     /// A leader knows a slot for each full replica, and a follower only the lowest. A replica that has not replied counts as `Slot.none`.
     private var storedSlots: [Slot] {
         guard let leadership else { return [announcedStored] }
-        let others = leadership.followers.filter { !$0.life.incarnation.isWitness && chosen.isMember($0.life) }
+        let others = leadership.followers.filter { !$0.memberID.incarnation.isWitness && chosen.isMember($0.memberID) }
         return others.map(\.storedUpTo) + [storedUpTo ?? .none]
     }
 
@@ -55,6 +55,6 @@ extension Group {
         guard now >= announcementDueAt else { return }
         announcedAt = now
         election.forgetLeader()
-        for life in otherLives { send(.preVote(PreVote(ballot: .zero, chosenUpTo: chosenUpTo)), to: life.node, &output) }
+        for memberID in otherMemberIDs { send(.preVote(PreVote(ballot: .zero, chosenUpTo: chosenUpTo)), to: memberID.node, &output) }
     }
 }

@@ -101,6 +101,6 @@ extension Group {
         while log.start <= slot, log.count > settings.retainedEntriesMax || log.byteCount > settings.retainedBytesMax { log.dropFirst() }
         freshness.applied(upTo: slot)
         leadership?.applied(upTo: slot)
-        if catchUp.waitsForTable, tableHasRoom { sendFetch(now, &output) }
+        if catchUp.waitsForTable, tableHasCapacity { sendFetch(now, &output) }
     }
 }

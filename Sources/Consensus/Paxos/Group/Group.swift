@@ -44,7 +44,7 @@ package struct Group: Hashable, Sendable {
     var announcedAt = Instant.zero
 
     /// Whether this node's disk has free space beyond its reserve.
-    private(set) var hasRoom = true
+    private(set) var hasFreeSpace = true
     /// The nodes that this node has streams with, in both directions.
     private(set) var streams: [NodeID] = []
 
@@ -98,7 +98,7 @@ package struct Group: Hashable, Sendable {
         switch input {
         case .received(let envelope): receive(envelope, now, &output)
         case .proposed(let commands, let stamp, let origins):
-            invariant(commands.count <= proposalRoom, "a leader is given no more than it has room for")
+            invariant(commands.count <= proposalCapacity, "a leader is given no more than it has room for")
             propose(commands.map { .command($0) }, stamp: stamp, origins: origins, now, &output)
         case .ticked(let random, let mayCampaign, let isCrowded):
             election.random = random
@@ -111,7 +111,7 @@ package struct Group: Hashable, Sendable {
         case .replacementWanted(let node): output.notices.append(.replacement(of: node, proposeReplacement(of: node, now, &output)))
         case .membersWanted(let nodes): requestMembers(nodes, now, &output)
         case .hasNoReplica(let node): hasNoReplica(node, now, &output)
-        case .roomChanged(let hasRoom): self.hasRoom = hasRoom
+        case .freeSpaceChanged(let hasFreeSpace): self.hasFreeSpace = hasFreeSpace
         case .streamsChanged(let nodes): streams = nodes
         case .streamClosed(let node): election.noteClosedStream(to: node, at: now)
         case .readsChanged(let reads): use(reads)
@@ -135,30 +135,30 @@ package struct Group: Hashable, Sendable {
 
     private mutating func receive(_ envelope: Envelope, _ now: Instant, _ output: inout Output) {
         guard admits(envelope, now, &output) else { return }
-        let life = envelope.from.life
-        let sender = life.node
-        if peers.newerConfiguration != nil, !chosen.isMember(life) { return receive(fromNewMember: envelope, now, &output) }
+        let memberID = envelope.from.memberID
+        let sender = memberID.node
+        if peers.newerConfiguration != nil, !chosen.isMember(memberID) { return receive(fromNewMember: envelope, now, &output) }
         let promisedBefore = promised
         switch envelope.message {
         case .introduction(let message): handle(message, in: envelope, now, &output)
-        case .preVote(let message) where life.incarnation.isWitness: fetchIfBehind(message.chosenUpTo, from: sender, now, &output)
+        case .preVote(let message) where memberID.incarnation.isWitness: fetchIfBehind(message.chosenUpTo, from: sender, now, &output)
         case .preVote(let message): handle(message, from: sender, now, &output)
-        case .preVoteReply(let message): handle(message, from: life, now, &output)
+        case .preVoteReply(let message): handle(message, from: memberID, now, &output)
         case .prepare(let message): handle(message, from: sender, now, &output)
-        case .promise(let message): handle(message, from: life, now, &output)
+        case .promise(let message): handle(message, from: memberID, now, &output)
         case .rejection(let message): handle(message, from: sender, now, &output)
         case .accept(let message): handle(message, from: sender, now, &output)
-        case .accepted(let message): handle(message, from: life, now, &output)
+        case .accepted(let message): handle(message, from: memberID, now, &output)
         case .mark(let message): handle(message, from: sender, now)
         case .heartbeat(let message): handle(message, from: sender, now, &output)
-        case .heartbeatReply(let message): handle(message, from: life, now, &output)
+        case .heartbeatReply(let message): handle(message, from: memberID, now, &output)
         case .readGrant(let message): handle(message, in: envelope, now)
         case .fetch(let message): handle(message, from: sender, &output)
         case .chosenEntries(let message): handle(message, from: sender, now, &output)
         case .handover(let message): handle(message, from: sender, now, &output)
         }
         // The write that stores a promise also stores it as evidence against an older copy of the sender.
-        if promised > promisedBefore, promised.node == sender, let memory = peers.note(promised: promised, of: life) {
+        if promised > promisedBefore, promised.node == sender, let memory = peers.note(promised: promised, of: memberID) {
             write(peers: [memory], now, &output)
         }
     }

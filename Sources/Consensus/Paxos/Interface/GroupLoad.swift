@@ -31,7 +31,7 @@ package struct PeerProgress: Hashable, Sendable {
     package let repliedAt: Instant?
     /// The last reply, or else the last introduction of a learner.
     package let heardAt: Instant?
-    package let hasRoom: Bool
+    package let hasFreeSpace: Bool
     /// The highest level that the peer's program supports, as far as it has said.
     package let supportedLevel: FeatureLevel
 }

@@ -33,8 +33,8 @@ package struct GroupStatus: Hashable, Sendable {
     package internal(set) var hasApplyBacklog = false
     /// The ledger lacks the chosen index.
     package internal(set) var owesChosenIndex = false
-    package internal(set) var proposalRoom = 0
-    package internal(set) var proposalByteRoom = 0
+    package internal(set) var proposalCapacity = 0
+    package internal(set) var proposalByteCapacity = 0
     /// When the next tick is due.
     package internal(set) var deadline = Instant.distantFuture
 

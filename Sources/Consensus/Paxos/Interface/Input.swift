@@ -1,7 +1,7 @@
 /// Everything that can happen to a replica.
 package enum Input: Hashable, Sendable {
     case received(Envelope)
-    /// At most as many commands as `Group.proposalRoom` says. `stamp` is the leader's wall clock.
+    /// At most as many commands as `Group.proposalCapacity` says. `stamp` is the leader's wall clock.
     /// The followers among `origins` have clients that wait for these commands, and are to learn early that they are chosen.
     case proposed([[UInt8]], stamp: Stamp, origins: [NodeID] = [])
     /// A deadline has passed. `random` is a new random number. Without `mayCampaign`, the replica backs off from an election, and
@@ -22,7 +22,7 @@ package enum Input: Hashable, Sendable {
     /// This node has said that it has no replica of the group.
     case hasNoReplica(NodeID)
     /// Whether this replica's disk has free space beyond its reserve.
-    case roomChanged(hasRoom: Bool)
+    case freeSpaceChanged(hasFreeSpace: Bool)
     /// The nodes that this node has streams with, in both directions.
     case streamsChanged(with: [NodeID])
     /// The stream to this node has closed, so its process may have ended.

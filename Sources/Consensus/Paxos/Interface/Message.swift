@@ -65,7 +65,7 @@ package struct ReplicaIdentity: Hashable, Sendable {
         self.boot = boot
     }
 
-    package var life: Life { Life(node: node, incarnation: incarnation) }
+    package var memberID: MemberID { MemberID(node: node, incarnation: incarnation) }
 }
 
 /// How far a replica has come in the group's bootstrap.
@@ -320,7 +320,7 @@ package struct HeartbeatReply: Hashable, Sendable {
     /// The sender's clock. It asks how fresh the sender's table is.
     package let probe: Instant
     /// Whether the sender's disk has free space beyond its reserve.
-    package let hasRoom: Bool
+    package let hasFreeSpace: Bool
     /// The highest level that the sender's program supports.
     package let supportedLevel: FeatureLevel
     /// How many voters the sender has streams with in both directions, itself included. 0 if it does not say.
@@ -334,7 +334,7 @@ package struct HeartbeatReply: Hashable, Sendable {
 
     package init(
         ballot: Ballot, sentAt: Instant, acknowledgement: Acknowledgement, chosenUpTo: Slot, appliedUpTo: Slot, probe: Instant,
-        hasRoom: Bool = true, supportedLevel: FeatureLevel = .v1, reach: UInt8 = 0, isQuiescent: Bool = false, storedUpTo: Slot? = nil,
+        hasFreeSpace: Bool = true, supportedLevel: FeatureLevel = .v1, reach: UInt8 = 0, isQuiescent: Bool = false, storedUpTo: Slot? = nil,
         syncTime: TimeSpan? = nil
     ) {
         self.ballot = ballot
@@ -343,7 +343,7 @@ package struct HeartbeatReply: Hashable, Sendable {
         self.chosenUpTo = chosenUpTo
         self.appliedUpTo = appliedUpTo
         self.probe = probe
-        self.hasRoom = hasRoom
+        self.hasFreeSpace = hasFreeSpace
         self.supportedLevel = supportedLevel
         self.reach = reach
         self.isQuiescent = isQuiescent

@@ -32,11 +32,11 @@ package enum Notice: Hashable, Sendable {
     case joined
     /// This first member began with another backup, or with none.
     case differsInOrigin(NodeID)
-    case cannotBootstrap(BootstrapObstacle)
+    case cannotBootstrap(BootstrapBlocker)
 }
 
 /// Why a bootstrap will not end by itself.
-package enum BootstrapObstacle: Hashable, Sendable {
+package enum BootstrapBlocker: Hashable, Sendable {
     /// These first members have lost their directories, and the others are no majority.
     case lostMembers([NodeID])
     /// This node has stored other first members, since one lost its directory between two introductions.
@@ -63,9 +63,9 @@ package enum ReplacementRefusal: Hashable, Sendable {
     /// The newcomer's program can't apply the group's log.
     case isTooOld(for: FeatureLevel)
     /// Only one change is allowed at a time. An earlier one is not chosen, or does not govern yet.
-    case changeUnderWay
+    case changeInFlight
     /// The window of open slots is full. Retry later.
-    case hasNoRoom
+    case diskIsFull
     /// The group's feature level is too low, since some member runs an older program.
     case levelIsTooLow
     /// The witnesses alone would be a quorum.

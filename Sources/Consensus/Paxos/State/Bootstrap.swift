@@ -47,7 +47,7 @@ struct Bootstrap: Hashable, Sendable {
     private var groupExists = false
     /// A first member that has stored other members.
     private var dissenter: NodeID?
-    private var reportedObstacle: BootstrapObstacle?
+    private var reportedBlocker: BootstrapBlocker?
     /// A member has said that the group's configuration does not include this node.
     var isExcluded = false
     /// The last one that a leader or a candidate has named to this non-member.
@@ -59,12 +59,12 @@ struct Bootstrap: Hashable, Sendable {
     ) {
         self.identity = identity
         self.supportedLevel = supportedLevel
-        firstLevels = FirstLevels(own: identity.life, supporting: supportedLevel)
+        firstLevels = FirstLevels(own: identity.memberID, supporting: supportedLevel)
         self.origin = origin
         self.membership = membership
         self.firstMembers = firstMembers.sorted()
         self.otherNodes = otherNodes.filter { $0 != identity.node }
-        known = membership.genesis.isEmpty ? [Configuration.Member(identity.life)] : membership.genesis
+        known = membership.genesis.isEmpty ? [Configuration.Member(identity.memberID)] : membership.genesis
     }
 
     var stage: Stage { membership.stage }
@@ -92,7 +92,7 @@ struct Bootstrap: Hashable, Sendable {
         return !open.isEmpty && open.allSatisfy(lost.contains) && 2 * open.count < membership.genesis.count && isFirstGroup
     }
 
-    var obstacle: BootstrapObstacle? {
+    var blocker: BootstrapBlocker? {
         if stage == .bootstrapping, known.map(\.node) == firstMembers, known.hasWitnessQuorum { return .tooManyWitnesses }
         guard stage == .ready, !isConfirmed else { return nil }
         return 2 * lost.count >= membership.genesis.count ? .lostMembers(lost.sorted()) : dissenter.map { .otherMembers(at: $0) }
@@ -127,8 +127,8 @@ struct Bootstrap: Hashable, Sendable {
         let awaited = (firstPeers + (stage == .bootstrapping && asksAllNodes ? otherNodes : [])).filter { !heard.contains($0) }
         if awaited != missing, !awaited.isEmpty { output.notices.append(.waitingFor(awaited)) }
         missing = awaited
-        if let obstacle, obstacle != reportedObstacle { output.notices.append(.cannotBootstrap(obstacle)) }
-        reportedObstacle = obstacle
+        if let blocker, blocker != reportedBlocker { output.notices.append(.cannotBootstrap(blocker)) }
+        reportedBlocker = blocker
     }
 
     /// Reads a message that this non-member can't handle yet. Returns true if the group may have admitted it.
@@ -171,7 +171,7 @@ struct Bootstrap: Hashable, Sendable {
         case (.bootstrapping, .notMember): groupExists = true
         case (.ready, .notMember):
             groupExists = true
-            let isSuccessor = membership.genesis.contains { $0.node == sender.node && $0.life != sender.life }
+            let isSuccessor = membership.genesis.contains { $0.node == sender.node && $0.memberID != sender.memberID }
             if isSuccessor, lost.appendIfAbsent(sender.node) { return .advance }
         case (.bootstrapped, _), (.notMember, .bootstrapping), (.notMember, .ready), (.notMember, .notMember), (.ready, .bootstrapping):
             break
@@ -179,9 +179,9 @@ struct Bootstrap: Hashable, Sendable {
             isExcluded = own == nil
             learnLevel(of: sender.node, from: message)
             // A learner has never voted. A non-member that is named as a voter has forgotten its votes, and must not join.
-            if let own, own.life == identity.life, !own.isVoter { return .join }
+            if let own, own.memberID == identity.memberID, !own.isVoter { return .join }
         case (.bootstrapping, .bootstrapped), (.ready, .bootstrapped):
-            guard own?.life == identity.life else { return .leave(.reported(by: sender.node, naming: own)) }
+            guard own?.memberID == identity.memberID else { return .leave(.reported(by: sender.node, naming: own)) }
             // A ledger that lacks the group's first members has lost its memory, or was away while they took it for lost.
             let hasGenesis = stage == .ready && (configuration > 1 || message.members == membership.genesis)
             return hasGenesis ? .enter(.bootstrapped, genesis: membership.genesis) : .leave(.knowsNothing(ofGroupOf: sender.node))
@@ -189,11 +189,13 @@ struct Bootstrap: Hashable, Sendable {
             guard firstMembers.contains(sender.node) else { return nil }
             firstLevels.learn(from: message, of: sender)
             // Another member may have stored the sender's former incarnation since. All have to say again that they have not.
-            if known.contains(where: { $0.node == sender.node && $0.life != sender.life }) { known = [Configuration.Member(identity.life)] }
-            known = (known.filter { $0.node != sender.node } + [Configuration.Member(sender.life)]).sorted { $0.node < $1.node }
+            if known.contains(where: { $0.node == sender.node && $0.memberID != sender.memberID }) {
+                known = [Configuration.Member(identity.memberID)]
+            }
+            known = (known.filter { $0.node != sender.node } + [Configuration.Member(sender.memberID)]).sorted { $0.node < $1.node }
             return .advance
         case (.bootstrapping, .ready):
-            guard own?.life == identity.life else { return .leave(.reported(by: sender.node, naming: own)) }
+            guard own?.memberID == identity.memberID else { return .leave(.reported(by: sender.node, naming: own)) }
             firstLevels.learn(from: message, of: sender)
             if isFirstGroup, firstLevels.common(to: message.members) != nil { return .enter(.ready, genesis: message.members) }
         case (.ready, .ready):

@@ -2,7 +2,7 @@
 struct Candidacy: Hashable, Sendable {
     enum Phase: Hashable, Sendable {
         /// Nothing is durable yet.
-        case preVoting(granted: [Life])
+        case preVoting(granted: [MemberID])
         /// `durable` is nil until the ballot's write is synced. Only then does the candidate send `prepare`.
         case preparing(durable: DurableClaim?)
     }
@@ -26,7 +26,7 @@ struct Candidacy: Hashable, Sendable {
 
     /// The parts of one acceptor's promise that have arrived.
     struct Promised: Hashable, Sendable {
-        let life: Life
+        let memberID: MemberID
         let parts: UInt16
         let chosenUpTo: Slot
         var received: [UInt16]
@@ -63,7 +63,7 @@ struct Candidacy: Hashable, Sendable {
     var deadline: Instant { min(endsAt, readLeasesEndAt, askedAt + settings.voteRetryInterval) }
 
     /// A holder drops its read lease when it promises.
-    var awaitsHolders: Bool { holders.contains { node in !promises.contains { $0.life.node == node } } }
+    var awaitsHolders: Bool { holders.contains { node in !promises.contains { $0.memberID.node == node } } }
 
     /// Returns true once, when the read leases of the released ballot must be over.
     mutating func excuseHolders(at now: Instant) -> Bool {
@@ -81,7 +81,7 @@ struct Candidacy: Hashable, Sendable {
     }
 
     /// Returns all voters that have granted the pre-vote. Nil if this grant is a duplicate or comes too late.
-    mutating func count(preVoteOf voter: Life) -> [Life]? {
+    mutating func count(preVoteOf voter: MemberID) -> [MemberID]? {
         guard case .preVoting(let granted) = phase, !granted.contains(voter) else { return nil }
         phase = .preVoting(granted: granted + [voter])
         return granted + [voter]
@@ -94,8 +94,8 @@ struct Candidacy: Hashable, Sendable {
     }
 
     /// Returns `Prepare.received` for a retry to this acceptor, and doubles its timeout. Nil if no retry is due.
-    mutating func retry(_ life: Life, at now: Instant) -> UInt16? {
-        guard let index = promises.firstIndex(where: { $0.life == life }) else { return 0 }
+    mutating func retry(_ memberID: MemberID, at now: Instant) -> UInt16? {
+        guard let index = promises.firstIndex(where: { $0.memberID == memberID }) else { return 0 }
         let promise = promises[index]
         guard !promise.isComplete, now >= promise.retryAt else { return nil }
         promises[index].timeout = promise.timeout * 2
@@ -104,12 +104,12 @@ struct Candidacy: Hashable, Sendable {
     }
 
     /// Returns false if the part is not new.
-    mutating func add(_ message: Promise, from life: Life, at now: Instant) -> Bool {
+    mutating func add(_ message: Promise, from memberID: MemberID, at now: Instant) -> Bool {
         // Short parts travel by datagram. A missing one was lost, so the candidate may retry at once. An empty part announces long ones.
         let isLong = message.entries.isEmpty || message.entries.reduce(0) { $0 + $1.entry.byteCount } > settings.promptBytesMax
         var timeout = isLong ? settings.partTimeout : .zero
         // An acceptor whose chosen index has moved between two answers restarts its promise. Parts of the two answers must not be mixed.
-        if let index = promises.firstIndex(where: { $0.life == life }) {
+        if let index = promises.firstIndex(where: { $0.memberID == memberID }) {
             timeout = max(timeout, promises[index].timeout)
             promises[index].timeout = timeout
             if promises[index].parts == message.parts, promises[index].chosenUpTo == message.chosenUpTo {
@@ -124,7 +124,8 @@ struct Candidacy: Hashable, Sendable {
         }
         promises.append(
             Promised(
-                life: life, parts: message.parts, chosenUpTo: message.chosenUpTo, received: [message.part], entries: message.entries,
+                memberID: memberID, parts: message.parts, chosenUpTo: message.chosenUpTo, received: [message.part],
+                entries: message.entries,
                 retryAt: now + timeout, timeout: timeout))
         return true
     }

@@ -41,11 +41,11 @@ struct ChosenPrefix: Hashable, Sendable {
         return members.sorted { $0.node < $1.node }
     }
 
-    func isMember(_ life: Life) -> Bool { open.contains { $0.configuration.names(life) } }
-    func isVoter(_ life: Life) -> Bool { open.contains { $0.configuration.isVoter(life) } }
+    func isMember(_ memberID: MemberID) -> Bool { open.contains { $0.configuration.names(memberID) } }
+    func isVoter(_ memberID: MemberID) -> Bool { open.contains { $0.configuration.isVoter(memberID) } }
 
     /// Whether these lives are a quorum of every configuration that governs open slots.
-    func isQuorum(_ lives: [Life]) -> Bool {
+    func isQuorum(_ lives: [MemberID]) -> Bool {
         open.allSatisfy { open in lives.count { open.configuration.isVoter($0) } >= open.configuration.quorum }
     }
 

@@ -7,16 +7,16 @@ struct EarlyLearner: Hashable, Sendable {
     private var votes: [Vote] = []
 
     private struct Vote: Hashable, Sendable {
-        let life: Life
+        let memberID: MemberID
         let upTo: Slot
     }
 
     mutating func note(_ next: Mark) { if next.upTo > mark?.upTo ?? .none { mark = next } }
 
-    mutating func note(acknowledged slot: Slot, by life: Life) {
-        guard slot > acknowledged(by: life) else { return }
-        votes.removeAll { $0.life.node == life.node }
-        votes.insert(Vote(life: life, upTo: slot), at: votes.firstIndex { $0.life.node > life.node } ?? votes.count)
+    mutating func note(acknowledged slot: Slot, by memberID: MemberID) {
+        guard slot > acknowledged(by: memberID) else { return }
+        votes.removeAll { $0.memberID.node == memberID.node }
+        votes.insert(Vote(memberID: memberID, upTo: slot), at: votes.firstIndex { $0.memberID.node > memberID.node } ?? votes.count)
     }
 
     /// The highest marked slot that a quorum and all holders have acknowledged. `own` is the acknowledgement of `node`, which is this replica.
@@ -25,12 +25,12 @@ struct EarlyLearner: Hashable, Sendable {
         var end: Slot = min(mark.upTo, own)
         var slots: [Slot] = []
         for member in configuration.members where member.isVoter {
-            let slot: Slot = member.node == node ? own : member.node == mark.ballot.node ? mark.upTo : acknowledged(by: member.life)
+            let slot: Slot = member.node == node ? own : member.node == mark.ballot.node ? mark.upTo : acknowledged(by: member.memberID)
             if mark.holders.contains(member.node) { end = min(end, slot) }
             slots.append(slot)
         }
         return min(end, slots.sorted(by: >).dropFirst(configuration.quorum - 1).first ?? .none)
     }
 
-    private func acknowledged(by life: Life) -> Slot { votes.first { $0.life == life }?.upTo ?? .none }
+    private func acknowledged(by memberID: MemberID) -> Slot { votes.first { $0.memberID == memberID }?.upTo ?? .none }
 }

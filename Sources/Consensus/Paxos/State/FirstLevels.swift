@@ -1,9 +1,9 @@
 /// What the first members' programs support, as a bootstrapping replica has heard it (docs/internals/feature-levels.md, "The first level").
 struct FirstLevels: Hashable, Sendable {
     /// One life of each node.
-    private var levels: [Life: FeatureLevel]
+    private var levels: [MemberID: FeatureLevel]
 
-    init(own life: Life, supporting level: FeatureLevel) { levels = [life: level] }
+    init(own memberID: MemberID, supporting level: FeatureLevel) { levels = [memberID: level] }
 
     var nodes: [NodeID] { levels.keys.map(\.node).sorted() }
 
@@ -15,15 +15,16 @@ struct FirstLevels: Hashable, Sendable {
         // Every link begins with the wire version of release 0.1.0, which has no level. Only that release has starts without a number.
         guard message.recollection != nil || !sender.boot.hasNumber else { return }
         let isOfAll: Bool = message.stage == .ready && message.supportedLevel >= .v4
-        for life in isOfAll ? message.members.map(\.life) : [sender.life] where levels[life] ?? .v1 <= message.supportedLevel {
-            levels = levels.filter { $0.key.node != life.node }
-            levels[life] = message.supportedLevel
+        for memberID in isOfAll ? message.members.map(\.memberID) : [sender.memberID]
+        where levels[memberID] ?? .v1 <= message.supportedLevel {
+            levels = levels.filter { $0.key.node != memberID.node }
+            levels[memberID] = message.supportedLevel
         }
     }
 
     /// The highest level that all these members support. Nil while that is unknown.
     func common(to members: [Configuration.Member]) -> FeatureLevel? {
-        let known: [FeatureLevel] = members.compactMap { levels[$0.life] }
+        let known: [FeatureLevel] = members.compactMap { levels[$0.memberID] }
         return known.count == members.count || known.contains(.v1) ? known.min() : nil
     }
 }

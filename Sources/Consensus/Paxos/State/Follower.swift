@@ -1,7 +1,7 @@
 /// What a leader knows of one follower, from its heartbeat replies.
 struct Follower: Hashable, Sendable {
     /// A later life of the same node has acknowledged nothing, so it gets a `Follower` of its own.
-    let life: Life
+    let memberID: MemberID
     var window: SendWindow
     var holder = LeaseHolder()
     var pace = CatchUpPace()
@@ -18,7 +18,7 @@ struct Follower: Hashable, Sendable {
     private(set) var repliedAt: Instant?
     private(set) var appliedUpTo = Slot.none
     private(set) var storedUpTo = Slot.none
-    private(set) var hasRoom = true
+    private(set) var hasFreeSpace = true
     /// The last `HeartbeatReply.syncTime`. Nil if the follower never reported one.
     private(set) var syncTime: TimeSpan?
     private(set) var supportedLevel = FeatureLevel.v1
@@ -43,12 +43,12 @@ struct Follower: Hashable, Sendable {
     private var waitingProbe: Instant?
     private var waitingSince = Instant.zero
 
-    init(life: Life, window: SendWindow) {
-        self.life = life
+    init(memberID: MemberID, window: SendWindow) {
+        self.memberID = memberID
         self.window = window
     }
 
-    var node: NodeID { life.node }
+    var node: NodeID { memberID.node }
     var acknowledged: Slot { window.acknowledged }
 
     /// How long the newest answered heartbeat and its reply have taken.
@@ -88,7 +88,7 @@ struct Follower: Hashable, Sendable {
         repliedAt = now
         appliedUpTo = max(appliedUpTo, reply.appliedUpTo)
         storedUpTo = reply.storedUpTo ?? .none
-        hasRoom = reply.hasRoom
+        hasFreeSpace = reply.hasFreeSpace
         supportedLevel = reply.supportedLevel
         // Version 3 of the wire protocol does not carry the reach. The last known one stays valid.
         if reply.reach > 0 { reach = Int(reply.reach) }

@@ -32,7 +32,7 @@ struct Leadership: Hashable, Sendable {
         let deadline: Instant
     }
 
-    init(ballot: Ballot, first: Slot, recovery: Recovery, followers: [Life], _ settings: Settings, at now: Instant) {
+    init(ballot: Ballot, first: Slot, recovery: Recovery, followers: [MemberID], _ settings: Settings, at now: Instant) {
         self.ballot = ballot
         self.first = first
         ownEntry = recovery.ownEntry
@@ -42,7 +42,7 @@ struct Leadership: Hashable, Sendable {
         nextHeartbeat = now
         lastHeartbeat = now
         handoverNotBefore = now + settings.handoverSteadiness
-        self.followers = followers.map { Follower(life: $0, window: SendWindow(first: first, settings, at: now)) }
+        self.followers = followers.map { Follower(memberID: $0, window: SendWindow(first: first, settings, at: now)) }
     }
 
     var deadline: Instant { min(handover?.deadline ?? .distantFuture, min(nextHeartbeat, firstReadLeaseEnd)) }
@@ -60,7 +60,7 @@ struct Leadership: Hashable, Sendable {
     /// Whether the leader is ready and not handing over. Only then does it change members or settings.
     var isStable: Bool { isReady && handover == nil }
 
-    func index(of life: Life) -> Int? { followers.firstIndex { $0.life == life } }
+    func index(of memberID: MemberID) -> Int? { followers.firstIndex { $0.memberID == memberID } }
     func follower(at node: NodeID) -> Follower? { followers.first { $0.node == node } }
     func hasSentNoEntries(for span: TimeSpan, at now: Instant) -> Bool { followers.allSatisfy { now - $0.window.sentAt > span } }
 
@@ -103,10 +103,10 @@ struct Leadership: Hashable, Sendable {
 
     /// Decides whether writes pause until the next heartbeat. A follower with a slow disk or without room slows nothing.
     mutating func pace(at now: Instant, _ settings: Settings) -> Notice? {
-        let sound = followers.lazy.filter {
-            !$0.hasGoneSilent(at: now, settings) && $0.hasRoom && $0.syncTime ?? .zero < DiskHealth.slowSync
+        let intact = followers.lazy.filter {
+            !$0.hasGoneSilent(at: now, settings) && $0.hasFreeSpace && $0.syncTime ?? .zero < DiskHealth.slowSync
         }
-        let slowest: Follower? = sound.filter { $0.pace.share < 1 }.min { $0.pace.share < $1.pace.share }
+        let slowest: Follower? = intact.filter { $0.pace.share < 1 }.min { $0.pace.share < $1.pace.share }
         pauses.advance(by: now - lastHeartbeat, share: slowest?.pace.share ?? 1)
         return exchange(&pacedFor, with: slowest?.node) == slowest?.node ? nil : .slowsWrites(for: slowest?.node)
     }

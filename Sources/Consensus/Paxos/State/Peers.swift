@@ -17,7 +17,7 @@ struct Peers: Hashable, Sendable {
 
     /// A non-member that has introduced itself. A membership change may add it.
     struct Newcomer: Hashable, Sendable {
-        let life: Life
+        let memberID: MemberID
         /// The highest level that its program supports.
         let level: FeatureLevel
     }
@@ -45,7 +45,7 @@ struct Peers: Hashable, Sendable {
 
     var haveAllAnswered: Bool { all.allSatisfy(\.hasAnswered) }
 
-    func newcomer(at node: NodeID) -> Newcomer? { newcomers.first { $0.life.node == node } }
+    func newcomer(at node: NodeID) -> Newcomer? { newcomers.first { $0.memberID.node == node } }
 
     func recollection(of node: NodeID) -> Recollection {
         self[node].map { Recollection(promised: $0.promised, acknowledgement: $0.acknowledgement) } ?? .nothing
@@ -78,14 +78,14 @@ struct Peers: Hashable, Sendable {
     }
 
     mutating func note(newcomer replica: ReplicaIdentity, supporting level: FeatureLevel) {
-        newcomers.removeAll { $0.life.node == replica.node }
-        newcomers.append(Newcomer(life: replica.life, level: level))
-        newcomers.sort { $0.life.node < $1.life.node }
+        newcomers.removeAll { $0.memberID.node == replica.node }
+        newcomers.append(Newcomer(memberID: replica.memberID, level: level))
+        newcomers.sort { $0.memberID.node < $1.memberID.node }
     }
 
     private mutating func address(_ members: [Configuration.Member]) {
         for member in members {
-            newcomers.removeAll { $0.life == member.life }
+            newcomers.removeAll { $0.memberID == member.memberID }
             guard let index = index(of: member.node), all[index].incarnation != .unknown, all[index].incarnation != member.incarnation
             else { continue }
             all[index] = Peer(node: member.node, incarnation: member.incarnation)
@@ -97,9 +97,9 @@ struct Peers: Hashable, Sendable {
     /// Whether a message comes from the remembered start. Starts of release 0.1.0 need no handshake: the newest one counts.
     mutating func admit(_ sender: ReplicaIdentity) -> Bool {
         guard let index = index(of: sender.node) else { return false }
-        let isSameLife = all[index].incarnation == sender.incarnation
-        if sender.boot.hasNumber || all[index].boot.hasNumber { return isSameLife && all[index].boot == sender.boot }
-        if isSameLife, sender.boot < all[index].boot { return false }
+        let isSameIncarnation = all[index].incarnation == sender.incarnation
+        if sender.boot.hasNumber || all[index].boot.hasNumber { return isSameIncarnation && all[index].boot == sender.boot }
+        if isSameIncarnation, sender.boot < all[index].boot { return false }
         setStart(sender, at: index)
         return true
     }
@@ -122,22 +122,24 @@ struct Peers: Hashable, Sendable {
     mutating func markAnswered(_ node: NodeID) { if let index = index(of: node), !all[index].hasAnswered { all[index].hasAnswered = true } }
 
     /// Returns what the ledger has to store with the promise. Nil for a replaced life, for release 0.1.0, and if a higher ballot is known.
-    mutating func note(promised ballot: Ballot, of life: Life) -> PeerMemory? {
-        guard let index = index(of: life), ballot > all[index].promised else { return nil }
+    mutating func note(promised ballot: Ballot, of memberID: MemberID) -> PeerMemory? {
+        guard let index = index(of: memberID), ballot > all[index].promised else { return nil }
         all[index].promised = ballot
         let boot = all[index].pendingBoot == .unknown ? all[index].boot : all[index].pendingBoot
-        let replica = ReplicaIdentity(node: life.node, incarnation: life.incarnation, boot: boot)
+        let replica = ReplicaIdentity(node: memberID.node, incarnation: memberID.incarnation, boot: boot)
         return boot.hasNumber ? PeerMemory(replica: replica, promised: ballot) : nil
     }
 
-    mutating func note(_ message: Acknowledgement, of life: Life) {
-        guard let index = index(of: life) else { return }
+    mutating func note(_ message: Acknowledgement, of memberID: MemberID) {
+        guard let index = index(of: memberID) else { return }
         let known = all[index].acknowledgement
         if (message.ballot, message.upTo) > (known.ballot, known.upTo) { all[index].acknowledgement = message }
     }
 
     private func index(of node: NodeID) -> Int? { all.firstIndex { $0.node == node } }
-    private func index(of life: Life) -> Int? { all.firstIndex { $0.node == life.node && $0.incarnation == life.incarnation } }
+    private func index(of memberID: MemberID) -> Int? {
+        all.firstIndex { $0.node == memberID.node && $0.incarnation == memberID.incarnation }
+    }
 
     private mutating func setStart(_ replica: ReplicaIdentity, at index: Int) {
         if all[index].incarnation != replica.incarnation {

@@ -21,9 +21,11 @@ package struct Configuration: Hashable, Sendable {
             self.isVoter = isVoter
         }
 
-        init(_ life: Life, isVoter: Bool = true) { self.init(node: life.node, incarnation: life.incarnation, isVoter: isVoter) }
+        init(_ memberID: MemberID, isVoter: Bool = true) {
+            self.init(node: memberID.node, incarnation: memberID.incarnation, isVoter: isVoter)
+        }
 
-        package var life: Life { Life(node: node, incarnation: incarnation) }
+        package var memberID: MemberID { MemberID(node: node, incarnation: incarnation) }
     }
 
     package init(number: UInt64, members: [Member]) {
@@ -42,13 +44,13 @@ package struct Configuration: Hashable, Sendable {
     package func member(_ node: NodeID) -> Member? { members.first { $0.node == node } }
 
     /// Another life of a member's node has no vote. It has neither promised nor accepted what the member has.
-    package func isVoter(_ life: Life) -> Bool { members.contains { $0.life == life && $0.isVoter } }
+    package func isVoter(_ memberID: MemberID) -> Bool { members.contains { $0.memberID == memberID && $0.isVoter } }
 
-    package func names(_ life: Life) -> Bool { members.contains { $0.life == life } }
+    package func names(_ memberID: MemberID) -> Bool { members.contains { $0.memberID == memberID } }
 }
 
 /// A node with its incarnation. Votes belong to a life, whichever of its processes sends them.
-package struct Life: Hashable, Sendable {
+package struct MemberID: Hashable, Sendable {
     package let node: NodeID
     package let incarnation: Incarnation
 

@@ -22,9 +22,9 @@ struct AutomaticReplacement {
         }
         // A newcomer may have a snapshot from before its admission, whose configuration does not name it.
         if group.stage == .notMember, message.stage == .bootstrapped, let own = group.configuration, envelope.configuration > own.number,
-            own.member(group.identity.node)?.life == group.identity.life
+            own.member(group.identity.node)?.memberID == group.identity.memberID
         {
-            let isReplaced = message.members.contains { $0.node == group.identity.node && $0.life != group.identity.life }
+            let isReplaced = message.members.contains { $0.node == group.identity.node && $0.memberID != group.identity.memberID }
             return isReplaced ? .setAside : nil
         }
         // A snapshot would overwrite what a former member or a restored directory holds.
@@ -40,7 +40,7 @@ struct AutomaticReplacement {
     mutating func isRepeated(_ notice: Notice) -> Bool {
         guard case .replacement(let node, let answer) = notice else { return false }
         // The newcomer goes on introducing itself while its own replacement is under way.
-        if case .proposed? = lastAnswers[node], answer == .refused(.changeUnderWay) { return true }
+        if case .proposed? = lastAnswers[node], answer == .refused(.changeInFlight) { return true }
         return lastAnswers.updateValue(answer, forKey: node) == answer
     }
 }

@@ -35,7 +35,7 @@ package struct ShardReport: Hashable, Sendable {
     package let isConfigurationStored: Bool
     /// First members that have not made contact yet.
     package let awaited: [NodeID]
-    package let bootstrapObstacle: BootstrapObstacle?
+    package let bootstrapBlocker: BootstrapBlocker?
     /// Set while the leader keeps changing: the elections of the last two minutes.
     package let recentElections: Int?
     /// How many times longer than usual the replica waits for its peers.
@@ -60,7 +60,7 @@ package struct ShardReport: Hashable, Sendable {
     /// The log has deleted its rows up to here, or soon will.
     package let compactedUpTo: Slot
     /// Whether this replica's own disk has room.
-    package let hasRoom: Bool
+    package let hasFreeSpace: Bool
     /// How long a sync takes, if the disk is slow.
     package let slowSyncTime: TimeSpan?
     /// How long the ledger has owed a sync, if it stalls.
@@ -121,7 +121,7 @@ package struct ShardReport: Hashable, Sendable {
         isConfigurationPending = group.isConfigurationPending
         isConfigurationStored = group.isConfigurationInForce(after: replica.log.syncedChosenUpTo)
         awaited = group.awaitedMembers
-        bootstrapObstacle = group.bootstrapObstacle
+        bootstrapBlocker = group.bootstrapBlocker
         recentElections = replica.recentElections.worryingCount(at: now)
         timeoutFactor = max(replica.leases.backoff, group.ownBackoff(at: now))
         handoverDelay = group.handoverDelay(at: now)
@@ -134,7 +134,7 @@ package struct ShardReport: Hashable, Sendable {
         isDispensable = group.isDispensable
         staleness = group.staleness(at: now)
         compactedUpTo = replica.log.compactedUpTo
-        hasRoom = replica.log.hasRoom
+        hasFreeSpace = replica.log.hasFreeSpace
         slowSyncTime = group.isBootstrapped ? group.slowSyncTime : nil
         ledgerStall = group.ledgerStall(at: now)
         let isAwaiting = group.awaitsSnapshot != nil
@@ -162,7 +162,7 @@ package enum ShardProblem: Hashable, Sendable {
     /// Other replicas had other rows at the slot of a snapshot of this replica's table.
     case snapshotContradicted(Slot, byQuorum: Bool)
     case snapshotRefused(Slot, String)
-    case snapshotLacksRoom(DiskShortage)
+    case snapshotLacksSpace(DiskShortage)
     /// A node needs a snapshot, and its program can't read those of this node.
     case tooOldForSnapshot(NodeID)
     /// The shard's time is ahead of a quorum's wall clocks.

@@ -43,9 +43,9 @@ package enum AdministrationReply: Hashable, Sendable {
             case .isTooOld(let level):
                 .error(
                     "that node runs a release that does not know this group's feature level \(level): upgrade it to \(level.release) first")
-            case .changeUnderWay: .busy("another change of members, or an upgrade of the group, is under way; try again")
+            case .changeInFlight: .busy("another change of members, or an upgrade of the group, is under way; try again")
             case .tooManyWitnesses: .error("the witnesses alone would be a majority: the shard needs another full replica first")
-            case .hasNoRoom: .busy("too many slots are open; try again")
+            case .diskIsFull: .busy("too many slots are open; try again")
             case .levelIsTooLow: .busy("not every node runs this release yet, or the shard's leader has not heard so; try again")
             }
     }

@@ -19,17 +19,17 @@ package enum ExpiryWork {
     /// Divides expired keys among entries. A hash with many expired fields stands in several.
     static func entries(of keys: [Key], fieldCounts: [Key: Int]) -> [[Key]] {
         var entries: [[Key]] = []
-        var fieldRoom: Int = 0
+        var fieldBudget: Int = 0
         for key in keys {
             var fieldsLeft: Int = fieldCounts[key] ?? 0
             repeat {
                 let count: Int = min(fieldsLeft, fieldsOfEntry)
-                if count > fieldRoom || entries.last?.count ?? keysOfEntry == keysOfEntry {
+                if count > fieldBudget || entries.last?.count ?? keysOfEntry == keysOfEntry {
                     entries.append([])
-                    fieldRoom = fieldsOfEntry
+                    fieldBudget = fieldsOfEntry
                 }
                 entries[entries.count - 1].append(key)
-                fieldRoom -= count
+                fieldBudget -= count
                 fieldsLeft -= count
             } while fieldsLeft > 0
         }

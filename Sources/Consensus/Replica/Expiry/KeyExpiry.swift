@@ -127,11 +127,11 @@ final class KeyExpiry {
 
     /// The group's time at which the next search is due. Nil while the search waits for an event.
     private var searchDueAt: UInt64? {
-        guard term.search == nil, term.hasDebt || hasPacedRoom else { return nil }
+        guard term.search == nil, term.hasDebt || hasPacingBudget else { return nil }
         return term.searchesFromStart ? 0 : term.nextExpiry
     }
 
-    private var hasPacedRoom: Bool {
+    private var hasPacingBudget: Bool {
         guard term.pacedInFlight > 0 else { return true }
         let nearCount: Int = timing.now - max(lastRequestAt, readLease.checkedAt) < Self.clientActivity ? 1 : Self.idleInFlightMax
         if term.pacedInFlight < nearCount { return true }
@@ -159,7 +159,7 @@ final class KeyExpiry {
             reportLead()
         }
         guard let time = clock.time(at: now), let dueAt = searchDueAt, dueAt <= time else { return }
-        let search: Search = hasPacedRoom ? .paced : .debt
+        let search: Search = hasPacingBudget ? .paced : .debt
         table.findExpired(at: time, fromStart: term.searchesFromStart, onlyDebt: search == .debt)
         term.search = search
         term.searchesFromStart = false

@@ -47,7 +47,7 @@ package final class ElectionLimiter {
 
     /// A new group has work to do after its election. If that of hundreds piled up, heartbeats would come late, and elections be repeated.
     /// Candidates alone keep no new group back, since they may belong to groups without a majority.
-    fileprivate var hasRoomForNewGroup: Bool { founders.value == 0 || founders.value + candidates.value < Self.foundingMax }
+    fileprivate var hasCapacityForNewGroup: Bool { founders.value == 0 || founders.value + candidates.value < Self.foundingMax }
 
     /// The heartbeats of so many groups take a good part of a processor. A node that has backed off has less of one.
     func isCrowded(backoff: Int64) -> Bool { awakeLeaders.value * Int(backoff) > awakeLeadersMax }
@@ -86,7 +86,8 @@ struct ElectionGate {
 
     func mayStand(_ status: GroupStatus, preferredPeer: NodeID?, at now: Instant) -> Bool {
         guard status.leads == nil else { return limiter.mayHandOver(at: now) }
-        return (status.chosenUpTo > .none || limiter.hasRoomForNewGroup) && limiter.mayStand(for: preferredPeer, since: lastLedAt, at: now)
+        return (status.chosenUpTo > .none || limiter.hasCapacityForNewGroup)
+            && limiter.mayStand(for: preferredPeer, since: lastLedAt, at: now)
     }
 
     mutating func changed(from old: GroupStatus, to new: GroupStatus, _ clocks: any TimingPort) {

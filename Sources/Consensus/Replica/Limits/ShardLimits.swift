@@ -25,7 +25,7 @@ package struct ShardLimits: Hashable, Sendable {
     /// What a procedure may do on the table's thread. A step is about one instruction of Lua, so these take about 10 ms.
     package var procedureStepsMax: Int = 1_000_000
     /// A slow script changes threads four times for each trip to the table. After so many it gets a view, which may wait for a commit.
-    package var tripsBeforeView = 128
+    package var threadSwitchesBeforeView = 128
     /// The `Work` of one step of a long command, about 12 ms. The command's own entry may do twice as much, so that fewer need steps.
     package var stepWorkMax: UInt16 = 12_000
     /// Elements of a collection that are read at once while keys move to another shard.

@@ -26,10 +26,10 @@ package struct CompactionPolicy {
     /// The last slot that may be forgotten. `needed` holds the first slots that known peers will soon want from this log: rows from there
     /// on stay until storage finds the log too large. Without room on the disk, only the tail is kept for these peers, and nothing for
     /// others.
-    package func upTo(durable: Slot, chosen: Slot, needed: [Slot], hasRoom: Bool = true) -> Slot {
+    package func upTo(durable: Slot, chosen: Slot, needed: [Slot], hasFreeSpace: Bool = true) -> Slot {
         let beforeTail = max(chosen.earlier(by: tailSlots), min(tailFloor, chosen))
-        let wanted = needed.min().map { hasRoom ? $0.before : max($0.before, beforeTail) } ?? chosen
-        return min(durable, hasRoom ? beforeTail : chosen, wanted)
+        let wanted = needed.min().map { hasFreeSpace ? $0.before : max($0.before, beforeTail) } ?? chosen
+        return min(durable, hasFreeSpace ? beforeTail : chosen, wanted)
     }
 }
 

@@ -24,7 +24,7 @@ final class ReplicaLog {
     /// The chosen index that a restart would find in the ledger.
     private(set) var syncedChosenUpTo: Slot
     /// Whether this replica's own disk has room.
-    private(set) var hasRoom: Bool = true
+    private(set) var hasFreeSpace: Bool = true
     private(set) var catchUpCost = CatchUpCost()
 
     init(_ ledger: any LedgerPort, recovered: LedgerState, tailSlots: Int, readBytesMax: Int) {
@@ -85,7 +85,7 @@ final class ReplicaLog {
         case .snapshotInstalled(let snapshot):
             compactedUpTo = max(compactedUpTo, snapshot.slot)
             syncedChosenUpTo = max(syncedChosenUpTo, snapshot.appliedUpTo)
-        case .roomChanged(let hasRoom): self.hasRoom = hasRoom
+        case .freeSpaceChanged(let hasFreeSpace): self.hasFreeSpace = hasFreeSpace
         default: break
         }
     }
@@ -95,7 +95,7 @@ final class ReplicaLog {
         let followers = group.peerProgress.filter { peer in peer.heardAt.map { now <= $0 + Self.followerTimeout } ?? false }
         // A follower that waits for a snapshot has acknowledged nothing to a new leader.
         let needed = followers.map { min($0.acknowledged, $0.appliedUpTo).next } + neededSlots
-        let upTo = compaction.upTo(durable: slot, chosen: group.chosenUpTo, needed: needed, hasRoom: hasRoom)
+        let upTo = compaction.upTo(durable: slot, chosen: group.chosenUpTo, needed: needed, hasFreeSpace: hasFreeSpace)
         invariant(upTo <= min(slot, group.chosenUpTo), "the log keeps what the table's file lacks, and what is not chosen")
         // A snapshot takes a time that grows with the table, and the log has to cover that time. A longer log would cost its reader more
         // than the next snapshot (`CatchUpCost`).

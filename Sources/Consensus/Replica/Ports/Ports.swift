@@ -172,7 +172,7 @@ package protocol SnapshotPort: AnyObject {
     /// the snapshot is complete, with nil if none can be made (the table is below `atLeast`, or the disk lacks room).
     func offer(atLeast: Slot, isFresh: Bool)
     /// Reads a piece of a snapshot that was offered; answered by `snapshotRead`, with nil if the snapshot is not kept any more.
-    func read(_ request: SnapshotPiece)
+    func read(_ request: ChunkRequest)
     /// Stores a piece of a peer's snapshot; answered by `snapshotStored`. A sync follows every few pieces. A chunk of a different snapshot
     /// than the last one begins a new transfer.
     func store(_ chunk: SnapshotChunk)
@@ -194,7 +194,7 @@ package enum SnapshotJudgement: Hashable, Sendable {
     case isDoubted
 }
 
-package struct SnapshotPiece: Hashable, Sendable {
+package struct ChunkRequest: Hashable, Sendable {
     package let token: UInt64
     package let slot: Slot
     package let offset: UInt64
@@ -318,13 +318,13 @@ package enum StorageEvent: Sendable {
     /// A checkpoint has made the table durable up to here. Its rows do not need the log any more.
     case tableDurable(upTo: Slot)
     /// The free disk space has fallen below the reserve, or is above it again.
-    case roomChanged(hasRoom: Bool)
+    case freeSpaceChanged(hasFreeSpace: Bool)
     /// The snapshot that is being made will stand at this slot, which the table has just applied.
     case snapshotSealed(Slot)
     /// A snapshot is not made, and `snapshotOffered` follows. Or a peer's snapshot waits to be stored, and this event repeats.
-    case snapshotLacksRoom(DiskShortage)
+    case snapshotLacksSpace(DiskShortage)
     case snapshotOffered(SnapshotOffer?)
-    case snapshotRead(SnapshotPiece, SnapshotChunk?)
+    case snapshotRead(ChunkRequest, SnapshotChunk?)
     /// All bytes before `upTo` are stored, and an interrupted transfer of this snapshot continues there. After a restart it continues from
     /// the last sync, which is at most 4 MiB earlier.
     case snapshotStored(slot: Slot, upTo: UInt64)

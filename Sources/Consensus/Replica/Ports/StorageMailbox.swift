@@ -107,8 +107,8 @@ package struct AwaitedCompletions: Hashable, Sendable {
         case .ledgerCommitted: commits
         case .applied: applied
         case .ledgerEntries, .hashed, .rowsHashed, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep, .parts,
-            .expiry, .tableDurable, .tableWaitsForReader, .roomChanged,
-            .snapshotSealed, .snapshotLacksRoom, .snapshotOffered,
+            .expiry, .tableDurable, .tableWaitsForReader, .freeSpaceChanged,
+            .snapshotSealed, .snapshotLacksSpace, .snapshotOffered,
             .snapshotRead, .snapshotStored, .snapshotInstalled, .snapshotRefused, .jobDone, .viewOpened, .tableDamaged:
             true
         }

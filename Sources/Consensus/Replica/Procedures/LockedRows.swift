@@ -75,9 +75,9 @@ final class LockedRows: ProcedureRows {
     private var waiter: WaitQueue.Waiter? { replica?.proposals.waiting.running }
 
     /// Below feature level 3, no exclusive attempt would follow a conflict.
-    var tripsBeforeView: Int {
+    var threadSwitchesBeforeView: Int {
         guard let replica, replica.status.level >= .v3, waiter?.mayUseView == true else { return .max }
-        return replica.limits.tripsBeforeView
+        return replica.limits.threadSwitchesBeforeView
     }
 
     func openView(completion: @escaping (ScriptView?) -> Void) {
@@ -109,7 +109,7 @@ final class LockedRows: ProcedureRows {
 
     func find(_ keys: [Key], completion: @escaping ([FetchedRow]?) -> Void) {
         guard let completion = begin(completion) else { return }
-        claim(Footprint(keys, isExclusive: true))
+        claim(ReadWriteSet(keys, isExclusive: true))
         if !fetch(keys, completion) { waitCount += 1 }
     }
 
@@ -143,16 +143,18 @@ final class LockedRows: ProcedureRows {
         return rows
     }
 
-    private func lastWriter(of keys: [Key]) -> ProposalSummary? { replica?.proposals.lastWriter(of: Footprint(keys, isExclusive: false)) }
+    private func lastWriter(of keys: [Key]) -> ProposalSummary? {
+        replica?.proposals.lastWriter(of: ReadWriteSet(keys, isExclusive: false))
+    }
 
-    private func claim(_ footprint: Footprint) {
+    private func claim(_ readWriteSet: ReadWriteSet) {
         let takesAllKeys: Bool = waitCount >= Self.waitsMax || found.count >= Self.keysMax
-        replica?.proposals.waiting.claim(takesAllKeys ? .allKeys(isExclusive: true) : footprint)
+        replica?.proposals.waiting.claim(takesAllKeys ? .allKeys(isExclusive: true) : readWriteSet)
         withdrawOvertimeForAllKeys()
     }
 
     /// A script with all keys holds up every write of the shard.
-    private func withdrawOvertimeForAllKeys() { if waiter?.summary.footprint.usesWholeDatabase == true { overtime?.withdraw() } }
+    private func withdrawOvertimeForAllKeys() { if waiter?.summary.readWriteSet.usesWholeDatabase == true { overtime?.withdraw() } }
 
     private func readRows(_ keys: [Key], then: @escaping ([FoundRow?]) -> Void) {
         guard !keys.isEmpty else { return then([]) }
@@ -177,19 +179,19 @@ final class LockedRows: ProcedureRows {
         case .elements(let collection, _, _): readElements(query, of: collection, completion)
         case .scan, .count, .databaseSizes, .randomKey:
             // The table may have got keys that the view lacks.
-            guard view == nil || waiter?.summary.footprint.usesWholeDatabase == true else { return fail(.conflict) }
+            guard view == nil || waiter?.summary.readWriteSet.usesWholeDatabase == true else { return fail(.conflict) }
             claim(.allKeys(isExclusive: true))
             afterWrites(to: .allKeys(isExclusive: false)) { [self] in
                 read(.keySet, and: query) { [self] keySet, outcome in if recordDigest(of: keySet, \.keySet) { completion(outcome) } }
             }
         case .libraries: read(query) { [self] outcome in if recordDigest(of: outcome, \.libraries) { completion(outcome) } }
         default:
-            claim(Footprint(query.keys.all, isExclusive: true))
-            afterWrites(to: Footprint(query.keys.all, isExclusive: false)) { [self] in read(query, then: completion) }
+            claim(ReadWriteSet(query.keys.all, isExclusive: true))
+            afterWrites(to: ReadWriteSet(query.keys.all, isExclusive: false)) { [self] in read(query, then: completion) }
         }
     }
 
-    private func afterWrites(to keys: Footprint, _ body: @escaping () -> Void) {
+    private func afterWrites(to keys: ReadWriteSet, _ body: @escaping () -> Void) {
         if replica?.proposals.lastWriter(of: keys) == nil { body() } else { retry = { [self] in afterWrites(to: keys, body) } }
     }
 

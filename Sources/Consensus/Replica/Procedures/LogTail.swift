@@ -100,7 +100,7 @@ final class LogTail {
         let index = log.firstIndex + log.entries.count
         if Self.isBarrier(command.mutation) { log.lastBarrier = index }
         var lockedKeys: [Key] = []
-        if case .twoPhase(let step) = command.mutation, case let locks = step.footprint {
+        if case .twoPhase(let step) = command.mutation, case let locks = step.readWriteSet {
             if locks.usesWholeDatabase { log.lastLockOfAllKeys = index }
             lockedKeys += locks.keys
             for key in lockedKeys { log.lastLocks[key] = index }
@@ -162,10 +162,10 @@ final class LogTail {
     var takesLocks: Bool { !log.lastLocks.isEmpty || log.lastLockOfAllKeys >= log.firstIndex }
 
     /// Whether an unapplied lock or prepare names one of these keys.
-    func willLock(_ footprint: Footprint) -> Bool {
-        guard takesLocks, footprint != Footprint() else { return false }
-        return log.lastLockOfAllKeys >= log.firstIndex || footprint.usesWholeDatabase
-            || footprint.keys.contains { log.lastLocks[$0] != nil }
+    func willLock(_ readWriteSet: ReadWriteSet) -> Bool {
+        guard takesLocks, readWriteSet != ReadWriteSet() else { return false }
+        return log.lastLockOfAllKeys >= log.firstIndex || readWriteSet.usesWholeDatabase
+            || readWriteSet.keys.contains { log.lastLocks[$0] != nil }
     }
 
     /// Whether the command waits for a transaction across shards, or probably will once it is applied.
@@ -175,8 +175,8 @@ final class LogTail {
 
     private func willWaitForLocks(_ command: SessionCommand) -> Bool {
         if let predecessor = command.orderedPredecessor, waitsForLocks(predecessor) { return true }
-        let footprint = Footprint(.mutation(command.mutation))
-        return willLock(footprint) || machine.deferred.meetsLocks(footprint)
+        let readWriteSet = ReadWriteSet(.mutation(command.mutation))
+        return willLock(readWriteSet) || machine.deferred.meetsLocks(readWriteSet)
     }
 
     /// Whether an unapplied command may change the key.

@@ -12,7 +12,7 @@ final class ProcedureJob: TableJob {
         /// It has to run on its own thread. The commands that follow it were left out.
         case slow
         /// Some of these keys are locked, or will be. The commands that follow it were left out.
-        case locked(Footprint)
+        case locked(ReadWriteSet)
     }
 
     /// What the event loop knew when it made the job.
@@ -45,13 +45,13 @@ final class ProcedureJob: TableJob {
 
     private let items: [Item]
     fileprivate let moment: Moment
-    fileprivate let port: any QuickProcedurePort
+    fileprivate let port: any BudgetedProcedurePort
     fileprivate let stepsMax: Int
     /// Before the run it has only the tail. It is taken out and put back, so that the tail is never copied.
     private let result: Mutex<Result?>
 
     /// `proposals` are those that `tail` does not know yet.
-    init(_ proposals: [Proposal], over tail: LogTail.Memory, at moment: Moment, port: any QuickProcedurePort, stepsMax: Int) {
+    init(_ proposals: [Proposal], over tail: LogTail.Memory, at moment: Moment, port: any BudgetedProcedurePort, stepsMax: Int) {
         items = proposals.map { Item(number: $0.number, command: $0.command, call: $0.call) }
         self.moment = moment
         self.port = port
@@ -119,14 +119,14 @@ private struct Run {
             return append(call.entry(call.noEffects(), Preconditions(time: time), offset, at: .v3), number: number, isCarriedOut: false)
         }
         // A script's effects can't wait in the log, so the script waits here until its predecessor has passed the locks.
-        if let predecessor = call.orderedPredecessor, tail.waitsForLocks(predecessor) { return .locked(Footprint()) }
+        if let predecessor = call.orderedPredecessor, tail.waitsForLocks(predecessor) { return .locked(ReadWriteSet()) }
         // The forecast was wrong for it once, and might be again.
         if !job.moment.conflicts.isEmpty, job.moment.conflicts.contains(call.id),
             !job.moment.conflicts.contains(CommandID(session: call.id.session, sequence: call.previous))
         {
             return .slow
         }
-        let rows = QuickRows(tail, at: time, level: job.moment.level, stepsMax: job.stepsMax)
+        let rows = BudgetedRows(tail, at: time, level: job.moment.level, stepsMax: job.stepsMax)
         let found = try rows.run(call.procedure, with: job.port)
         usedSteps += job.stepsMax - rows.stepsLeft
         guard let result = found else {
@@ -138,7 +138,7 @@ private struct Run {
             return append(call.entry(refusal, Preconditions(time: time), offset, at: .v3), number: number)
         }
         let entry = call.entry(result.transaction, rows.preconditions, offset, at: job.moment.level)
-        if !tail.areAllKeysFree || tail.takesLocks, case let used = Footprint(.mutation(entry.mutation)),
+        if !tail.areAllKeysFree || tail.takesLocks, case let used = ReadWriteSet(.mutation(entry.mutation)),
             tail.machine.deferred.overlap(used) || tail.willLock(used)
         {
             return wait(call, for: used, number: number)
@@ -150,7 +150,7 @@ private struct Run {
     }
 
     /// A script does not wait for a transaction whose decision is overdue.
-    private func wait(_ call: ProcedureCall, for keys: Footprint, number: UInt64) -> Verdict {
+    private func wait(_ call: ProcedureCall, for keys: ReadWriteSet, number: UInt64) -> Verdict {
         guard tail.machine.deferred.parts.stall(keys) else { return .locked(keys) }
         return append(call.entry(answering: CommandFailure.undecided.errorText, at: .v3), number: number)
     }

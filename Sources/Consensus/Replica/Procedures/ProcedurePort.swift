@@ -18,7 +18,7 @@ extension ScriptPort {
 /// Carries out a shard's procedures.
 package protocol ProcedurePort: ScriptPort {
     /// Nil if all procedures have to take the way of `run`.
-    var quick: (any QuickProcedurePort)? { get }
+    var budgeted: (any BudgetedProcedurePort)? { get }
     /// The text of a script that has come as its hash; nil if this node does not have it. A text that has come along is kept.
     func text(of source: Procedure.Source) -> Bytes?
     /// A procedure that uses another key than these needs another shard.
@@ -43,9 +43,9 @@ extension ProcedurePort {
 }
 
 /// Carries out procedures on the table's thread.
-package protocol QuickProcedurePort: Sendable {
+package protocol BudgetedProcedurePort: Sendable {
     /// Nil if `rows` has refused a call or a charge. Nothing has happened then.
-    func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult?
+    func run(_ procedure: Procedure, rows: BudgetedRows) -> ProcedureResult?
 }
 
 /// The rows that a run on its own thread sees: those of the leader's shard, or those of all shards. The latter may be of a state that never
@@ -53,7 +53,7 @@ package protocol QuickProcedurePort: Sendable {
 package protocol ProcedureRows: AnyObject {
     /// The group's level, which decides what some commands do.
     var featureLevel: UInt16 { get }
-    var tripsBeforeView: Int { get }
+    var threadSwitchesBeforeView: Int { get }
     /// Nil if the run can earn none.
     var overtime: ScriptOvertime? { get }
     /// The completion gets nil if the rows can't be read now.
@@ -65,7 +65,7 @@ package protocol ProcedureRows: AnyObject {
 }
 
 extension ProcedureRows {
-    package var tripsBeforeView: Int { .max }
+    package var threadSwitchesBeforeView: Int { .max }
     package var overtime: ScriptOvertime? { nil }
 
     package func openView(completion: @escaping (ScriptView?) -> Void) { completion(nil) }

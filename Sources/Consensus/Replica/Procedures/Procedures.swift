@@ -107,7 +107,7 @@ final class Procedures {
 
     private func startJob() {
         // Below feature level 3 the effects are applied as of another time, and can't expect a collection that has no number yet.
-        guard let quick = port.quick, replica.status.level >= .v3, let time = replica.expiry.time else {
+        guard let budgeted = port.budgeted, replica.status.level >= .v3, let time = replica.expiry.time else {
             tail = nil
             return replica.proposals.resolve(reached: 0) { _, _ in .waits(.awaitsThread) }
         }
@@ -118,7 +118,7 @@ final class Procedures {
         guard let first = replica.proposals.firstNumber, !proposals.isEmpty else { return }
         let moment = ProcedureJob.Moment(
             time: time, level: replica.status.level, appliedBelow: first, refusesWrites: replica.status.refusesWrites, conflicts: conflicts)
-        let next = ProcedureJob(proposals, over: tail.take() ?? .empty, at: moment, port: quick, stepsMax: stepsMax)
+        let next = ProcedureJob(proposals, over: tail.take() ?? .empty, at: moment, port: budgeted, stepsMax: stepsMax)
         job = (next, false)
         tail = .empty
         table.run(next)
@@ -134,7 +134,7 @@ final class Procedures {
             switch isForecastWrong ? nil : result.verdicts[proposal.number] {
             case nil: return .open
             case .entry(let entry):
-                guard let resolution = obstacle(to: entry, of: call) else { return .entry(entry) }
+                guard let resolution = blocker(to: entry, of: call) else { return .entry(entry) }
                 isForecastWrong = true
                 return resolution
             case .slow: return .waits(.awaitsThread)
@@ -145,7 +145,7 @@ final class Procedures {
     }
 
     /// Nil if the effects may enter the log.
-    private func obstacle(to entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.Resolution? {
+    private func blocker(to entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.Resolution? {
         if let refusal = replica.refusal(of: entry) {
             return .entry(call.entry(answering: replica.errorText(of: refusal), at: replica.status.level).bytes)
         }

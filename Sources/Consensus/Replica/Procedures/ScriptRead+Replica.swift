@@ -6,11 +6,11 @@ import DecreeShardState
 extension ScriptRead {
     /// Decides whether a procedure is a read (docs/internals/scripts.md, "Scripts that write nothing"). Like any read, it needs a table that has
     /// the slot which `horizon` names for its keys.
-    init(_ procedure: Procedure, port: any QuickProcedurePort, below horizon: ReadHorizon, level: FeatureLevel, stepsMax: Int) {
+    init(_ procedure: Procedure, port: any BudgetedProcedurePort, below horizon: ReadHorizon, level: FeatureLevel, stepsMax: Int) {
         let reached = horizon.slot(for: procedure.keys)
         self.init(procedure) { applied, machine, readTime in
             let time = max(readTime, applied.time)
-            let rows = QuickRows(over: applied, machine, at: time, level: level, stepsMax: stepsMax)
+            let rows = BudgetedRows(over: applied, machine, at: time, level: level, stepsMax: stepsMax)
             var usedKeys: Set<Key> = []
             var hasExpiredRow = false
             rows.onRow = { key, row in

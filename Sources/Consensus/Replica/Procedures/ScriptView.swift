@@ -26,7 +26,7 @@ package final class ScriptView: Sendable {
     /// The row may have expired.
     package func row(of key: Key) throws -> FoundRow? {
         try read { rows in
-            if let obstacle = obstacle(to: key) { throw obstacle }
+            if let blocker = blocker(to: key) { throw blocker }
             return try rows.row(of: key)
         }
     }
@@ -41,7 +41,7 @@ package final class ScriptView: Sendable {
 
     package func close() { state.withLock { $0.rows = nil } }
 
-    private func obstacle(to key: Key) -> LockedRows.Failure? {
+    private func blocker(to key: Key) -> LockedRows.Failure? {
         guard let machine else { return nil }
         guard machine.transfers.serves(key) else { return .moved([key]) }
         guard machine.deferred.use(key) else { return nil }

@@ -10,8 +10,8 @@ package struct DiskShortage: Hashable, Sendable, CustomStringConvertible {
 
     /// The amount is rounded up, so that freeing it is enough.
     package var description: String {
-        let room: [String] = bytes > 0 ? ["\((bytes - 1) >> 20 + 1) MiB more room"] : []
-        return (room + (inodes > 0 ? ["room for \(inodes) more \(inodes == 1 ? "file" : "files") (inodes)"] : [])).joined(
+        let space: [String] = bytes > 0 ? ["\((bytes - 1) >> 20 + 1) MiB more room"] : []
+        return (space + (inodes > 0 ? ["room for \(inodes) more \(inodes == 1 ? "file" : "files") (inodes)"] : [])).joined(
             separator: " and ")
     }
 }

@@ -108,13 +108,13 @@ final class SnapshotExchange {
         case .snapshotSealed(let slot):
             // A replica keeps a hash that it was asked for. So the comparison finds it, however long the snapshot takes from here.
             for node in electorate?.voters ?? [] { loopback.send(.rowsHashWanted(slot: slot.rawValue), to: node) }
-        case .snapshotLacksRoom(let lacking):
-            if shortage == nil { onProblem(.snapshotLacksRoom(lacking)) }
+        case .snapshotLacksSpace(let lacking):
+            if shortage == nil { onProblem(.snapshotLacksSpace(lacking)) }
             lacked = (lacking, timing.now)
         case .snapshotOffered(let offer): offered(offer)
-        case .snapshotRead(let piece, let chunk):
-            if let completion = localReads.removeValue(forKey: piece.token) { return completion(chunk) }
-            if let actions = serving.read(piece, chunk, isLeader: isLeader) { perform(actions) }
+        case .snapshotRead(let request, let chunk):
+            if let completion = localReads.removeValue(forKey: request.token) { return completion(chunk) }
+            if let actions = serving.read(request, chunk, isLeader: isLeader) { perform(actions) }
         case .snapshotStored(let slot, let upTo):
             lacked = nil
             perform(fetch.stored(slot: slot, upTo: upTo, at: timing.now))
@@ -197,7 +197,7 @@ final class SnapshotExchange {
         if isDoubted { port.judge(slot, .isDoubted) }
         localToken += 1
         localReads[localToken] = completion
-        port.read(SnapshotPiece(token: localToken, slot: slot, offset: offset))
+        port.read(ChunkRequest(token: localToken, slot: slot, offset: offset))
         return true
     }
 
@@ -225,7 +225,7 @@ final class SnapshotExchange {
             case .offer(let atLeast):
                 offers.append(.serving)
                 port.offer(atLeast: atLeast, isFresh: false)
-            case .read(let piece): port.read(piece)
+            case .read(let request): port.read(request)
             case .send(let message, let node): loopback.send(message, to: node)
             }
         }

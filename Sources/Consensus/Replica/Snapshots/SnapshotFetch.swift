@@ -6,12 +6,12 @@ package import DecreeShardState
 /// Pieces are stored in order. After a lost piece, a broken connection or a silent peer, it requests again from the point that the disk has
 /// reached.
 package struct SnapshotFetch: Hashable {
-    /// How long to wait for the next piece of a transfer. Each timeout doubles this, up to `pieceTimeoutMax`, since the link may be slow.
-    package static let pieceTimeout = TimeSpan.milliseconds(2000)
-    private static let pieceTimeoutMax = TimeSpan.milliseconds(16_000)
+    /// How long to wait for the next piece of a transfer. Each timeout doubles this, up to `chunkTimeoutMax`, since the link may be slow.
+    package static let chunkTimeout = TimeSpan.milliseconds(2000)
+    private static let chunkTimeoutMax = TimeSpan.milliseconds(16_000)
     /// How long to wait for the first piece. The peer may have to make the snapshot first, or be down, so then another peer is asked as
     /// well.
-    package static let firstPieceTimeout = TimeSpan.milliseconds(2000)
+    package static let firstChunkTimeout = TimeSpan.milliseconds(2000)
     /// The pause after a round in which no peer had a snapshot. It doubles from `pauseMin` up to `pauseMax`.
     package static let pauseMin = TimeSpan.milliseconds(200)
     package static let pauseMax = TimeSpan.milliseconds(5000)
@@ -67,7 +67,7 @@ package struct SnapshotFetch: Hashable {
         /// How many times in a row a peer did not have the snapshot, or was silent.
         var misses = 0
         var progressedAt: Instant
-        var timeout = SnapshotFetch.pieceTimeout
+        var timeout = SnapshotFetch.chunkTimeout
         var window: TransferWindow
 
         func matches(_ chunk: SnapshotChunk) -> Bool { slot == chunk.slot && byteCount == chunk.byteCount && hash == chunk.hash }
@@ -180,7 +180,7 @@ package struct SnapshotFetch: Hashable {
         case .asking: return tryNextPeer(now)
         case .pausing: return restart(now)
         case .receiving(var transfer):
-            transfer.timeout = min(transfer.timeout * 2, Self.pieceTimeoutMax)
+            transfer.timeout = min(transfer.timeout * 2, Self.chunkTimeoutMax)
             return resumeAtNextPeer(&transfer, now)
         }
     }
@@ -209,7 +209,7 @@ package struct SnapshotFetch: Hashable {
         defer { phase = .receiving(transfer) }
         guard let need, let source else { return [] }
         var actions: [Action] = []
-        let end = min(transfer.byteCount, transfer.stored + UInt64(transfer.window.pieces * SnapshotChunk.bytesMax))
+        let end = min(transfer.byteCount, transfer.stored + UInt64(transfer.window.chunks * SnapshotChunk.bytesMax))
         while transfer.asked < end {
             let request = SnapshotRequest(
                 atLeast: need.atLeast.rawValue, slot: transfer.slot, offset: transfer.asked, supportedLevel: supportedLevel)
@@ -237,7 +237,7 @@ package struct SnapshotFetch: Hashable {
             phase = .idle
             return []
         }
-        phase = .asking(until: now + Self.firstPieceTimeout)
+        phase = .asking(until: now + Self.firstChunkTimeout)
         let request = SnapshotRequest(
             atLeast: need.atLeast.rawValue, slot: 0, offset: 0, supportedLevel: supportedLevel, isOfWitness: isWitness)
         return [.ask(source, request)]

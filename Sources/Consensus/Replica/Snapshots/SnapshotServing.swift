@@ -15,7 +15,7 @@ package struct SnapshotServing {
     package enum Action: Hashable {
         /// A snapshot is wanted. The caller has to answer with `offered`.
         case offer(atLeast: Slot)
-        case read(SnapshotPiece)
+        case read(ChunkRequest)
         case send(ServiceMessage, NodeID)
     }
 
@@ -76,8 +76,8 @@ package struct SnapshotServing {
     }
 
     /// `chunk` is nil if the snapshot is not kept any more. Returns nil if the token does not come from a `read` action.
-    package mutating func read(_ piece: SnapshotPiece, _ chunk: SnapshotChunk?, isLeader: Bool) -> [Action]? {
-        guard let node = reads.removeValue(forKey: piece.token) else { return nil }
+    package mutating func read(_ request: ChunkRequest, _ chunk: SnapshotChunk?, isLeader: Bool) -> [Action]? {
+        guard let node = reads.removeValue(forKey: request.token) else { return nil }
         let message = chunk.map(ServiceMessage.snapshotChunk) ?? .snapshotUnavailable
         if let index = requesters.firstIndex(where: { $0.node == node }) {
             requesters[index].readCount -= 1
@@ -100,7 +100,7 @@ package struct SnapshotServing {
                 requesters[index].slot = Slot(request.slot)
                 nextToken += 1
                 reads[nextToken] = requesters[index].node
-                actions.append(.read(SnapshotPiece(token: nextToken, slot: Slot(request.slot), offset: request.offset)))
+                actions.append(.read(ChunkRequest(token: nextToken, slot: Slot(request.slot), offset: request.offset)))
                 isMoving = true
             }
         }

@@ -6,7 +6,7 @@ package struct TransferWindow: Hashable {
     package static let least = 4
     package static let most = 32
 
-    package private(set) var pieces = TransferWindow.least
+    package private(set) var chunks = TransferWindow.least
     private var most = TransferWindow.most
     /// The current measurement runs from byte `start`, which was stored at `startedAt`, to byte `end`.
     private var start: UInt64 = 0
@@ -23,7 +23,7 @@ package struct TransferWindow: Hashable {
         let seconds = (now - startedAt).milliseconds / 1000
         if end > 0, seconds > 0 {
             let rate = Double(upTo - start) / seconds
-            if rate > bytesPerSecond * 1.25 { pieces = min(pieces * 2, most) }
+            if rate > bytesPerSecond * 1.25 { chunks = min(chunks * 2, most) }
             bytesPerSecond = rate
         }
         start = upTo
@@ -33,7 +33,7 @@ package struct TransferWindow: Hashable {
 
     /// Something was lost, so the window shrinks. A peer of the first release drops requests beyond a few pieces.
     package mutating func missed() {
-        most = max(Self.least, pieces / 2)
-        pieces = most
+        most = max(Self.least, chunks / 2)
+        chunks = most
     }
 }

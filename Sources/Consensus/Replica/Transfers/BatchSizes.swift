@@ -19,9 +19,9 @@ struct BatchSizes {
 
     var byteCount: Int { step.byteCount }
 
-    mutating func didRead(keyCount: Int, byteCount: Int) { keys.adapt(to: keyCount, of: byteCount, bytesAtOnce: step.byteCount) }
+    mutating func didRead(keyCount: Int, byteCount: Int) { keys.adapt(to: keyCount, of: byteCount, bytesPerBatch: step.byteCount) }
 
     mutating func didRead(elementCount: Int, byteCount: Int) {
-        elements.adapt(to: elementCount, of: byteCount, bytesAtOnce: step.byteCount)
+        elements.adapt(to: elementCount, of: byteCount, bytesPerBatch: step.byteCount)
     }
 }

@@ -81,13 +81,13 @@ struct CopiedCollections {
     func nextUnfinished(elementCount: Int) -> [Unfinished] {
         var found = [Unfinished]()
         var ids = Set<UInt64>()
-        var room = elementCount
+        var remaining = elementCount
         for id in unfinished {
-            guard room > 0 else { break }
+            guard remaining > 0 else { break }
             guard let copied = progress[id], let next = copied.next, copied.firstLeft > 0, ids.insert(id).inserted else { continue }
-            let limit = min(room, copied.firstLeft)
+            let limit = min(remaining, copied.firstLeft)
             found.append((id, copied.key, next, limit))
-            room -= limit
+            remaining -= limit
         }
         return found
     }

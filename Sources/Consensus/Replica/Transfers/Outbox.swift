@@ -29,9 +29,9 @@ struct Outbox {
     /// The first rows that fit into `byteCount`, or a single larger one.
     mutating func take(byteCount: Int) -> [TransferredRow] {
         var taken = [TransferredRow]()
-        var room = byteCount
-        while let next = rows.first, taken.isEmpty || next.byteCount <= room {
-            room -= next.byteCount
+        var remaining = byteCount
+        while let next = rows.first, taken.isEmpty || next.byteCount <= remaining {
+            remaining -= next.byteCount
             taken.append(rows.removeFirst())
         }
         return taken

@@ -69,13 +69,13 @@ struct StepSize {
     }
 }
 
-/// How many keys or elements one step of a split reads, so that they take about `bytesAtOnce`.
+/// How many keys or elements one step of a split reads, so that they take about `bytesPerBatch`.
 struct BatchSize {
     private(set) var count: Int
     var max: Int { didSet { count = min(count, max) } }
 
-    mutating func adapt(to itemCount: Int, of byteCount: Int, bytesAtOnce: Int) {
+    mutating func adapt(to itemCount: Int, of byteCount: Int, bytesPerBatch: Int) {
         guard itemCount > 0 else { return }
-        count = min(Swift.max(itemCount * bytesAtOnce / Swift.max(byteCount, 1), 1), 2 * count, max)
+        count = min(Swift.max(itemCount * bytesPerBatch / Swift.max(byteCount, 1), 1), 2 * count, max)
     }
 }

@@ -10,7 +10,7 @@ package struct Wait: Hashable, Sendable {
 
     package enum Reason: String, Sendable {
         case earlierCommand = "an earlier command of its connection"
-        case room = "room"
+        case capacity = "room"
         case elements = "an element"
         case earlierWriter = "an earlier writer of its keys"
         case silentShard = "a silent shard"

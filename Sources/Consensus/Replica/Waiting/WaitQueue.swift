@@ -66,15 +66,15 @@ final class WaitQueue {
 
     /// The keys of some scripts together.
     private struct Claims {
-        var keys = Footprint()
+        var keys = ReadWriteSet()
         /// A script that lists keys waits for all locks to end. It keeps only new locks back, since a long command may take minutes.
         var barsAllLocks: Bool = false
 
         mutating func add(_ waiter: Waiter) {
-            if waiter.state != .running, waiter.summary.footprint.usesWholeDatabase {
+            if waiter.state != .running, waiter.summary.readWriteSet.usesWholeDatabase {
                 barsAllLocks = true
             } else {
-                keys.formUnion(waiter.summary.footprint)
+                keys.formUnion(waiter.summary.readWriteSet)
             }
         }
     }
@@ -124,7 +124,7 @@ final class WaitQueue {
     func hold(_ proposal: inout Proposal) -> Bool {
         guard !waiters.isEmpty || !delayed.isEmpty || !copiedRanges.isEmpty else { return false }
         let summary: ProposalSummary = proposal.summarize()
-        guard let reason = obstacle(to: proposal, summary) else { return false }
+        guard let reason = blocker(to: proposal, summary) else { return false }
         insert(&proposal, .behind(reason))
         return true
     }
@@ -142,12 +142,12 @@ final class WaitQueue {
     }
 
     /// A script has left the proposals without a result. It has met the keys `met`.
-    func hold(script proposal: inout Proposal, _ state: State, met: Footprint) {
+    func hold(script proposal: inout Proposal, _ state: State, met: ReadWriteSet) {
         let known: Waiter? = byID[proposal.id]
         // A second copy of a running script adds nothing.
         guard known?.state != .running else { return }
         let waiter: Waiter = known ?? insert(&proposal, state)
-        waiter.summary.footprint.formUnion(met)
+        waiter.summary.readWriteSet.formUnion(met)
         waiter.isSlow = waiter.isSlow || state == .awaitsThread
         // A script that has waited for locks keeps its claim until it has the thread.
         set(known != nil && state == .awaitsThread ? .retrying : state, of: waiter)
@@ -176,17 +176,17 @@ final class WaitQueue {
         summary.previous != 0 && byID[CommandID(session: proposal.session, sequence: summary.previous)] != nil
     }
 
-    private func obstacle(to proposal: Proposal, _ summary: ProposalSummary) -> Wait.Reason? {
+    private func blocker(to proposal: Proposal, _ summary: ProposalSummary) -> Wait.Reason? {
         if running?.isExclusive == true, proposal.call != nil || SessionCommand.needsTime(proposal.command) { return .script }
         // Expired keys would change the set of keys under a script that lists them.
         guard proposal.session != .none else {
-            return running?.summary.footprint.usesWholeDatabase == true && summary.footprint != Footprint() ? .script : nil
+            return running?.summary.readWriteSet.usesWholeDatabase == true && summary.readWriteSet != ReadWriteSet() ? .script : nil
         }
         if followsWaiter(proposal, summary) { return .earlierCommand }
         if !copiedRanges.isEmpty, summary.locksWholeDatabase || summary.namedKeys.contains(where: isCopied) { return .copy }
         if proposal.call == nil, hasYieldedEnough(summary) { return nil }
-        guard let request = summary.lockRequest else { return claims.keys.overlaps(summary.footprint) ? .script : nil }
-        return request.isLock && !hasLocks(request.id) && barsLocks(summary.footprint, since: summary.waitsSince) ? .script : nil
+        guard let request = summary.lockRequest else { return claims.keys.overlaps(summary.readWriteSet) ? .script : nil }
+        return request.isLock && !hasLocks(request.id) && barsLocks(summary.readWriteSet, since: summary.waitsSince) ? .script : nil
     }
 
     /// A request for locks does not wait for overtime, since its transaction holds up other shards.
@@ -198,16 +198,16 @@ final class WaitQueue {
     private func isCopied(_ key: Key) -> Bool { copiedRanges.contains { $0.contains(key) } }
 
     /// The keys of a quick script's effects, if these would get in the way of the running script.
-    func overlapWithRun(of entry: [UInt8]) -> Footprint? {
+    func overlapWithRun(of entry: [UInt8]) -> ReadWriteSet? {
         guard let running else { return nil }
-        let used: Footprint = ProposalSummary(entry).footprint
-        return running.isExclusive || used.overlaps(running.summary.footprint) ? used : nil
+        let used: ReadWriteSet = ProposalSummary(entry).readWriteSet
+        return running.isExclusive || used.overlaps(running.summary.readWriteSet) ? used : nil
     }
 
     /// Whether new locks on these keys would keep a script from running.
-    func barsLocks(_ keys: Footprint, since: Instant? = nil) -> Bool {
+    func barsLocks(_ keys: ReadWriteSet, since: Instant? = nil) -> Bool {
         !waiters.isEmpty && (claims.barsAllLocks || claims.keys.overlaps(keys))
-            || delayed.values.contains { $0.waitsSince ?? .zero <= since ?? .distantFuture && $0.footprint.overlaps(keys) }
+            || delayed.values.contains { $0.waitsSince ?? .zero <= since ?? .distantFuture && $0.readWriteSet.overlaps(keys) }
     }
 
     // MARK: Scripts
@@ -216,7 +216,7 @@ final class WaitQueue {
         invariant(state != .running || running == nil, "one slow script runs at a time")
         if running === waiter { running = nil }
         if state == .running { running = waiter }
-        if state == .running, waiter.isExclusive { waiter.summary.footprint = .allKeys(isExclusive: true) }
+        if state == .running, waiter.isExclusive { waiter.summary.readWriteSet = .allKeys(isExclusive: true) }
         if state == .awaitsLocks { waiter.lockedSince = waiter.lockedSince ?? timing.now }
         if state == .awaitsLocks { delayed[waiter.proposal.id] = waiter.summary }
         needsReview = needsReview || waiter.state == .running || waiter.state.claimsKeys && !state.claimsKeys
@@ -226,9 +226,9 @@ final class WaitQueue {
     }
 
     /// The running script needs further keys.
-    func claim(_ footprint: Footprint) {
-        running?.summary.footprint.formUnion(footprint)
-        claims.keys.formUnion(footprint)
+    func claim(_ readWriteSet: ReadWriteSet) {
+        running?.summary.readWriteSet.formUnion(readWriteSet)
+        claims.keys.formUnion(readWriteSet)
     }
 
     /// A script has its entry, or its answer. `waiter` tells one copy of it from another.
@@ -265,7 +265,7 @@ final class WaitQueue {
             var staying: [Waiter] = []
             for waiter in waiters {
                 if case .behind = waiter.state {
-                    guard let reason = obstacle(to: waiter.proposal, waiter.summary) else {
+                    guard let reason = blocker(to: waiter.proposal, waiter.summary) else {
                         forget(waiter)
                         ready.append(waiter.proposal)
                         continue

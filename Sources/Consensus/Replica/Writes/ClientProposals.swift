@@ -67,7 +67,7 @@ final class ClientProposals {
         guard SessionCommand.takesLocks(command), replica.proposals.waiting.count > 0 || !barredKeys().isEmpty,
             case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation, step.id.flatMap(transactions.state) == nil
         else { return false }
-        let locks: Footprint = step.footprint
+        let locks: ReadWriteSet = step.readWriteSet
         let waits: Bool = step.isLock && replica.status.level >= .v4
         return barredKeys().contains(where: locks.uses) || !waits && replica.proposals.waiting.barsLocks(locks)
     }

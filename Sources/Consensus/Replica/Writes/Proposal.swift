@@ -33,7 +33,7 @@ final class ProposalSummary {
     private(set) var namedKeys: [Key] = []
     private(set) var locksWholeDatabase: Bool = false
     /// Empty if the command can't change or lock a row. A script's grows by the keys that its runs meet.
-    var footprint = Footprint()
+    var readWriteSet = ReadWriteSet()
     /// Set for a lock or a prepare.
     private(set) var lockRequest: (id: TransactionID, isLock: Bool)?
     /// For the effects of a slow script: the rows as they will be. Nil stands for a deleted key.
@@ -44,21 +44,21 @@ final class ProposalSummary {
     init(writingAllKeysAfter previous: UInt64) {
         self.previous = previous
         locksWholeDatabase = true
-        footprint = .allKeys(isExclusive: true)
+        readWriteSet = .allKeys(isExclusive: true)
     }
 
     init(_ bytes: [UInt8]) {
         guard let command = try? SessionCommand(bytes: bytes) else { return }
         previous = command.previous
         namedKeys = command.mutation.keys.all
-        let whole = Footprint(.mutation(command.mutation))
+        let whole = ReadWriteSet(.mutation(command.mutation))
         locksWholeDatabase = whole.usesWholeDatabase
         switch command.mutation {
         case .transaction(let transaction) where transaction.isReadOnly: break
-        case .write, .shared, .transaction, .removeExpired: footprint = whole
-        case .procedure: footprint = Footprint(namedKeys, isExclusive: true)
+        case .write, .shared, .transaction, .removeExpired: readWriteSet = whole
+        case .procedure: readWriteSet = ReadWriteSet(namedKeys, isExclusive: true)
         case .twoPhase(let step):
-            footprint = whole
+            readWriteSet = whole
             if step.takesLocks, let id = step.id { lockRequest = (id, step.isLock) }
         default: break
         }

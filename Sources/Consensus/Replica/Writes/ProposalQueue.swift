@@ -10,7 +10,7 @@ final class ProposalQueue {
     enum Resolution {
         case entry([UInt8])
         /// It moves to `waiting`, and so do the commands that follow it. It has met these keys.
-        case waits(WaitQueue.State, met: Footprint = Footprint())
+        case waits(WaitQueue.State, met: ReadWriteSet = ReadWriteSet())
         /// It stays as it is.
         case open
     }
@@ -79,18 +79,18 @@ final class ProposalQueue {
         return true
     }
 
-    /// The last entry may go beyond `commandRoom` and `byteRoom`. The caller has to propose them, and to call `assign`.
-    func take(atMost countMax: Int, commandRoom: Int, byteRoom: Int) -> [[UInt8]] {
+    /// The last entry may go beyond `commandCapacity` and `byteCapacity`. The caller has to propose them, and to call `assign`.
+    func take(atMost countMax: Int, commandCapacity: Int, byteCapacity: Int) -> [[UInt8]] {
         invariant(taken.isEmpty, "the last batch has got its slots")
         var commands: [[UInt8]] = []
         commands.reserveCapacity(min(countMax, queued.count))
-        var room = byteRoom
+        var remaining = byteCapacity
         var commandCount = 0
-        while commands.count < countMax, commandCount < commandRoom, room > 0, hasWork {
+        while commands.count < countMax, commandCount < commandCapacity, remaining > 0, hasWork {
             let proposal = queued.removeFirst()
             commandCount += SessionCommand.commandCount(in: proposal.command)
             queuedByteCount -= proposal.command.count
-            room -= proposal.command.count
+            remaining -= proposal.command.count
             commands.append(proposal.command)
             taken.append(proposal)
         }
@@ -203,11 +203,11 @@ final class ProposalQueue {
     }
 
     /// The last command that will change or lock some of these keys, and that the table has not been given.
-    func lastWriter(of keys: Footprint) -> ProposalSummary? {
+    func lastWriter(of keys: ReadWriteSet) -> ProposalSummary? {
         func writer(_ proposal: inout Proposal) -> ProposalSummary? {
             guard proposal.call == nil else { return nil }
             let summary: ProposalSummary = proposal.summarize()
-            let isInTheWay: Bool = summary.footprint.overlaps(keys) || summary.lockRequest != nil && summary.footprint.shares(keys)
+            let isInTheWay: Bool = summary.readWriteSet.overlaps(keys) || summary.lockRequest != nil && summary.readWriteSet.shares(keys)
             return isInTheWay ? summary : nil
         }
         for index in queued.indices.reversed() { if let found = writer(&queued[index]) { return found } }

@@ -3,19 +3,19 @@ import DecreeRows
 /// Bits of a value. Bit 0 is the highest bit of the first byte. Each `range` is not empty, and lies within the value.
 extension StringValue {
     /// The number of bits that are 1.
-    func countOfOnes(in range: Range<Int>) -> Int { pieces(in: range).reduce(0) { $0 + $1.bytes.countOfOnes(in: $1.bits) } }
+    func countOfOnes(in range: Range<Int>) -> Int { chunks(in: range).reduce(0) { $0 + $1.bytes.countOfOnes(in: $1.bits) } }
 
     /// The first bit that is 1, or 0.
     func firstBit(_ isOne: Bool, in range: Range<Int>) -> Int? {
-        for piece in pieces(in: range) { if let bit = piece.bytes.firstBit(isOne, in: piece.bits) { return piece.firstBit + bit } }
+        for chunk in chunks(in: range) { if let bit = chunk.bytes.firstBit(isOne, in: chunk.bits) { return chunk.firstBit + bit } }
         return nil
     }
 
     /// `bits` is a piece's part of the range, counted from the piece's first bit.
-    private func pieces(in range: Range<Int>) -> some Sequence<(firstBit: Int, bytes: Bytes, bits: Range<Int>)> {
+    private func chunks(in range: Range<Int>) -> some Sequence<(firstBit: Int, bytes: Bytes, bits: Range<Int>)> {
         sequence(state: range.lowerBound) { next -> (firstBit: Int, bytes: Bytes, bits: Range<Int>)? in
             guard next < range.upperBound else { return nil }
-            let (start, bytes): (Int, Bytes) = piece(at: next / 8)
+            let (start, bytes): (Int, Bytes) = chunk(at: next / 8)
             let firstBit: Int = start * 8
             let bits: Range<Int> = next - firstBit..<min(range.upperBound - firstBit, bytes.count * 8)
             next += bits.count

@@ -31,7 +31,7 @@ package final class AnyWrite: Sendable {
 
     /// Does one step of the write. Returns nil if more have to follow.
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        progress.room -= 2 * Work.lookUp + Work.write
+        progress.workLeft -= 2 * Work.lookUp + Work.write
         if let key = operation.changedHash, try !rows.leaveFewDueFields(of: key, &progress, slot: context.slot) { return nil }
         return try operation.proceed(&progress, on: &rows, in: context)
     }

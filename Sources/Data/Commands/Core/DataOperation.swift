@@ -92,7 +92,7 @@ package protocol WriteOperation: DataOperation {
     var isShort: Bool { get }
 
     /// The string that it changes, if the work takes only microseconds once memory has that key.
-    var briefKey: Key? { get }
+    var inlineKey: Key? { get }
 
     /// Puts back what `outcome` has taken, for a blocked client that has disconnected meanwhile.
     func undoing(_ outcome: Outcome) -> (any WriteOperation)?
@@ -231,7 +231,7 @@ extension WriteOperation {
     package var mayAnswerManyElements: Bool { false }
     package var isFlush: Bool { false }
     package var isShort: Bool { false }
-    package var briefKey: Key? { nil }
+    package var inlineKey: Key? { nil }
     package func undoing(_ outcome: Outcome) -> (any WriteOperation)? { nil }
 
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {

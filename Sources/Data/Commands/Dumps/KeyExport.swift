@@ -23,7 +23,7 @@ package struct KeyExport {
             if collection.kind == .stream { try forEachPage(of: collection) { _ in count += 1 } }
             let firstExpiry: Int64? = collection.kind == .hash ? collection.details.first.map(Int64.init(clamping:)) : nil
             file.begin(key, KeyKind(collection.kind), count: count, expiresAt: state?.expiresAt, firstExpiry: firstExpiry)
-            try forEachPiece(of: .collection(collection)) {
+            try forEachChunk(of: .collection(collection)) {
                 file.write($0)
                 try didWrite(&file)
             }
@@ -32,11 +32,11 @@ package struct KeyExport {
         return true
     }
 
-    package func forEachPiece(of content: RowContent, _ body: (RDBPiece) throws -> Void) throws {
+    package func forEachChunk(of content: RowContent, _ body: (RDBChunk) throws -> Void) throws {
         switch content {
         case .string(let value): try body(.string(value.bytes))
         case .collection(let collection):
-            try forEachPage(of: collection) { try body(try piece($0, of: collection)) }
+            try forEachPage(of: collection) { try body(try chunk($0, of: collection)) }
             if collection.kind == .stream, let end = try rows.streamWithoutEntries(collection, .newest) { try body(.streamEnd(end)) }
         }
     }
@@ -47,7 +47,7 @@ package struct KeyExport {
         func add(_ element: Element) throws -> Bool {
             page.append(element)
             byteCount += element.subkey.count + element.value.count
-            if page.count == Self.entriesMax || byteCount >= RDBPiece.bytesMax {
+            if page.count == Self.entriesMax || byteCount >= RDBChunk.bytesMax {
                 try body(page)
                 page = []
                 byteCount = 0
@@ -62,7 +62,7 @@ package struct KeyExport {
         if !page.isEmpty { try body(page) }
     }
 
-    private func piece(_ page: [Element], of collection: Collection) throws -> RDBPiece {
+    private func chunk(_ page: [Element], of collection: Collection) throws -> RDBChunk {
         switch collection.kind {
         case .list: .list(page.map(\.value))
         case .set: .set(page.map { MemberSubkey.member($0.subkey) })

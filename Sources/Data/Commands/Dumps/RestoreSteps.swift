@@ -46,7 +46,7 @@ struct RestoreSteps {
         let indexes = progress.count..<min(end, progress.count + progress.affordable(work))
         for index in indexes { try body(index) }
         progress.count = indexes.upperBound
-        progress.room = progress.room - indexes.count * work
+        progress.workLeft = progress.workLeft - indexes.count * work
         return progress.count == end
     }
 
@@ -109,8 +109,8 @@ struct RestoreSteps {
             try group.save(in: &rows)
             stream = group.stream
             progress.count = progress.count + count
-            progress.room = progress.room - count * OpenGroup.pendingWork
-            guard left.numbers.isEmpty, progress.room > 0 else { return false }
+            progress.workLeft = progress.workLeft - count * OpenGroup.pendingWork
+            guard left.numbers.isEmpty, progress.workLeft > 0 else { return false }
         }
         return true
     }

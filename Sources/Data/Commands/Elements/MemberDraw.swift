@@ -6,7 +6,7 @@ import DecreeRows
 /// This is rejection sampling. It chooses a random window over the hashes, wide enough for a few members, and a random position among more
 /// than the window has members. An empty position means another try. So a member is as likely as any other, however close its neighbours are.
 struct MemberDraw {
-    private static let readAtOnceMax: UInt64 = 256
+    private static let readPerBatchMax: UInt64 = 256
     private static let expected: UInt64 = 8
     private static let positions: Int = 32
     /// What `Outcome.byteCount` adds for each value.
@@ -18,7 +18,7 @@ struct MemberDraw {
     private var random: SplitMix64
     /// All members, if there are few, or few that are not due, or few for the number of draws.
     private var few: [Element]?
-    private var readsAll: Bool { collection.count <= Self.readAtOnceMax || due.count > Int(clamping: collection.count / 2) }
+    private var readsAll: Bool { collection.count <= Self.readPerBatchMax || due.count > Int(clamping: collection.count / 2) }
 
     /// `due` are the subkeys of fields that have expired. Without `withValues`, the drawn elements have empty values.
     init(_ collection: Collection, without due: Set<Bytes> = [], seed: UInt64, withValues: Bool) {

@@ -41,7 +41,7 @@ enum SetOperation: Int64, Hashable, Sendable {
             for member in page { try body(member, index, &rows) }
             guard isLast else { return false }
             progress.count += 1
-            if progress.room <= 0 { return false }
+            if progress.workLeft <= 0 { return false }
         }
         return true
     }
@@ -59,9 +59,9 @@ extension WriteProgress {
         try rows.forEachMember(of: set, isOrdered: true) { member in
             position += 1
             guard position > doneCount else { return true }
-            isLast = room > 0 || page.isEmpty
+            isLast = workLeft > 0 || page.isEmpty
             guard isLast else { return false }
-            room -= Work.ofReading(member) + work
+            workLeft -= Work.ofReading(member) + work
             page.append(member)
             return true
         }

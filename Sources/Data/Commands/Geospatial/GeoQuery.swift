@@ -87,15 +87,15 @@ struct GeoQuery: Equatable, Sendable {
             }
         guard let origin else { return .failure(.noCenterMember) }
         var matches: [Match] = []
-        var room: Int = min(candidatesMax, .max - 1)
+        var remaining: Int = min(candidatesMax, .max - 1)
         search: for scores in area.cells(around: origin).map(\.scores) {
             let lower = Score(Double(scores.lowerBound))
             let upper = Score(Double(scores.upperBound))
             let bounds = SortedSetRange.Bounds.scores(.init(kind: .inclusive, value: lower), .init(kind: .exclusive, value: upper))
-            let range = SortedSetRange(bounds: bounds, count: Int64(room) + 1)
+            let range = SortedSetRange(bounds: bounds, count: Int64(remaining) + 1)
             guard let candidates = try rows.scoredMembers(in: range, of: set) else { return .failure(.answersTooLarge) }
-            guard candidates.count <= room else { return .failure(.needsProcedure) }
-            room -= candidates.count
+            guard candidates.count <= remaining else { return .failure(.needsProcedure) }
+            remaining -= candidates.count
             for candidate in candidates {
                 guard let distance = area.distance(origin, GeoPoint(candidate.score)) else { continue }
                 matches.append(Match(member: candidate.member, score: candidate.score, distance: distance))

@@ -64,7 +64,7 @@ extension Rows {
         guard var hash = try OpenCollection(existing: key, .hash, in: self), isDue(hash.header.details.first, at: time) else { return true }
         let limit = min(progress.affordable(OpenCollection.fieldExpiryWork), Int(clamping: hash.header.count))
         let due = try elements(in: FieldExpiry.through(time), of: hash.header, limit: limit + 1)
-        progress.room -= due.count * OpenCollection.fieldExpiryWork
+        progress.workLeft -= due.count * OpenCollection.fieldExpiryWork
         guard due.count > limit else { return true }
         for order in due.dropLast() {
             let subkey = FieldExpiry.field(atOrder: order.subkey)

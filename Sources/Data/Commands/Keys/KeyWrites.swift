@@ -89,11 +89,11 @@ package struct Flush: WriteOperation {
             guard let last = page.last else { break }
             for row in page where row.id <= lastRow && Database(of: row.key) == database {
                 _ = try rows.remove(row.key)
-                progress.room -= Self.removalWork
+                progress.workLeft -= Self.removalWork
             }
             progress.count = Int(clamping: last.id)
-            progress.room = progress.room - page.count
-            if progress.room <= 0 { return nil }
+            progress.workLeft = progress.workLeft - page.count
+            if progress.workLeft <= 0 { return nil }
         }
         return .done
     }

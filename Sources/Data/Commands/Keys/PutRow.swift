@@ -127,7 +127,7 @@ package struct PutRow: WriteOperation {
     }
 
     package func proceed(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        progress.room -= strings.reduce(0) { $0 + Work.write + Work.ofBytes($1.count) }
+        progress.workLeft -= strings.reduce(0) { $0 + Work.write + Work.ofBytes($1.count) }
         return try apply(to: &rows, in: context)
     }
 

@@ -118,7 +118,7 @@ struct SetPop: WriteOperation {
         let members = Array(progress.strings[progress.count...].prefix(progress.affordable(work)))
         _ = try RemoveMembers(key: key, kind: .set, members: members).apply(to: &rows, in: context)
         progress.count = progress.count + members.count
-        progress.room = progress.room - members.count * work
+        progress.workLeft = progress.workLeft - members.count * work
         return progress.count < progress.strings.count ? nil : .values(progress.strings)
     }
 

@@ -223,7 +223,7 @@ struct SortedSetPop: PopOperation {
             try set.remove(ScoredRun(SortedSetRange(isReversed: takesHighest), of: set.header, in: rows, limit: limit), from: &rows)
             try set.finish(in: &rows, slot: context.slot)
             progress.count = progress.count + limit
-            progress.room = progress.room - limit * ScoredRun.work
+            progress.workLeft = progress.workLeft - limit * ScoredRun.work
             return progress.count < progress.strings.count / 2 ? nil : Popped(keyIndex: index, values: progress.strings).outcome
         }
         return try apply(to: &rows, in: context)
@@ -295,7 +295,7 @@ struct SortedSetRemoveRange: SteppedWrite {
         try set.remove(run, from: &rows)
         try set.finish(in: &rows, slot: context.slot)
         progress.count = progress.count + run.members.count
-        progress.room = progress.room - run.members.count * ScoredRun.work
+        progress.workLeft = progress.workLeft - run.members.count * ScoredRun.work
         return progress.count < total && !run.members.isEmpty ? nil : .integer(Int64(progress.count))
     }
 

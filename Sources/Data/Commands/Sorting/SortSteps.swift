@@ -28,7 +28,7 @@ struct SortSteps {
         guard source.kind != .hash, source.kind != .stream else { throw WrongKind() }
         var list = OpenCollection(draft: progress, .list, for: destination, in: &rows)
         let isFirstPhase: Bool = progress.phase == 1
-        let bytesMax: Int = max(progress.room, 0) * Work.bytesOfUnit
+        let bytesMax: Int = max(progress.workLeft, 0) * Work.bytesOfUnit
         let (page, isLast): ([Element], Bool) = try nextPage(&progress, of: list.header, rows)
         var byteCount: Int = 0
         for element in page {
@@ -49,7 +49,7 @@ struct SortSteps {
             guard byteCount <= bytesMax else {
                 progress.draft = list.header
                 progress.cursor = element.subkey
-                progress.room = 0
+                progress.workLeft = 0
                 return nil
             }
         }

@@ -12,7 +12,7 @@ extension WriteProgress {
     mutating func isShortPop(_ wanted: Int64, from collection: Collection, work: Int) -> Bool {
         let count = Int(clamping: min(wanted, Int64(clamping: collection.count)))
         guard strings.isEmpty, count <= affordable(work) else { return false }
-        room -= max(count, 0) * work
+        workLeft -= max(count, 0) * work
         return true
     }
 

@@ -52,7 +52,7 @@ extension SlicedWrite {
         let start: Int = progress.count
         let itemCount: Int = items.count
         let count: Int = min(itemCount - start, progress.affordable(itemWork * groupCount) * groupCount)
-        progress.room -= count * itemWork
+        progress.workLeft -= count * itemWork
         guard count < itemCount else { return nil }
         var slice: Self = self
         slice.items = Array(items[start..<start + count])

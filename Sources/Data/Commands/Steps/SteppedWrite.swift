@@ -5,7 +5,7 @@ protocol SteppedWrite: WriteOperation {}
 
 extension SteppedWrite {
     func apply(to rows: inout some Rows, in context: OperationContext) throws -> Outcome {
-        var progress = WriteProgress(room: .max)
+        var progress = WriteProgress(workLeft: .max)
         while true { if let outcome = try proceed(&progress, on: &rows, in: context) { return outcome } }
     }
 }
@@ -13,8 +13,8 @@ extension SteppedWrite {
 extension WriteOperation {
     /// For a write whose cost shows only while it runs. If that is too much, nothing happens, the outcome is nil, and phase 1 begins.
     func applyIfShort(_ progress: inout WriteProgress, to rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        let limit = WorkLimit(progress.room)
-        defer { progress.room = limit.room }
+        let limit = WorkLimit(progress.workLeft)
+        defer { progress.workLeft = limit.workLeft }
         guard let (outcome, changes) = try staged(over: rows, limit: limit, in: context) else {
             progress.phase = 1
             return nil

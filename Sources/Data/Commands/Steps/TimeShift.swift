@@ -17,7 +17,7 @@ package struct TimeShift {
         defer { rows.advance(to: now) }
         while case let page = try rows.keys(after: UInt64(progress.count), limit: Self.pageSize), !page.isEmpty {
             for row in page {
-                guard progress.room > 0, try shift(row.key, &progress, on: &rows) else { return false }
+                guard progress.workLeft > 0, try shift(row.key, &progress, on: &rows) else { return false }
                 progress.count = Int(clamping: row.id)
             }
         }
@@ -29,12 +29,12 @@ package struct TimeShift {
 
     /// Returns false if the key needs another step. Its own expiry moves in the last one.
     private func shift(_ key: Key, _ progress: inout WriteProgress, on rows: inout some Rows) throws -> Bool {
-        progress.room -= Work.lookUp
+        progress.workLeft -= Work.lookUp
         guard let state = try rows.state(of: key) else { return true }
         let expiry: Expiry = state.expiresAt.map { .at(earlier($0)) } ?? .never
         guard let kind = state.kind, var open = try OpenCollection(existing: key, kind, in: rows) else {
             guard expiry != .never, let value = try rows.value(of: key) else { return true }
-            progress.room -= Work.write + Work.ofBytes(value.count)
+            progress.workLeft -= Work.write + Work.ofBytes(value.count)
             try rows.put(key, value, expiry: expiry, slot: state.modifiedSlot)
             return true
         }
@@ -42,7 +42,7 @@ package struct TimeShift {
         if kind == .hash, !open.header.details.isEmpty { isDone = try shiftFields(of: &open, &progress, on: &rows) }
         if kind == .stream { isDone = try shiftGroups(of: &open, &progress, on: &rows) }
         if isDone, expiry != .never { open.touch() }
-        progress.room -= Work.write
+        progress.workLeft -= Work.write
         try open.finish(in: &rows, expiry: isDone ? expiry : .unchanged, slot: state.modifiedSlot)
         return isDone
     }

@@ -4,7 +4,7 @@ package import DecreeRows
 /// says what the fields mean for it.
 package struct WriteProgress: Hashable, Sendable {
     /// The `Work` that the present step may still do. It is not stored.
-    package var room: Int
+    package var workLeft: Int
     var phase: Int = 0
     var count: Int = 0
     /// The last element that `scan` has passed on.
@@ -15,10 +15,10 @@ package struct WriteProgress: Hashable, Sendable {
     /// A collection that is being built, and has no key yet.
     package internal(set) var draft: Collection?
 
-    package init(room: Int) { self.room = room }
+    package init(workLeft: Int) { self.workLeft = workLeft }
 
     /// How many items of this cost the step takes. At least one, so that every step advances.
-    func affordable(_ work: Int) -> Int { max(1, room / work) }
+    func affordable(_ work: Int) -> Int { max(1, workLeft / work) }
 
     /// Passes on the elements of the range after the cursor, until `body` returns false. `work` is what `body` costs. Returns false if the
     /// room ran out first; otherwise the cursor is ready for another range.
@@ -29,9 +29,9 @@ package struct WriteProgress: Hashable, Sendable {
         var count = 0
         var isCut = false
         try rows.forEachElement(in: cursor.map(range.following) ?? range, of: collection, expected: expected) { element in
-            isCut = room <= 0 && count >= least
+            isCut = workLeft <= 0 && count >= least
             guard !isCut else { return false }
-            (count, room, cursor) = (count + 1, room - Work.ofReading(element) - work, element.subkey)
+            (count, workLeft, cursor) = (count + 1, workLeft - Work.ofReading(element) - work, element.subkey)
             return try body(element)
         }
         if !isCut { cursor = nil }
@@ -81,7 +81,7 @@ extension WriteProgress: ByteForm {
     }
 
     package init(from reader: inout ByteReader) throws(CodingError) {
-        room = 0
+        workLeft = 0
         phase = Int(clamping: try reader.readVarint())
         count = Int(clamping: try reader.readVarint())
         cursor = try reader.readOptional()

@@ -74,12 +74,12 @@ package struct GroupRead: WriteOperation {
         }
         repeat {
             if let outcome: Outcome = try deliverPage(&progress, on: &rows, in: context) { return outcome }
-        } while progress.room > 0
+        } while progress.workLeft > 0
         return nil
     }
 
     private func deliverPage(_ progress: inout WriteProgress, on rows: inout some Rows, in context: OperationContext) throws -> Outcome? {
-        progress.room -= OpenGroup.pendingWork
+        progress.workLeft -= OpenGroup.pendingWork
         let index: Int = progress.phase - 1
         let start = Int(clamping: progress.numbers[0])
         guard var open = try OpenGroup(group, at: keys[index], in: rows) else { return .failed(.noGroup) }

@@ -78,7 +78,7 @@ struct OpenGroup {
     {
         let limit = progress.affordable(Self.pendingWork)
         let page = try rows.elements(in: StreamSubkey.pending(of: name, consumer), of: stream.header, limit: limit + 1)
-        progress.room -= page.count * Self.pendingWork
+        progress.workLeft -= page.count * Self.pendingWork
         guard page.count > limit else { return true }
         for element in page.dropLast() { try removePending(element.streamID, from: &rows) }
         state.pendingCount = state.pendingCount.reduced(by: UInt64(limit))

@@ -65,7 +65,7 @@ struct StreamDelete: SteppedWrite {
         let work: Int = Work.lookUp + Work.write + references.work + (group == nil ? 0 : OpenGroup.pendingWork)
         for id in ids.dropFirst(progress.numbers.count).prefix(progress.affordable(work)) {
             progress.numbers.append(UInt64(bitPattern: try remove(id, from: &stream, references, in: &rows).rawValue))
-            progress.room -= work
+            progress.workLeft -= work
         }
         try stream.finish(in: &rows, slot: context.slot)
         return progress.numbers.count < ids.count ? nil : .integers(progress.numbers.map { Int64(bitPattern: $0) })

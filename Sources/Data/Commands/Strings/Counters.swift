@@ -36,7 +36,7 @@ package struct Increment: WriteOperation {
     package var code: OperationCode { .kind(6, level: 1) }
     package var isShort: Bool { true }
     package var hasShortAnswer: Bool { true }
-    package var briefKey: Key? { key }
+    package var inlineKey: Key? { key }
 
     package mutating func operands(_ coder: inout OperandCoder) {
         coder.key(&key, .readWrite)

@@ -128,7 +128,7 @@ package struct SetString: WriteOperation {
     }
     package var isShort: Bool { !returnsPrevious }
     package var variants: [SetString] { [SetString(), SetString(timeToLive: .unlimited)] }
-    package var briefKey: Key? { key }
+    package var inlineKey: Key? { key }
 
     // A plain `SET` has only empty flags and its value. It is so frequent that the next three spare it the coder.
     package var erased: AnyWrite {

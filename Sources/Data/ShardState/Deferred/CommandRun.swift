@@ -1,19 +1,19 @@
 import DecreeCommands
 import DecreeRows
 
-/// One turn of a command: as much of it as `room` allows.
+/// One turn of a command: as much of it as `workLeft` allows.
 struct CommandRun {
     private let command: SessionCommand
     /// The command's own. Its keys get it as their version, whichever entry carries the work out.
     private let slot: UInt64
     private(set) var progress: CommandProgress
-    private(set) var room: Int
+    private(set) var workLeft: Int
 
-    init(_ command: SessionCommand, slot: UInt64, _ progress: consuming CommandProgress, room: Int) {
+    init(_ command: SessionCommand, slot: UInt64, _ progress: consuming CommandProgress, workLeft: Int) {
         self.command = command
         self.slot = slot
         self.progress = progress
-        self.room = room
+        self.workLeft = workLeft
     }
 
     /// Nil if the command needs more steps. `step` is the slot of the present entry.
@@ -47,8 +47,8 @@ struct CommandRun {
     ) throws -> Outcome? {
         // A write without a limit in its entry has the rules of an earlier release, or is always short.
         if case .write = command.mutation, command.workMax != nil, interpreter.serves(command.mutation, rules: command.rules) { return nil }
-        let limit = WorkLimit(room, countsWholeStrings: command.rules < .fourth)
-        defer { room = limit.room - 2 * Work.lookUp - Work.write }
+        let limit = WorkLimit(workLeft, countsWholeStrings: command.rules < .fourth)
+        defer { workLeft = limit.workLeft - 2 * Work.lookUp - Work.write }
         guard case .transaction(let transaction) = command.mutation, command.workMax != nil else {
             return try interpreter.perform(command, slot: slot, on: &rows, limit: command.workMax == nil ? nil : limit)
         }
@@ -72,9 +72,9 @@ struct CommandRun {
     }
 
     private mutating func proceed(_ write: AnyWrite, _ interpreter: inout Interpreter, on rows: inout some Rows) throws -> Outcome? {
-        progress.write.room = room
+        progress.write.workLeft = workLeft
         let outcome = try interpreter.proceed(write, &progress.write, slot: slot, on: &rows)
-        room = exchange(&progress.write.room, with: 0)
+        workLeft = exchange(&progress.write.workLeft, with: 0)
         if outcome != nil { try interpreter.absentKeys.forgetWritten(by: .write(write), in: rows) }
         return outcome
     }
@@ -83,17 +83,17 @@ struct CommandRun {
         _ transaction: Transaction, _ interpreter: inout Interpreter, on rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Outcome? {
         for part in transaction.commands[progress.doneCount...] {
-            guard room > 0 else { return nil }
+            guard workLeft > 0 else { return nil }
             let outcome: Outcome?
             switch part {
             case .query(let query):
                 outcome = try interpreter.answer(query, from: rows, at: rows.time)
-                room = room - Work.lookUp
+                workLeft = workLeft - Work.lookUp
             case .mutation(.write(let write)):
                 // In steps such a pop may take other elements than its script has seen.
                 if write.mayAnswerManyElements {
                     outcome = try interpreter.perform(write, slot: slot, on: &rows)
-                    room = room - 16 * Work.write
+                    workLeft = workLeft - 16 * Work.write
                     try interpreter.absentKeys.forgetWritten(by: .write(write), in: rows)
                 } else {
                     outcome = try proceed(write, &interpreter, on: &rows)
@@ -104,7 +104,7 @@ struct CommandRun {
             guard let outcome else { return nil }
             if transaction.reply == nil { progress.outcomes.append(outcome) }
             progress.doneCount = progress.doneCount + 1
-            progress.write = WriteProgress(room: 0)
+            progress.write = WriteProgress(workLeft: 0)
         }
         return transaction.reply.map { .value($0) } ?? .transaction(progress.outcomes)
     }

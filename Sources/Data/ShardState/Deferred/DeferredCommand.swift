@@ -6,18 +6,18 @@ import DecreeRows
 struct DeferredCommand: Sendable {
     let slot: UInt64
     let command: SessionCommand
-    private(set) var footprint: Footprint
+    private(set) var readWriteSet: ReadWriteSet
     /// Of the command's byte form. It may be long, and never changes.
     let checksum: UInt64
     var progress: CommandProgress
 
-    init(_ command: SessionCommand, slot: UInt64, _ progress: CommandProgress, footprint: Footprint? = nil, checksum: UInt64? = nil) {
+    init(_ command: SessionCommand, slot: UInt64, _ progress: CommandProgress, readWriteSet: ReadWriteSet? = nil, checksum: UInt64? = nil) {
         self.command = command
         self.slot = slot
         self.progress = progress
-        self.footprint = footprint ?? Footprint(.mutation(command.mutation))
+        self.readWriteSet = readWriteSet ?? ReadWriteSet(.mutation(command.mutation))
         self.checksum = checksum ?? Checksum.of(command.bytes)
-        if let flushed = flushedRows { self.footprint = Footprint(deletingRowsOf: flushed.database) }
+        if let flushed = flushedRows { self.readWriteSet = ReadWriteSet(deletingRowsOf: flushed.database) }
         if sharedWrites != nil { narrow(to: progress) }
     }
 
@@ -27,7 +27,7 @@ struct DeferredCommand: Sendable {
     mutating func narrow(to next: CommandProgress) {
         progress = next
         let waiting = zip(sharedWrites?.keys ?? [], next.outcomes).filter { $1 == .failed(.deferred) }
-        footprint = Footprint(waiting.map(\.0), isExclusive: true)
+        readWriteSet = ReadWriteSet(waiting.map(\.0), isExclusive: true)
     }
 
     /// Refuses the waiting writes of a shared entry, except those of these keys.
@@ -62,7 +62,7 @@ struct DeferredCommand: Sendable {
     mutating func unlockFlush(lastID: UInt64) -> Bool {
         guard let database = finalFlush, flushedRows == nil else { return false }
         Flush.setLastRow(lastID, in: &progress.write)
-        footprint = Footprint(deletingRowsOf: database)
+        readWriteSet = ReadWriteSet(deletingRowsOf: database)
         return true
     }
 
@@ -74,7 +74,7 @@ struct DeferredCommand: Sendable {
     var grownKey: Key? { if case .write(let write) = command.mutation, write.operation.onlyAdds { write.firstKey } else { nil } }
 
     /// Whether keys come and go between its steps. Any other command makes its key in its first step or its last, and then keeps it.
-    var changesKeysBetweenSteps: Bool { if case .transaction = command.mutation { true } else { footprint.writesSeveral } }
+    var changesKeysBetweenSteps: Bool { if case .transaction = command.mutation { true } else { readWriteSet.writesSeveral } }
 }
 
 /// How far a command has come.
@@ -86,7 +86,7 @@ struct CommandProgress: Hashable, Sendable {
     /// For a transaction: how many of its commands are done, and their outcomes unless it has a script's reply.
     var doneCount: Int = 0
     var outcomes: [Outcome] = []
-    var write = WriteProgress(room: 0)
+    var write = WriteProgress(workLeft: 0)
 }
 
 /// The byte form: the last step u64, big-endian; the time u64; the count of done commands as a varint; their outcomes; the write's progress.

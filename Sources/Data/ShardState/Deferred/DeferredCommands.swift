@@ -26,7 +26,7 @@ package struct DeferredCommands: Sendable {
     private var running: [DeferredCommand] = []
     /// Ascending by slot.
     private var waiting: [DeferredCommand] = []
-    private var waitingFootprint = Footprint()
+    private var waitingKeys = ReadWriteSet()
     /// It follows from `waiting` and the locks, so the table does not store it.
     private var lockWaiters = LockWaiters()
     private var byteCount: Int = 0
@@ -84,18 +84,20 @@ package struct DeferredCommands: Sendable {
 
     // MARK: Locks
 
-    private func contains(where isConcerned: (Footprint) -> Bool) -> Bool {
-        running.contains { isConcerned($0.footprint) } || isConcerned(waitingFootprint)
+    private func contains(where isConcerned: (ReadWriteSet) -> Bool) -> Bool {
+        running.contains { isConcerned($0.readWriteSet) } || isConcerned(waitingKeys)
     }
 
-    package func overlap(_ footprint: Footprint) -> Bool { contains(where: footprint.overlaps) || parts.locks.overlap(footprint) }
+    package func overlap(_ readWriteSet: ReadWriteSet) -> Bool {
+        contains(where: readWriteSet.overlaps) || parts.locks.overlap(readWriteSet)
+    }
     func use(_ range: KeyBounds) -> Bool { contains { $0.uses(range) } || parts.locks.use(range) }
     var useWholeDatabase: Bool { use(KeyBounds(lower: [], upper: [])) }
     package func use(_ key: Key) -> Bool { !isIdle && (contains { $0.uses(key) } || parts.locks.use(key)) }
     package func write(_ key: Key) -> Bool { !isIdle && (contains { $0.writes(key) } || parts.locks.write(key)) }
 
     /// Whether a command on these keys would wait for a transaction across shards, directly or behind other commands.
-    package func meetsLocks(_ footprint: Footprint) -> Bool { parts.locks.overlap(footprint) || lockWaiters.overlap(footprint) }
+    package func meetsLocks(_ readWriteSet: ReadWriteSet) -> Bool { parts.locks.overlap(readWriteSet) || lockWaiters.overlap(readWriteSet) }
 
     package func waitsForLocks(_ id: CommandID) -> Bool { lockWaiters.contains(id) }
 
@@ -104,27 +106,27 @@ package struct DeferredCommands: Sendable {
 
     /// Whether a transaction that has the locks `held` has to wait before it uses the further keys `needed`. It passes the ordered
     /// commands that wait for it anyway. Otherwise a pipeline behind its lock could keep it from ever getting those keys.
-    func overlap(_ needed: Footprint, holding held: Footprint) -> Bool {
-        if parts.locks.overlap(needed) || running.contains(where: { $0.footprint.overlaps(needed) }) { return true }
-        guard waitingFootprint.overlaps(needed) else { return false }
+    func overlap(_ needed: ReadWriteSet, holding held: ReadWriteSet) -> Bool {
+        if parts.locks.overlap(needed) || running.contains(where: { $0.readWriteSet.overlaps(needed) }) { return true }
+        guard waitingKeys.overlaps(needed) else { return false }
         var behindHeld = LockWaiters()
         for next in waiting {
-            behindHeld.consider(next, meetsLock: held.overlaps(next.footprint))
-            if next.footprint.overlaps(needed), !(next.command.isOrdered && behindHeld.contains(next.command.id)) { return true }
+            behindHeld.consider(next, meetsLock: held.overlaps(next.readWriteSet))
+            if next.readWriteSet.overlaps(needed), !(next.command.isOrdered && behindHeld.contains(next.command.id)) { return true }
         }
         return false
     }
 
     /// For the keys of a shared entry whose writes can't happen now, whether they have to wait or are refused. If a write of an ordered
     /// entry waits for a transaction, all its writes wait.
-    func obstacles(to keys: some Sequence<Key>, isOrdered: Bool) -> [Key: CommandFailure] {
-        var obstacles: [Key: CommandFailure] = [:]
-        for key in keys where use(key) { obstacles[key] = parts.stall(Footprint([key], isExclusive: true)) ? .undecided : .deferred }
-        guard isOrdered, !obstacles.isEmpty, meetsLocks(Footprint(keys.filter { obstacles[$0] == .deferred }, isExclusive: true)) else {
-            return obstacles
+    func blockers(to keys: some Sequence<Key>, isOrdered: Bool) -> [Key: CommandFailure] {
+        var blockers: [Key: CommandFailure] = [:]
+        for key in keys where use(key) { blockers[key] = parts.stall(ReadWriteSet([key], isExclusive: true)) ? .undecided : .deferred }
+        guard isOrdered, !blockers.isEmpty, meetsLocks(ReadWriteSet(keys.filter { blockers[$0] == .deferred }, isExclusive: true)) else {
+            return blockers
         }
-        for key in keys where obstacles[key] == nil { obstacles[key] = .deferred }
-        return obstacles
+        for key in keys where blockers[key] == nil { blockers[key] = .deferred }
+        return blockers
     }
 
     /// Which deferred commands a read has to wait for.
@@ -154,31 +156,31 @@ package struct DeferredCommands: Sendable {
         case .read(let wait as AwaitElements) where wait.isHint: return false
         case .part, .script: return false
         default:
-            let footprint = Footprint(.query(query))
-            guard wait == .runningWriters else { return overlap(footprint) }
-            return running.contains { $0.footprint.overlaps(footprint) } || parts.locks.overlap(footprint)
+            let readWriteSet = ReadWriteSet(.query(query))
+            guard wait == .runningWriters else { return overlap(readWriteSet) }
+            return running.contains { $0.readWriteSet.overlaps(readWriteSet) } || parts.locks.overlap(readWriteSet)
         }
     }
 
     /// For a query that is locked: whether it would wait for a transaction whose decision is overdue.
     package func stall(_ query: Query, for wait: Wait) -> Bool {
-        parts.stall(wait == .users ? Footprint(query.keys.all, isExclusive: true) : Footprint(.query(query)))
+        parts.stall(wait == .users ? ReadWriteSet(query.keys.all, isExclusive: true) : ReadWriteSet(.query(query)))
     }
 
     /// Whether a coordinator's read has to be refused. Commands that wait for its own locks are not in its way.
     func lock(_ read: PartRead) -> Bool {
         guard !isIdle else { return false }
-        guard let held = read.holder.flatMap({ parts[$0]?.open }), held.state == .locked else { return overlap(read.footprint) }
-        return overlap(read.footprint.subtracting(held.locks), holding: held.locks)
+        guard let held = read.holder.flatMap({ parts[$0]?.open }), held.state == .locked else { return overlap(read.readWriteSet) }
+        return overlap(read.readWriteSet.subtracting(held.locks), holding: held.locks)
     }
 
     /// The leader makes such reads wait for the transactions across shards that are prepared when they arrive (`KeyListReads`).
     private func changeKeySet(of database: Database?, _ wait: Wait) -> Bool {
         guard !running.isEmpty else { return false }
-        if wait == .runningWriters { return running.contains { $0.changesKeysBetweenSteps && $0.footprint.writes(in: database) } }
+        if wait == .runningWriters { return running.contains { $0.changesKeysBetweenSteps && $0.readWriteSet.writes(in: database) } }
         // Otherwise a bulk load would keep such reads waiting until its end.
         let growing = Set(running.compactMap(\.grownKey))
-        return [running, waiting].joined().contains { $0.footprint.writes(in: database) && $0.grownKey.map(growing.contains) != true }
+        return [running, waiting].joined().contains { $0.readWriteSet.writes(in: database) && $0.grownKey.map(growing.contains) != true }
     }
 
     // MARK: Turns
@@ -197,18 +199,18 @@ package struct DeferredCommands: Sendable {
     private mutating func keep(_ command: DeferredCommand) {
         guard command.progress.lastStep == 0 else { return running.append(command) }
         waiting.append(command)
-        waitingFootprint.formUnion(command.footprint)
+        waitingKeys.formUnion(command.readWriteSet)
         findOutIfItWaitsForLocks(command)
     }
 
     /// A waiting request for locks counts too: its transaction will have the keys before the commands behind it.
     private mutating func findOutIfItWaitsForLocks(_ command: DeferredCommand) {
-        lockWaiters.consider(command, meetsLock: command.requestsLocks || parts.locks.overlap(command.footprint))
+        lockWaiters.consider(command, meetsLock: command.requestsLocks || parts.locks.overlap(command.readWriteSet))
     }
 
     /// Empties the queue, so that the caller can `keep` the commands that go on waiting.
     private mutating func takeWaiting() -> [DeferredCommand] {
-        waitingFootprint = Footprint()
+        waitingKeys = ReadWriteSet()
         lockWaiters = LockWaiters()
         return exchange(&waiting, with: [])
     }
@@ -237,7 +239,7 @@ package struct DeferredCommands: Sendable {
     }
 
     /// Begins the waiting commands that overlap no earlier one, in their order. `turn` returns nil if the step has no more room. It also gets those
-    /// that `TransactionParts.stall`, to refuse them. A shared entry gets a turn, with its `obstacles`, as soon as any of its writes can end.
+    /// that `TransactionParts.stall`, to refuse them. A shared entry gets a turn, with its `blockers`, as soon as any of its writes can end.
     mutating func beginWaiting(_ turn: (inout DeferredCommand, inout TransactionParts, [Key: CommandFailure]) throws -> Bool?) rethrows {
         guard exchange(&mayRelease, with: false) else { return }
         var needsAnotherStep = false
@@ -245,8 +247,8 @@ package struct DeferredCommands: Sendable {
         for var command in takeWaiting() {
             if !mayRelease, isReady(command) || isStalled(command) {
                 let isOrdered = command.command.isOrdered
-                let obstacles = command.sharedWrites == nil ? [:] : obstacles(to: command.footprint.writes, isOrdered: isOrdered)
-                let isFinished = try turn(&command, &parts, obstacles)
+                let blockers = command.sharedWrites == nil ? [:] : blockers(to: command.readWriteSet.writes, isOrdered: isOrdered)
+                let isFinished = try turn(&command, &parts, blockers)
                 if command.sharedWrites != nil, isReady(command) { needsAnotherStep = true }
                 mayRelease = isFinished == nil
                 if isFinished == true {
@@ -260,21 +262,21 @@ package struct DeferredCommands: Sendable {
 
     func isReady(_ command: DeferredCommand) -> Bool {
         guard !holdsPredecessor(of: command.command) else { return false }
-        guard command.sharedWrites != nil else { return !overlap(command.footprint) }
-        return !(command.command.isOrdered && meetsLocks(command.footprint)) && !command.footprint.writes.allSatisfy(use)
+        guard command.sharedWrites != nil else { return !overlap(command.readWriteSet) }
+        return !(command.command.isOrdered && meetsLocks(command.readWriteSet)) && !command.readWriteSet.writes.allSatisfy(use)
     }
 
     /// A command is not refused before its predecessor has ended. The next command names only this one, and would pass both.
     private func isStalled(_ command: DeferredCommand) -> Bool {
-        command.command.session != .none && parts.stall(command.footprint) && !holdsPredecessor(of: command.command)
+        command.command.session != .none && parts.stall(command.readWriteSet) && !holdsPredecessor(of: command.command)
     }
 
     /// Removes the locks and prepares that wait, and that use one of these keys. While a long command runs there, that would free nothing.
     mutating func takeLockRequests(in range: KeyBounds) -> [DeferredCommand] {
-        guard !running.contains(where: { $0.footprint.uses(range) }) else { return [] }
+        guard !running.contains(where: { $0.readWriteSet.uses(range) }) else { return [] }
         var taken: [DeferredCommand] = []
         for command in takeWaiting() {
-            guard case .twoPhase(let step) = command.command.mutation, step.id != nil, command.footprint.uses(range) else {
+            guard case .twoPhase(let step) = command.command.mutation, step.id != nil, command.readWriteSet.uses(range) else {
                 keep(command)
                 continue
             }
@@ -294,18 +296,18 @@ package struct DeferredCommands: Sendable {
     /// So does a shared entry that removes a hash's expired fields turn by turn, which is known only for ordered ones.
     mutating func cancel(_ ids: Set<CommandID>) -> [DeferredCommand] {
         var cancelled: [DeferredCommand] = []
-        var behindRunning: Footprint = running.reduce(into: Footprint()) { $0.formUnion($1.footprint) }
+        var behindRunning: ReadWriteSet = running.reduce(into: ReadWriteSet()) { $0.formUnion($1.readWriteSet) }
         let formerLockWaiters = lockWaiters
         for var command in takeWaiting() {
             let makesProgress = command.command.isOrdered && !formerLockWaiters.contains(command.command.id)
-            if makesProgress { behindRunning.formUnion(command.footprint) }
+            if makesProgress { behindRunning.formUnion(command.readWriteSet) }
             guard !makesProgress, !holdsPredecessor(of: command.command) else {
                 keep(command)
                 continue
             }
-            var blocked = command.footprint
+            var blocked = command.readWriteSet
             if command.sharedWrites != nil {
-                blocked = Footprint(blocked.writes.filter(behindRunning.uses), isExclusive: true)
+                blocked = ReadWriteSet(blocked.writes.filter(behindRunning.uses), isExclusive: true)
                 if ids.contains(command.command.id) { command.cancelWrites(keeping: blocked.writes) }
                 mayRelease = true
             }

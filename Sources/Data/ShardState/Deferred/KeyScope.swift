@@ -10,9 +10,9 @@ package enum KeyScope: Sendable {
     package init(changedBy mutation: Mutation) {
         switch mutation {
         case .write, .shared, .transaction, .removeExpired, .watchAbsent:
-            self = mutation.isFlush ? .everything : .keys(Footprint(.mutation(mutation)).writes)
+            self = mutation.isFlush ? .everything : .keys(ReadWriteSet(.mutation(mutation)).writes)
         // A prepare also locks a key against readers if it has only read it, and the key has a TTL.
-        case .twoPhase(let step): self.init(usedBy: step.footprint)
+        case .twoPhase(let step): self.init(usedBy: step.readWriteSet)
         // The table has locked the keys of the commands that these continue, or an earlier entry names them.
         case .step, .cancel: self = .keys([])
         case .openSession, .keepSession, .compareTables, .compareRows: self = .keys([])
@@ -24,14 +24,14 @@ package enum KeyScope: Sendable {
         if !query.namesItsKeys {
             self = .everything
         } else if case .part(let read) = query {
-            self.init(usedBy: read.footprint)
+            self.init(usedBy: read.readWriteSet)
         } else {
-            self.init(usedBy: Footprint(.query(query)))
+            self.init(usedBy: ReadWriteSet(.query(query)))
         }
     }
 
-    private init(usedBy footprint: Footprint) {
-        self = footprint.usesWholeDatabase ? .everything : .keys(footprint.reads.union(footprint.writes))
+    private init(usedBy readWriteSet: ReadWriteSet) {
+        self = readWriteSet.usesWholeDatabase ? .everything : .keys(readWriteSet.reads.union(readWriteSet.writes))
     }
 }
 

@@ -7,18 +7,18 @@ import DecreeRows
 /// commands of their connections have to wait too. Otherwise the transaction could see those without the earlier ones.
 struct LockWaiters: Sendable {
     private var ids: Set<CommandID> = []
-    private var footprint = Footprint()
+    private var readWriteSet = ReadWriteSet()
 
     func contains(_ id: CommandID) -> Bool { !ids.isEmpty && ids.contains(id) }
 
     func containsPredecessor(of command: SessionCommand) -> Bool { command.orderedPredecessor.map(contains) ?? false }
 
-    func overlap(_ other: Footprint) -> Bool { !ids.isEmpty && footprint.overlaps(other) }
+    func overlap(_ other: ReadWriteSet) -> Bool { !ids.isEmpty && readWriteSet.overlaps(other) }
 
     /// Takes the waiting commands in their order. Adds this one if it `meetsLock` itself, or waits behind one that was added.
     mutating func consider(_ next: DeferredCommand, meetsLock: Bool) {
-        guard meetsLock || containsPredecessor(of: next.command) || overlap(next.footprint) else { return }
+        guard meetsLock || containsPredecessor(of: next.command) || overlap(next.readWriteSet) else { return }
         ids.insert(next.command.id)
-        footprint.formUnion(next.footprint)
+        readWriteSet.formUnion(next.readWriteSet)
     }
 }

@@ -76,9 +76,9 @@ package struct Sessions: Sendable {
         if case .failed(.outOfOrder) = outcome { return }
         var kept = outcome
         if command.isPipelinedRead {
-            let room = min(Self.keptReadBytesMax.each, Self.keptReadBytesMax.all - entries[index].session.kept.byteCount)
+            let remaining = min(Self.keptReadBytesMax.each, Self.keptReadBytesMax.all - entries[index].session.kept.byteCount)
             // Later writes may have been applied by the time of a retry, so the retry must not read again.
-            if outcome.byteCount > room { kept = .failed(.alreadyAnswered) }
+            if outcome.byteCount > remaining { kept = .failed(.alreadyAnswered) }
         }
         entries[index].session.keep(kept, for: command.sequence)
     }

@@ -12,19 +12,19 @@ struct SharedRun {
     private let slot: UInt64
     /// It has one outcome for each write, which is `deferred` while the write waits.
     private(set) var progress: CommandProgress
-    private(set) var room: Int
+    private(set) var workLeft: Int
 
-    /// `slot` is the entry's own. `room` limits only the removal of expired fields, and new TTLs of long strings.
-    init(_ shared: SharedWrites, of command: SessionCommand, slot: UInt64, _ progress: consuming CommandProgress, room: Int) {
+    /// `slot` is the entry's own. `workLeft` limits only the removal of expired fields, and new TTLs of long strings.
+    init(_ shared: SharedWrites, of command: SessionCommand, slot: UInt64, _ progress: consuming CommandProgress, workLeft: Int) {
         if progress.outcomes.isEmpty { progress.outcomes = Array(repeating: .failed(.deferred), count: shared.writes.count) }
         self.shared = shared
         self.command = command
         self.slot = slot
         self.progress = progress
-        self.room = room
+        self.workLeft = workLeft
     }
 
-    /// Returns whether all writes have their outcomes. `locks` is what `DeferredCommands.obstacles` says of their keys.
+    /// Returns whether all writes have their outcomes. `locks` is what `DeferredCommands.blockers` says of their keys.
     mutating func proceed<Base: Rows>(
         despite locks: [Key: CommandFailure], _ interpreter: inout Interpreter, on rows: inout Base,
         report: (ApplyEvent, inout Base) throws -> Void
@@ -35,24 +35,24 @@ struct SharedRun {
         interpreter.followRules(of: command)
         defer { interpreter.followRules(of: nil) }
         let servesAll = interpreter.transfers.servesAll
-        var obstacles = locks
+        var blockers = locks
         for (index, write) in shared.writes.enumerated() {
             guard case .failed(.deferred) = progress.outcomes[index] else { continue }
             let key = write.firstKey
-            if !servesAll, !interpreter.transfers.serves(key) { obstacles[key] = .keysElsewhere }
-            if obstacles[key] == nil, try !leaveFewDueFields(for: write, in: &rows, report: report) { obstacles[key] = .deferred }
-            if obstacles[key] == nil, write.hasTTL, try !chargeRewrite(by: write, in: rows) { obstacles[key] = .deferred }
-            if let obstacle = obstacles[key] {
-                progress.outcomes[index] = .failed(obstacle)
+            if !servesAll, !interpreter.transfers.serves(key) { blockers[key] = .keysElsewhere }
+            if blockers[key] == nil, try !leaveFewDueFields(for: write, in: &rows, report: report) { blockers[key] = .deferred }
+            if blockers[key] == nil, write.hasTTL, try !chargeRewrite(by: write, in: rows) { blockers[key] = .deferred }
+            if let blocker = blockers[key] {
+                progress.outcomes[index] = .failed(blocker)
                 continue
             }
             progress.outcomes[index] = try interpreter.perform(write, slot: slot, on: &rows)
-            room -= 2 * Work.lookUp + Work.write
+            workLeft -= 2 * Work.lookUp + Work.write
             // A later write may delete the key again.
             try interpreter.absentKeys.forgetWritten(by: .write(write), in: rows)
             try report(.wrote(.write(write), slot: slot, isLast: true), &rows)
         }
-        return !obstacles.values.contains(.deferred)
+        return !blockers.values.contains(.deferred)
     }
 
     /// A new TTL brings the key's whole string into the table's batch, and a batch ends only between entries. Returns false if the write has to
@@ -60,8 +60,8 @@ struct SharedRun {
     private mutating func chargeRewrite(by write: AnyWrite, in rows: some ReadableRows) throws -> Bool {
         guard write.operation is Expire, try rows.state(of: write.firstKey)?.kind == nil else { return true }
         let work = Work.ofBytes(try rows.length(of: write.firstKey) ?? 0)
-        guard work == 0 || room > 0 else { return false }
-        room -= work
+        guard work == 0 || workLeft > 0 else { return false }
+        workLeft -= work
         return true
     }
 
@@ -70,9 +70,9 @@ struct SharedRun {
         for write: AnyWrite, in rows: inout Base, report: (ApplyEvent, inout Base) throws -> Void
     ) throws -> Bool {
         guard let hash = write.operation.changedHash, try rows.hasDueFields(of: hash, moreThan: Self.dueFieldsMax) else { return true }
-        guard room > 0 else { return false }
-        var step = WriteProgress(room: room)
-        defer { room = step.room }
+        guard workLeft > 0 else { return false }
+        var step = WriteProgress(workLeft: workLeft)
+        defer { workLeft = step.workLeft }
         if try rows.leaveFewDueFields(of: hash, &step, slot: slot) { return true }
         try report(.wrote(.removeExpired(keys: [hash]), slot: slot, isLast: true), &rows)
         return false

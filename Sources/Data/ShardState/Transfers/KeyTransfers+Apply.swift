@@ -102,13 +102,13 @@ extension KeyTransfers {
     }
 
     /// The most rows that one command examines.
-    private static let removedAtOnceMax = 500
+    private static let removedPerStepMax = 500
 
     /// Returns the id after which to go on, or 0 at the end.
     private static func remove(_ keys: KeyBounds, after id: UInt64, from rows: inout some Rows) throws -> UInt64 {
-        let page = try rows.keys(after: id, limit: removedAtOnceMax)
+        let page = try rows.keys(after: id, limit: removedPerStepMax)
         for row in page where keys.contains(row.key) { _ = try rows.remove(row.key) }
-        return page.count < removedAtOnceMax ? 0 : page.last?.id ?? 0
+        return page.count < removedPerStepMax ? 0 : page.last?.id ?? 0
     }
 
     /// Returns false if the shard lacks the collection to which the part belongs.

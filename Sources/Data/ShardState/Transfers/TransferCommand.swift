@@ -54,7 +54,7 @@ package enum TransferCommand: Hashable, Sendable {
         }
     }
 
-    var needsRoom: Bool { if case .put = step { true } else { false } }
+    var needsDiskSpace: Bool { if case .put = step { true } else { false } }
 
     var neededLevel: UInt16 {
         switch self {

@@ -3,30 +3,30 @@ import DecreeRows
 
 /// The locks of a shard's transactions, so that a command's check costs as much as its own keys, however many transactions are open.
 struct LockCounts: Sendable {
-    private var footprints: [TransactionID: Footprint] = [:]
+    private var readWriteSets: [TransactionID: ReadWriteSet] = [:]
     private var readers: [Key: Int] = [:]
     private var writers: [Key: Int] = [:]
     /// Those that lock whole databases. The counts do not say everything about them.
     private var wide: Set<TransactionID> = []
 
-    var isEmpty: Bool { footprints.isEmpty }
+    var isEmpty: Bool { readWriteSets.isEmpty }
 
-    mutating func add(_ footprint: Footprint, of id: TransactionID) {
-        guard footprint != Footprint() else { return }
-        invariant(footprints[id] == nil, "a transaction has one set of locks")
-        footprints[id] = footprint
-        if !footprint.namesAllKeys { wide.insert(id) }
-        count(footprint, by: 1)
+    mutating func add(_ readWriteSet: ReadWriteSet, of id: TransactionID) {
+        guard readWriteSet != ReadWriteSet() else { return }
+        invariant(readWriteSets[id] == nil, "a transaction has one set of locks")
+        readWriteSets[id] = readWriteSet
+        if !readWriteSet.namesAllKeys { wide.insert(id) }
+        count(readWriteSet, by: 1)
     }
 
     mutating func remove(of id: TransactionID) {
-        guard let footprint = footprints.removeValue(forKey: id) else { return }
+        guard let readWriteSet = readWriteSets.removeValue(forKey: id) else { return }
         wide.remove(id)
-        count(footprint, by: -1)
+        count(readWriteSet, by: -1)
         invariant(!isEmpty || readers.isEmpty && writers.isEmpty && wide.isEmpty, "no lock outlives its transaction")
     }
 
-    private mutating func count(_ footprint: Footprint, by change: Int) {
+    private mutating func count(_ readWriteSet: ReadWriteSet, by change: Int) {
         func count(_ keys: KeySet, in counts: inout [Key: Int]) {
             for key in keys {
                 let count: Int = (counts[key] ?? 0) + change
@@ -34,19 +34,19 @@ struct LockCounts: Sendable {
                 counts[key] = count == 0 ? nil : count
             }
         }
-        count(footprint.reads, in: &readers)
-        count(footprint.writes, in: &writers)
+        count(readWriteSet.reads, in: &readers)
+        count(readWriteSet.writes, in: &writers)
     }
 
-    func overlap(_ footprint: Footprint) -> Bool {
+    func overlap(_ readWriteSet: ReadWriteSet) -> Bool {
         guard !isEmpty else { return false }
-        guard footprint.namesAllKeys else { return footprints.values.contains(where: footprint.overlaps) }
-        return footprint.writes.contains(where: use) || footprint.reads.contains(where: write)
+        guard readWriteSet.namesAllKeys else { return readWriteSets.values.contains(where: readWriteSet.overlaps) }
+        return readWriteSet.writes.contains(where: use) || readWriteSet.reads.contains(where: write)
     }
 
-    func use(_ key: Key) -> Bool { writers[key] != nil || readers[key] != nil || wide.contains { footprints[$0]?.uses(key) ?? false } }
+    func use(_ key: Key) -> Bool { writers[key] != nil || readers[key] != nil || wide.contains { readWriteSets[$0]?.uses(key) ?? false } }
 
-    func write(_ key: Key) -> Bool { writers[key] != nil || wide.contains { footprints[$0]?.writes(key) ?? false } }
+    func write(_ key: Key) -> Bool { writers[key] != nil || wide.contains { readWriteSets[$0]?.writes(key) ?? false } }
 
-    func use(_ range: KeyBounds) -> Bool { footprints.values.contains { $0.uses(range) } }
+    func use(_ range: KeyBounds) -> Bool { readWriteSets.values.contains { $0.uses(range) } }
 }

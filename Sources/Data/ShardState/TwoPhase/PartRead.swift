@@ -31,10 +31,10 @@ package struct PartRead: Hashable, Sendable {
 
     package init() {}
 
-    var footprint: Footprint {
-        var footprint: Footprint = ranges.isEmpty ? Footprint(.query(.transaction(transaction))) : .allKeys(isExclusive: false)
-        for key in keys { footprint.read(key) }
-        return footprint
+    var readWriteSet: ReadWriteSet {
+        var readWriteSet: ReadWriteSet = ranges.isEmpty ? ReadWriteSet(.query(.transaction(transaction))) : .allKeys(isExclusive: false)
+        for key in keys { readWriteSet.read(key) }
+        return readWriteSet
     }
 
     /// A collection comes with its elements up to these sizes. Each further read would cost a round trip.

@@ -31,16 +31,16 @@ struct Participant {
         _ id: TransactionID, mayWait: Bool, _ deferred: inout DeferredCommands, _ interpreter: Interpreter, _ rows: some Rows
     ) throws -> Outcome {
         // The commands that wait for its own locks go on waiting.
-        let footprint: Footprint = step.footprint
-        let held: Footprint? = deferred.parts.unlock(id)
-        let needed: Footprint = held.map(footprint.subtracting) ?? footprint
+        let readWriteSet: ReadWriteSet = step.readWriteSet
+        let held: ReadWriteSet? = deferred.parts.unlock(id)
+        let needed: ReadWriteSet = held.map(readWriteSet.subtracting) ?? readWriteSet
         let isBlocked = held.map { deferred.overlap(needed, holding: $0) } ?? deferred.overlap(needed)
         guard serves(interpreter), id.number > deferred.parts.floor, isBlocked else {
-            return try acquire(footprint, in: &deferred.parts, interpreter, rows).outcome
+            return try acquire(readWriteSet, in: &deferred.parts, interpreter, rows).outcome
         }
         guard !deferred.parts.stall(needed) else { return .failed(.undecided) }
         guard mayWait, held == nil, !deferred.isFull else { return Vote.conflict.outcome }
-        deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: rows.time), footprint: footprint))
+        deferred.add(DeferredCommand(command, slot: slot, CommandProgress(time: rows.time), readWriteSet: readWriteSet))
         return .failed(.deferred)
     }
 
@@ -51,27 +51,31 @@ struct Participant {
         return interpreter.serves(.transaction(prepare.transaction), rules: command.rules) && interpreter.transfers.serves(prepare.ranges)
     }
 
-    /// Requires that no other command is in the way of `footprint`.
-    func acquire(_ footprint: Footprint, in parts: inout TransactionParts, _ interpreter: Interpreter, _ rows: some Rows) throws -> Vote {
+    /// Requires that no other command is in the way of `readWriteSet`.
+    func acquire(_ readWriteSet: ReadWriteSet, in parts: inout TransactionParts, _ interpreter: Interpreter, _ rows: some Rows) throws
+        -> Vote
+    {
         guard let id = step.id, id.number > parts.floor else { return .outdated(floor: parts.floor) }
         if let part = parts[id], part.open.state != .locked { return .prepared(slot: part.open.slot, outcomes: nil) }
         guard serves(interpreter) else { return .refused(.failed(.keysElsewhere)) }
-        invariant(!footprint.writes.contains(where: parts.locks.use), "a transaction writes no key that another one has locked")
-        if case .prepare(let request) = step { return try prepare(request, footprint, in: &parts, interpreter, rows) }
+        invariant(!readWriteSet.writes.contains(where: parts.locks.use), "a transaction writes no key that another one has locked")
+        if case .prepare(let request) = step { return try prepare(request, readWriteSet, in: &parts, interpreter, rows) }
         guard case .lock(_, _, let milliseconds) = step else { violated("only locks and prepares wait") }
-        parts[id] = TransactionPart(open: OpenTransaction(id: id, state: .locked, slot: slot, locks: footprint, milliseconds: milliseconds))
+        parts[id] = TransactionPart(
+            open: OpenTransaction(id: id, state: .locked, slot: slot, locks: readWriteSet, milliseconds: milliseconds))
         return .locked
     }
 
     private func prepare(
-        _ request: PrepareRequest, _ footprint: Footprint, in parts: inout TransactionParts, _ interpreter: Interpreter, _ rows: some Rows
+        _ request: PrepareRequest, _ readWriteSet: ReadWriteSet, in parts: inout TransactionParts, _ interpreter: Interpreter,
+        _ rows: some Rows
     ) throws -> Vote {
         let vote: Vote = try interpreter.vote(on: request.transaction, of: command, slot: slot, over: rows)
         guard case .prepared(_, let outcomes) = vote else { return vote }
         // The transaction has found these keys. No reader may find them gone, and then miss its writes in another shard.
-        var locks: Footprint = footprint
+        var locks: ReadWriteSet = readWriteSet
         // The order of reads decides what the table's cache keeps, and a simulation has to repeat.
-        for key in footprint.reads.sorted(by: { $0.lexicographicallyPrecedes($1) }) where try Self.mayExpire(key, in: rows) {
+        for key in readWriteSet.reads.sorted(by: { $0.lexicographicallyPrecedes($1) }) where try Self.mayExpire(key, in: rows) {
             locks.write(key)
         }
         let participants: [PreparedSlot] = request.participants.map { PreparedSlot(shard: $0, slot: 0) }
@@ -95,13 +99,13 @@ struct Participant {
     ) throws -> Outcome {
         guard let part = deferred.parts[id], part.open.isUndecided else { return .done }
         deferred.parts[id] = TransactionPart(
-            open: OpenTransaction(id: id, state: .committed, slot: part.open.slot, participants: slots, locks: Footprint()))
+            open: OpenTransaction(id: id, state: .committed, slot: part.open.slot, participants: slots, locks: ReadWriteSet()))
         let workMax: UInt16 = command.workMax ?? .max
         let effects = SessionCommand(
             session: command.session, sequence: command.sequence, answeredBelow: 0, mutation: .transaction(part.effects), time: part.time,
             answerBytesMax: part.answerBytesMax, workMax: workMax, rules: part.rules)
         // It counts as begun, so each write reports its own events. The writes may be those of several clients.
-        var run = CommandRun(effects, slot: slot, CommandProgress(time: part.time, lastStep: slot), room: Int(workMax))
+        var run = CommandRun(effects, slot: slot, CommandProgress(time: part.time, lastStep: slot), workLeft: Int(workMax))
         if let outcome = try run.proceed(at: slot, &interpreter, on: &rows, report: report) { return outcome }
         deferred.add(DeferredCommand(effects, slot: slot, run.progress))
         return .failed(.deferred)

@@ -21,7 +21,7 @@ package struct OpenTransaction: Hashable, Sendable {
     package let slot: UInt64
     /// Empty while it is only locked. Their slots are 0 until the commit.
     package internal(set) var participants: [PreparedSlot] = []
-    package internal(set) var locks: Footprint
+    package internal(set) var locks: ReadWriteSet
     /// How long it may stay `locked`.
     package internal(set) var milliseconds: UInt32 = 0
 
@@ -63,7 +63,7 @@ extension TransactionPart: ByteForm {
         guard let state = OpenTransaction.State(rawValue: try reader.read()) else { throw .malformed("the state of a transaction") }
         open = OpenTransaction(
             id: id, state: state, slot: try reader.read(), participants: try reader.readList(PreparedSlot.init(from:)),
-            locks: try Footprint(from: &reader), milliseconds: try reader.read())
+            locks: try ReadWriteSet(from: &reader), milliseconds: try reader.read())
         effects = try Transaction(from: &reader)
         time = try reader.read()
         answerBytesMax = try reader.read()

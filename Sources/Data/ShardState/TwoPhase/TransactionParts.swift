@@ -56,16 +56,16 @@ package struct TransactionParts: Sendable {
     }
 
     /// Whether a transaction whose decision is overdue is in the way.
-    package func stall(_ footprint: @autoclosure () -> Footprint) -> Bool {
+    package func stall(_ readWriteSet: @autoclosure () -> ReadWriteSet) -> Bool {
         guard !stalled.isEmpty else { return false }
-        let footprint: Footprint = footprint()
-        return stalled.contains { byID[$0]?.open.locks.overlaps(footprint) ?? false }
+        let readWriteSet: ReadWriteSet = readWriteSet()
+        return stalled.contains { byID[$0]?.open.locks.overlaps(readWriteSet) ?? false }
     }
 
     func stall(_ range: KeyBounds) -> Bool { stalled.contains { byID[$0]?.open.locks.uses(range) ?? false } }
 
     /// Ends the locks of a transaction that has not prepared, and returns them.
-    mutating func unlock(_ id: TransactionID) -> Footprint? {
+    mutating func unlock(_ id: TransactionID) -> ReadWriteSet? {
         guard let open = byID[id]?.open, open.state == .locked else { return nil }
         self[id] = nil
         return open.locks

@@ -4,7 +4,7 @@ import DecreeRows
 /// What a transaction across shards writes into the log of a participant (docs/internals/transactions.md, "Transactions across shards").
 package enum TwoPhaseCommand: Hashable, Sendable {
     /// Waits for the keys, and locks them. That promises nothing: the leader may end the locks after `milliseconds`.
-    case lock(TransactionID, Footprint, milliseconds: UInt32)
+    case lock(TransactionID, ReadWriteSet, milliseconds: UInt32)
     case prepare(PrepareRequest)
     /// "Have you prepared? If not, you never will."
     case ask(TransactionID)
@@ -36,11 +36,11 @@ package enum TwoPhaseCommand: Hashable, Sendable {
         }
     }
 
-    package var footprint: Footprint {
+    package var readWriteSet: ReadWriteSet {
         switch self {
         case .lock(_, let locks, _): locks
-        case .prepare(let prepare): Footprint(.mutation(.transaction(prepare.transaction)))
-        case .ask, .commit, .abort, .stall, .forget: Footprint()
+        case .prepare(let prepare): ReadWriteSet(.mutation(.transaction(prepare.transaction)))
+        case .ask, .commit, .abort, .stall, .forget: ReadWriteSet()
         }
     }
 
@@ -52,7 +52,7 @@ package enum TwoPhaseCommand: Hashable, Sendable {
         }
     }
 
-    var needsRoom: Bool {
+    var needsDiskSpace: Bool {
         if case .prepare(let prepare) = self { prepare.transaction.writes.contains { !$0.onlyRemoves } } else { false }
     }
 }
@@ -145,7 +145,7 @@ extension TwoPhaseCommand {
 
     init(_ kind: Kind, from reader: inout ByteReader) throws(CodingError) {
         switch kind {
-        case .lock: self = .lock(try TransactionID(from: &reader), try Footprint(from: &reader), milliseconds: try reader.read())
+        case .lock: self = .lock(try TransactionID(from: &reader), try ReadWriteSet(from: &reader), milliseconds: try reader.read())
         case .prepare:
             let transaction = try Transaction(from: &reader)
             let id = try TransactionID(from: &reader)

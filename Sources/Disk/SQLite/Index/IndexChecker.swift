@@ -13,7 +13,7 @@ final class IndexChecker {
     private static let laterSalts: ClosedRange<UInt32> = 1...65_536
 
     /// With sums, a mismatch counts as one of those: the replica closes, and its process goes on.
-    private let sums: PageSums?
+    private let checksums: PageChecksums?
     private let log: LogFrames
     private let readFile: Read
     private let readLog: Read
@@ -29,11 +29,11 @@ final class IndexChecker {
     /// The first of its own frames that the writer has ignored. That is right only after a rollback.
     private var firstIgnoredFrame = Int.max
 
-    init(sums: PageSums?, readFile: @escaping Read, readLog: @escaping Read) {
-        self.sums = sums
+    init(checksums: PageChecksums?, readFile: @escaping Read, readLog: @escaping Read) {
+        self.checksums = checksums
         self.readFile = readFile
         self.readLog = readLog
-        log = sums?.logFrames ?? LogFrames()
+        log = checksums?.logFrames ?? LogFrames()
     }
 
     // MARK: The index
@@ -250,8 +250,8 @@ final class IndexChecker {
     private func refuse() -> Int32 {
         log.isIndexDamaged.store(true, ordering: .relaxed)
         index.invalidate()
-        guard let sums else { return SQLiteError.indexMismatch }
-        sums.recordMismatch("its -shm does not match its -wal")
+        guard let checksums else { return SQLiteError.indexMismatch }
+        checksums.recordMismatch("its -shm does not match its -wal")
         return SQLiteError.pageMismatch
     }
 }

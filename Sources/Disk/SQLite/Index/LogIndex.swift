@@ -24,12 +24,12 @@ struct LogIndex {
     var header: Header? {
         guard let words = regions.first ?? nil else { return nil }
         let copy = UnsafeRawPointer(words).loadUnaligned(as: SIMD16<UInt32>.self)
-        var sums: (UInt32, UInt32) = (0, 0)
+        var checksums: (UInt32, UInt32) = (0, 0)
         for index in stride(from: 0, to: Self.headerWords - 2, by: 2) {
-            sums.0 &+= copy[index] &+ sums.1
-            sums.1 &+= copy[index + 1] &+ sums.0
+            checksums.0 &+= copy[index] &+ checksums.1
+            checksums.1 &+= copy[index + 1] &+ checksums.0
         }
-        guard copy[0] != 0, sums == (copy[10], copy[11]) else { return nil }
+        guard copy[0] != 0, checksums == (copy[10], copy[11]) else { return nil }
         return withUnsafeBytes(of: copy) { bytes in
             let frameCount = Int(copy[4])
             guard frameCount == 0 || bytes.loadUnaligned(fromByteOffset: 14, as: UInt16.self) == LogLayout.pageBytes else { return nil }

@@ -25,7 +25,7 @@ package struct RestoreMark {
     }
 
     /// A file that prevents a restore into this directory. Nil if the directory is free or missing.
-    package static func obstacle(in directory: String) -> String? {
+    package static func blocker(in directory: String) -> String? {
         guard !stands(in: directory), let entries = try? FileSystem().entries(of: directory) else { return nil }
         // A node that stopped early, or a restore, may have left its lock.
         return entries.first { $0 != "LOCK" }

@@ -10,10 +10,10 @@ struct TableFiles: Sendable {
         self.fileSystem = fileSystem
     }
 
-    static let sumsSuffix = "-sums"
-    static let partialSumsSuffix = "-sums.part"
+    static let checksumsSuffix = "-sums"
+    static let partialChecksumsSuffix = "-sums.part"
     static let suspectSuffix = "-suspect"
-    private static let companions = ["-wal", "-shm", "-journal", sumsSuffix, partialSumsSuffix, suspectSuffix]
+    private static let companions = ["-wal", "-shm", "-journal", checksumsSuffix, partialChecksumsSuffix, suspectSuffix]
 
     /// The generations of the tables, in no order. An empty file is no table: the `sqlite3` shell makes one of any name that it is given.
     func generations() throws(StorageError) -> [UInt64] {

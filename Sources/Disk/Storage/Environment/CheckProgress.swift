@@ -22,12 +22,12 @@ package struct CheckProgress: Sendable, CustomStringConvertible {
 final class CheckMeter {
     private static let bytesPerReport = 256 << 10
 
-    private let supervisor: StorageMedium.CheckSupervisor?
+    private let supervisor: StorageEnvironment.CheckSupervisor?
     private var progress: CheckProgress
     private var reportedBytes = 0
     private var isInterrupted = false
 
-    init(ofTable path: String, byteCount: Int, supervisor: StorageMedium.CheckSupervisor?) {
+    init(ofTable path: String, byteCount: Int, supervisor: StorageEnvironment.CheckSupervisor?) {
         self.supervisor = supervisor
         progress = CheckProgress(path: path, tableBytes: byteCount)
     }

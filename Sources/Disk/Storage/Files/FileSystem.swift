@@ -62,18 +62,18 @@ struct FileSystem: StorageFileSystem {
         try rename(part, to: path)
     }
 
-    func renew(_ path: String, _ piece: ([UInt8]) -> Void) throws(StorageError) -> Bool {
+    func renew(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool {
         let descriptor = open(path, O_RDWR | O_CLOEXEC)
         if descriptor < 0, errno == ENOENT { return false }
         guard descriptor >= 0 else { throw Self.failure("open", path) }
         defer { close(descriptor) }
         var offset = 0
         while true {
-            let bytes = [UInt8](unsafeUninitializedCapacity: Self.pieceBytes) { buffer, count in
+            let bytes = [UInt8](unsafeUninitializedCapacity: Self.chunkBytes) { buffer, count in
                 count = max(0, pread(descriptor, buffer.baseAddress, buffer.count, offset))
             }
             if bytes.isEmpty { break }
-            piece(bytes)
+            chunk(bytes)
             guard pwrite(descriptor, bytes, bytes.count, offset) == bytes.count else { throw Self.failure("write", path) }
             offset += bytes.count
         }
@@ -82,7 +82,7 @@ struct FileSystem: StorageFileSystem {
     }
 
     /// Small enough that the allocator uses the same memory again.
-    private static let pieceBytes = 1 << 16
+    private static let chunkBytes = 1 << 16
 
     static func failure(_ action: String, _ path: String) -> StorageError {
         StorageError(

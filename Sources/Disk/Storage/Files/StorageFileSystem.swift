@@ -8,7 +8,7 @@ package protocol StorageFileSystem: Sendable {
     func names(in directory: String) throws(StorageError) -> [String]
     /// Reads a file from its beginning, in pieces, and rewrites each piece in place. After `sync`, everything that was read is durable. Returns
     /// false if there is no such file.
-    func renew(_ path: String, _ piece: ([UInt8]) -> Void) throws(StorageError) -> Bool
+    func renew(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool
     /// Identifies the file that has this name now, without opening it. Nil if there is none.
     func fileNumber(of path: String) -> FileNumber?
     /// How many bytes may still be written to the file system that holds a directory. Nil if that is unknown.

@@ -1,13 +1,13 @@
 import DecreeSQLite
 
 /// What prevents a write to a file. The obstacle goes away by itself, or when an operator does something.
-package enum StorageObstacle: Hashable, Sendable {
+package enum StallCause: Hashable, Sendable {
     /// Another program holds the file's lock.
     case lock([LockHolder])
     /// A reader stays in a transaction, and the write-ahead log has grown as far as it may.
     case reader([LockHolder])
     /// The disk is full.
-    case noRoom
+    case diskFull
 }
 
 /// A process that holds a lock of a database file.
@@ -29,26 +29,26 @@ package struct StorageStall: Hashable, Sendable, CustomStringConvertible {
     package let path: String
     /// About how long the write has waited.
     package let milliseconds: Int
-    package let obstacle: StorageObstacle
+    package let stallCause: StallCause
 
     /// The other program, and what it does. Nil if the disk is full.
     package var cause: String? {
-        switch obstacle {
+        switch stallCause {
         case .lock(let holders): "\(Self.names(holders)) holds the lock of \(path)"
         case .reader(let holders): "a reader, \(Self.names(holders)), keeps a transaction open on \(path)"
-        case .noRoom: nil
+        case .diskFull: nil
         }
     }
 
     package var description: String {
         let waiting = "waiting for \(milliseconds) ms so far"
-        switch obstacle {
+        switch stallCause {
         case .lock(let holders): return "\(path) is locked by \(Self.names(holders)); \(waiting)"
         case .reader(let holders):
             return
                 "\(path) has a write-ahead log that can't be reset: \(Self.names(holders)) reads from it in a transaction that stays "
                 + "open; \(waiting)"
-        case .noRoom: return "\(path): no room on the disk; \(waiting): make room, and it goes on by itself"
+        case .diskFull: return "\(path): no room on the disk; \(waiting): make room, and it goes on by itself"
         }
     }
 
@@ -57,21 +57,21 @@ package struct StorageStall: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-extension StorageObstacle {
+extension StallCause {
     /// Nil if the error ends the use of the file. Otherwise SQLite can be asked again later.
     init?(_ error: StorageError) {
         switch error.kind {
         case .busy: self = .lock([])
-        case .full: self = .noRoom
+        case .full: self = .diskFull
         case .damaged, .inputOutput, .other, .foreign, .inUse, .newerVersion, .interrupted: return nil
         }
     }
 
-    func named(_ holders: () -> [LockHolder]) -> StorageObstacle {
+    func named(_ holders: () -> [LockHolder]) -> StallCause {
         switch self {
         case .lock: .lock(holders())
         case .reader: .reader(holders())
-        case .noRoom: .noRoom
+        case .diskFull: .diskFull
         }
     }
 }

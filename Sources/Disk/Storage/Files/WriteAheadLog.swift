@@ -39,8 +39,8 @@ struct WriteAheadLog {
     static let frameBytes = frameHeaderBytes + DatabaseKind.pageBytes
 
     /// Takes the next bytes of the file.
-    mutating func read(_ piece: [UInt8]) {
-        buffer += piece
+    mutating func read(_ chunk: [UInt8]) {
+        buffer += chunk
         var rest = buffer[...]
         if links.isEmpty {
             guard rest.count >= Self.headerBytes else { return }

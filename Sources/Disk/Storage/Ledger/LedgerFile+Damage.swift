@@ -7,26 +7,26 @@ import DecreeSQLite
 extension LedgerFile {
     /// The answer to a peer's read, and a line for the operator if damage was found.
     mutating func serve(_ request: LedgerRead) throws(StorageError) -> (rows: LogRows, notice: String?) {
-        let piece = try piece(from: request.from, through: request.through, byteLimit: request.byteLimit)
+        let chunk = try chunk(from: request.from, through: request.through, byteLimit: request.byteLimit)
         var notice: String?
-        if let slot = try damagedSlot(piece, request), slot > compaction.damagedUpTo {
+        if let slot = try damagedSlot(chunk, request), slot > compaction.damagedUpTo {
             compaction.damagedUpTo = slot
             notice = "\(path): the log's row at slot \(slot) is not what was written; peers have it, and this replica gives it up"
         }
         // Only rows whose effects the table holds durably may be missing. Later rows are compacted after the next checkpoint of the table.
         let damaged = min(compaction.damagedUpTo, compaction.durableUpTo)
         if damaged > acceptor.compactedUpTo { try compact(upTo: damaged) }
-        let entries = request.from > acceptor.compactedUpTo ? piece.entries : []
+        let entries = request.from > acceptor.compactedUpTo ? chunk.entries : []
         return (LogRows(entries: entries, compactedUpTo: acceptor.compactedUpTo), notice)
     }
 
-    private borrowing func damagedSlot(_ piece: Piece, _ request: LedgerRead) throws(StorageError) -> Slot? {
-        if let damaged = piece.damaged {
+    private borrowing func damagedSlot(_ chunk: Chunk, _ request: LedgerRead) throws(StorageError) -> Slot? {
+        if let damaged = chunk.damaged {
             guard damaged <= acceptor.chosenUpTo else { throw damage(at: damaged) }
             return damaged
         }
-        guard piece.endsAtGap, request.from > acceptor.compactedUpTo else { return nil }
-        let missing = piece.entries.last?.slot.next ?? request.from
+        guard chunk.endsAtGap, request.from > acceptor.compactedUpTo else { return nil }
+        let missing = chunk.entries.last?.slot.next ?? request.from
         return missing <= acceptor.chosenUpTo ? missing : nil
     }
 
@@ -36,9 +36,9 @@ extension LedgerFile {
         var newest: Slot?
         var next = max(slot, acceptor.compactedUpTo).next
         while next <= acceptor.chosenUpTo {
-            let piece = try piece(from: next, through: acceptor.chosenUpTo, byteLimit: 1 << 20, countLimit: 4096)
-            next = piece.entries.last?.slot.next ?? next
-            guard piece.damaged != nil || piece.endsAtGap else { continue }
+            let chunk = try chunk(from: next, through: acceptor.chosenUpTo, byteLimit: 1 << 20, countLimit: 4096)
+            next = chunk.entries.last?.slot.next ?? next
+            guard chunk.damaged != nil || chunk.endsAtGap else { continue }
             newest = next
             next = next.next
         }

@@ -4,7 +4,7 @@ import DecreeSQLite
 /// Reads the log.
 extension LedgerFile {
     /// Rows without a gap, and the slot of the first damaged row after them.
-    struct Piece {
+    struct Chunk {
         var entries: [SlottedEntry] = []
         var damaged: Slot?
         /// The piece ends before a slot that has no row.
@@ -14,51 +14,51 @@ extension LedgerFile {
     /// Reads the rows from `from` to at most `through`, ascending. It stops before a damaged row, and, if `stopsAtGap`, before a slot without a row.
     /// It also stops before a row that would exceed `byteLimit` bytes or `countLimit` rows, but it returns at least one. Empty if `from` has been
     /// compacted.
-    borrowing func piece(
+    borrowing func chunk(
         from: Slot, through: Slot, byteLimit: Int = .max, countLimit: Int = .max, stopsAtGap: Bool = true
-    ) throws(StorageError) -> Piece {
-        var piece = Piece()
-        guard from > acceptor.compactedUpTo else { return piece }
+    ) throws(StorageError) -> Chunk {
+        var chunk = Chunk()
+        guard from > acceptor.compactedUpTo else { return chunk }
         var byteCount = 0
         var misplaced: Slot?
         var expected = from
         var isFull = from > through
         for segment in segmentMap.segments(from: from) {
             let start = max(from, segmentMap.firstSlot(of: segment))
-            if isFull || piece.damaged != nil || start > through || stopsAtGap && start != expected { break }
+            if isFull || chunk.damaged != nil || start > through || stopsAtGap && start != expected { break }
             try segmentMap.scan(segment, from: start, compactedUpTo: acceptor.compactedUpTo, with: readRows) {
                 (slot, finding) throws(StorageError) in
                 guard slot <= through, !stopsAtGap || slot == expected else { return false }
                 switch finding {
                 case .leftover: return !stopsAtGap
                 case .damaged(let slotOfRow):
-                    piece.damaged = slot
+                    chunk.damaged = slot
                     misplaced = slotOfRow
                     return false
                 case .row(let slotted):
                     byteCount += slotted.entry.byteCount
-                    isFull = byteCount > byteLimit && !piece.entries.isEmpty
+                    isFull = byteCount > byteLimit && !chunk.entries.isEmpty
                     if isFull { return false }
-                    piece.entries.append(slotted)
+                    chunk.entries.append(slotted)
                     expected = slot.next
-                    isFull = expected > through || piece.entries.count >= countLimit
+                    isFull = expected > through || chunk.entries.count >= countLimit
                     return !isFull
                 }
             }
         }
-        piece.endsAtGap = !isFull && piece.damaged == nil
+        chunk.endsAtGap = !isFull && chunk.damaged == nil
         // The row is the only record of what this replica accepted there.
         if let misplaced, misplaced > acceptor.chosenUpTo { throw damage(at: misplaced) }
-        return piece
+        return chunk
     }
 
-    /// Like `piece`, but throws if a row is damaged. Use it only for rows that this replica can't do without.
+    /// Like `chunk`, but throws if a row is damaged. Use it only for rows that this replica can't do without.
     borrowing func entries(
         from: Slot, through: Slot, byteLimit: Int = .max, countLimit: Int = .max, stopsAtGap: Bool = true
     ) throws(StorageError) -> [SlottedEntry] {
-        let piece = try piece(from: from, through: through, byteLimit: byteLimit, countLimit: countLimit, stopsAtGap: stopsAtGap)
-        if let damaged = piece.damaged { throw damage(at: damaged) }
-        return piece.entries
+        let chunk = try chunk(from: from, through: through, byteLimit: byteLimit, countLimit: countLimit, stopsAtGap: stopsAtGap)
+        if let damaged = chunk.damaged { throw damage(at: damaged) }
+        return chunk.entries
     }
 
     /// The state that the core starts from, once the table is applied up to `appliedUpTo`.
@@ -74,7 +74,7 @@ extension LedgerFile {
 
     /// The stamp of the entry at `slot`, or else the newest known stamp below it. Stamps never decrease along the log.
     private borrowing func stamp(at slot: Slot) throws(StorageError) -> Stamp {
-        let stamp = try piece(from: slot, through: slot).entries.first?.entry.stamp
+        let stamp = try chunk(from: slot, through: slot).entries.first?.entry.stamp
         return max(stamp ?? .zero, acceptor.compactedStamp)
     }
 

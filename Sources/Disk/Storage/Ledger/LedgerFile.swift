@@ -36,12 +36,13 @@ struct LedgerFile: ~Copyable {
     /// Opens the ledger, and counts the boot. `startNumber` is random, drawn for this start, and never 0. Without `fresh`, the ledger has
     /// to exist. A refused ledger keeps its rows as they were found.
     init(
-        path: String, medium: StorageMedium, owner: ReplicaOwner, fresh: Fresh?, startNumber: UInt32, nodeNames: [NodeID: String] = [:],
+        path: String, environment: StorageEnvironment, owner: ReplicaOwner, fresh: Fresh?, startNumber: UInt32,
+        nodeNames: [NodeID: String] = [:],
         hasTornTail: Bool = false
     ) throws(StorageError) {
-        try DatabaseTemplate.copy(.ledger, to: path, medium.fileSystem, vfs: medium.vfs)
-        let connection = try Database.open(path, .ledger, vfs: medium.vfs)
-        let share = medium.writeBudget.fixedShare
+        try DatabaseTemplate.copy(.ledger, to: path, environment.fileSystem, vfs: environment.vfs)
+        let connection = try Database.open(path, .ledger, vfs: environment.vfs)
+        let share = environment.writeBudget.fixedShare
         if share < DatabaseKind.ledger.cacheBytes { try connection.limitCache(byteCount: share) }
         let found = try LedgerHeader(connection)
         try found?.identity.owner.check(owner, path: path)
@@ -51,7 +52,7 @@ struct LedgerFile: ~Copyable {
         if let found {
             (identity, acceptor) = (try found.identity.nextBoot(number: startNumber, connection), found.acceptor)
         } else if let fresh {
-            (identity, acceptor) = try Self.create(fresh, for: owner, startNumber: startNumber, medium.limits, connection)
+            (identity, acceptor) = try Self.create(fresh, for: owner, startNumber: startNumber, environment.limits, connection)
         } else {
             throw .lostLedger(path)
         }
@@ -63,7 +64,7 @@ struct LedgerFile: ~Copyable {
         let writeAcceptor = try connection.prepare(Acceptor.write)
         let readRows = try connection.prepare(LogRow.read)
         let deleteRow = try connection.prepare(LogRow.deleteIfLong)
-        let compaction = try LogCompaction(connection, medium.limits)
+        let compaction = try LogCompaction(connection, environment.limits)
         self.acceptor = acceptor
         self.segmentMap = segmentMap
         self.writeRow = writeRow
@@ -72,8 +73,8 @@ struct LedgerFile: ~Copyable {
         self.deleteRow = deleteRow
         self.compaction = compaction
         self.connection = connection
-        checkpoints = CheckpointSchedule(every: Stagger(node: owner.node).shorten(medium.limits.ledgerCheckpointFrames))
-        gate = WALLimit(framesMax: medium.limits.ledgerFramesMax, medium)
+        checkpoints = CheckpointSchedule(every: Stagger(node: owner.node).shorten(environment.limits.ledgerCheckpointFrames))
+        gate = WALLimit(framesMax: environment.limits.ledgerFramesMax, environment)
         self.path = path
         self.identity = identity.replica
         self.origin = identity.origin
@@ -110,7 +111,7 @@ struct LedgerFile: ~Copyable {
 
     /// Commits everything in the write in one transaction, and so with one sync. The same transaction compacts obsolete rows. If
     /// something prevents the write, returns the obstacle; nothing was written then.
-    mutating func commit(_ write: LedgerWrite) throws(StorageError) -> StorageObstacle? {
+    mutating func commit(_ write: LedgerWrite) throws(StorageError) -> StallCause? {
         try attempt { (file) throws(StorageError) in
             let step = try file.compactionStep(atLeast: file.compaction.stepSlots.lowerBound, alongside: write.entries)
             let transaction = try file.connection.begin()
@@ -147,7 +148,7 @@ struct LedgerFile: ~Copyable {
     }
 
     /// Runs `body` if the write-ahead log may grow. Returns nil if `body` has run, else the obstacle.
-    mutating func attempt(_ body: (inout LedgerFile) throws(StorageError) -> Void) throws(StorageError) -> StorageObstacle? {
+    mutating func attempt(_ body: (inout LedgerFile) throws(StorageError) -> Void) throws(StorageError) -> StallCause? {
         do throws(StorageError) {
             guard try gate.isOpen(connection) else { return .reader([]) }
             try body(&self)
@@ -155,8 +156,8 @@ struct LedgerFile: ~Copyable {
         } catch {
             // A person's index can make a write fail. Without the index, the next attempt succeeds.
             if error.kind == .damaged || error.kind == .other, (try? Additions.drop(connection)) == true { return .lock([]) }
-            guard let obstacle = StorageObstacle(error) else { throw error }
-            return obstacle
+            guard let stallCause = StallCause(error) else { throw error }
+            return stallCause
         }
     }
 
@@ -199,11 +200,11 @@ struct LedgerFile: ~Copyable {
     var hasLongWAL: Bool { connection.framesInLog > 2 * DatabaseKind.ledger.checkpointFrames }
 
     /// The write-ahead logs of all ledgers have to fit into one reserve.
-    private static let framesMaxWithoutRoom = 128
+    private static let framesMaxOnFullDisk = 128
 
     /// A checkpoint that finds no room comes later, and nothing is lost by that.
     mutating func checkpointIfDue(isWanted: Bool = false) throws(StorageError) {
-        let isCrowded = !compaction.hasRoom && connection.framesInLog >= Self.framesMaxWithoutRoom
+        let isCrowded = !compaction.hasFreeSpace && connection.framesInLog >= Self.framesMaxOnFullDisk
         do throws(StorageError) {
             let done = try isWanted || isCrowded ? checkpoints.runNow(connection) : checkpoints.run(connection)
             guard done != nil else { return }

@@ -17,7 +17,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         /// A blocked write, and the requests queued after it. All are answered in order.
         var waiting: Deque<Request> = []
         var reports = StallReports()
-        var room: DiskSpace
+        var diskSpace: DiskSpace
         /// The log keeps its rows until this table has made them durable.
         weak var table: (any LedgerDependent)?
         /// Whether anything was committed since the last maintenance run.
@@ -56,16 +56,16 @@ package final class LedgerStore: LedgerPort, Sendable {
     private static let retryInterval = TimeSpan.milliseconds(Int64(Database.busySliceMilliseconds))
 
     init(
-        _ file: consuming sending LedgerFile, nodeDirectory: String, medium: StorageMedium, executor: any StorageExecutor,
+        _ file: consuming sending LedgerFile, nodeDirectory: String, environment: StorageEnvironment, executor: any StorageExecutor,
         handlers: StorageHandlers
     ) {
         path = file.path
         self.executor = executor
         self.handlers = handlers
-        fileSystem = medium.fileSystem
-        truncatesWAL = medium.limits.idlePassesMax != nil
-        watch = Mutex(FileWatch(path: file.path, medium.fileSystem))
-        state = Mutex(State(room: DiskSpace(directory: nodeDirectory, medium)))
+        fileSystem = environment.fileSystem
+        truncatesWAL = environment.limits.idlePassesMax != nil
+        watch = Mutex(FileWatch(path: file.path, environment.fileSystem))
+        state = Mutex(State(diskSpace: DiskSpace(directory: nodeDirectory, environment)))
         self.file = GuardedFile(file, failed: handlers.failed)
         scheduleMaintenance(Self.interval)
     }
@@ -156,14 +156,14 @@ package final class LedgerStore: LedgerPort, Sendable {
     }
 
     private func tryCommit(_ write: LedgerWrite) -> Bool {
-        var result: StorageObstacle??
+        var result: StallCause??
         let time: TimeSpan = executor.measure { result = file.perform { (file) throws(StorageError) in try file.commit(write) } }
-        guard let obstacle = result else { return true }
-        if obstacle == nil { times.withLock { $0.add(nanoseconds: time.nanoseconds) } }
-        if let obstacle {
-            reportStall(obstacle)
+        guard let stallCause = result else { return true }
+        if stallCause == nil { times.withLock { $0.add(nanoseconds: time.nanoseconds) } }
+        if let stallCause {
+            reportStall(stallCause)
             // The store may just have deleted the reserve, which frees space.
-            guard obstacle == .noRoom, file.perform({ (file) throws(StorageError) in try file.commit(write) }) == .some(nil) else {
+            guard stallCause == .diskFull, file.perform({ (file) throws(StorageError) in try file.commit(write) }) == .some(nil) else {
                 return false
             }
         }
@@ -174,25 +174,25 @@ package final class LedgerStore: LedgerPort, Sendable {
         return true
     }
 
-    private func reportStall(_ obstacle: StorageObstacle) {
-        if obstacle == .noRoom { state.withLock { $0.room }.snapshots.deleteIdle() }
-        let (milliseconds, hasRoom) = state.withLock { state in
-            (state.reports.waited(), obstacle == .noRoom ? state.room.noteDiskFull() : nil)
+    private func reportStall(_ stallCause: StallCause) {
+        if stallCause == .diskFull { state.withLock { $0.diskSpace }.snapshots.deleteIdle() }
+        let (milliseconds, hasFreeSpace) = state.withLock { state in
+            (state.reports.waited(), stallCause == .diskFull ? state.diskSpace.noteDiskFull() : nil)
         }
-        if let hasRoom { tell(hasRoom: hasRoom) }
+        if let hasFreeSpace { tell(hasFreeSpace: hasFreeSpace) }
         guard let milliseconds else { return }
-        let named = obstacle.named { fileSystem.lockHolders(of: path) }
-        let stall = StorageStall(path: path, milliseconds: milliseconds, obstacle: named)
+        let named = stallCause.named { fileSystem.lockHolders(of: path) }
+        let stall = StorageStall(path: path, milliseconds: milliseconds, stallCause: named)
         state.withLock { $0.reports.stall = stall }
         handlers.stalled(stall)
     }
 
-    private func tell(hasRoom: Bool) {
-        handlers.completed(.roomChanged(hasRoom: hasRoom))
-        _ = file.perform { (file) throws(StorageError) in file.compaction.hasRoom = hasRoom }
-        let change = hasRoom ? "has room again" : "has less room than its reserve: until there is more, only deletes are accepted"
+    private func tell(hasFreeSpace: Bool) {
+        handlers.completed(.freeSpaceChanged(hasFreeSpace: hasFreeSpace))
+        _ = file.perform { (file) throws(StorageError) in file.compaction.hasFreeSpace = hasFreeSpace }
+        let change = hasFreeSpace ? "has room again" : "has less room than its reserve: until there is more, only deletes are accepted"
         handlers.noticed("the disk of \(path) \(change)")
-        if !hasRoom { state.withLock { $0.table }?.makeDurable() }
+        if !hasFreeSpace { state.withLock { $0.table }?.makeDurable() }
     }
 
     private func noteCommit(taking time: TimeSpan) {
@@ -222,43 +222,45 @@ package final class LedgerStore: LedgerPort, Sendable {
 
     /// Runs maintenance in small steps, even while a write waits.
     private func runMaintenance() {
-        let free: UInt64? = state.withLock { $0.room }.measure()
-        let (isIdle, isLongIdle, checksFiles, hasRoom, crowded) = state.withLock { state in
+        let free: UInt64? = state.withLock { $0.diskSpace }.measure()
+        let (isIdle, isLongIdle, checksFiles, hasFreeSpace, crowded) = state.withLock { state in
             defer { state.hasCommitted = false }
             state.maintenanceRuns += 1
             let checksFiles = state.maintenanceRuns.isMultiple(of: Self.runsBetweenFileChecks) || state.pause > Self.interval
-            let hasRoom = state.room.check(free: free)
+            let hasFreeSpace = state.diskSpace.check(free: free)
             let isLongIdle = !state.hasCommitted && state.pause == Self.intervalMax
-            let isLonger = !state.hasCommitted && state.room.hasRoom
+            let isLonger = !state.hasCommitted && state.diskSpace.hasFreeSpace
             state.pause = isLonger ? min(state.pause + state.pause, Self.intervalMax) : Self.interval
-            return (!state.hasCommitted, isLongIdle, checksFiles, hasRoom, checksFiles && !state.room.hasRoom ? state.table : nil)
+            return (
+                !state.hasCommitted, isLongIdle, checksFiles, hasFreeSpace, checksFiles && !state.diskSpace.hasFreeSpace ? state.table : nil
+            )
         }
-        if let hasRoom { tell(hasRoom: hasRoom) }
+        if let hasFreeSpace { tell(hasFreeSpace: hasFreeSpace) }
         crowded?.makeDurable()
         // An idle table's own timers may sleep for minutes.
         if checksFiles { state.withLock { $0.table }?.lookForSuspectMark() }
-        let extraBytes: Int = state.withLock { $0.room.hasRoom ? min($0.wantedExtraBytes, Int(clamping: (free ?? 0) / 4)) : 0 }
+        let extraBytes: Int = state.withLock { $0.diskSpace.hasFreeSpace ? min($0.wantedExtraBytes, Int(clamping: (free ?? 0) / 4)) : 0 }
         let hasMore = file.perform { (file) throws(StorageError) in
             file.compaction.extraBytes = extraBytes
             if checksFiles { try watch.withLock { (watch) throws(StorageError) in try watch.check(file.connection) } }
             var hasMore = false
             // If an obstacle prevents this, the next run retries it.
-            let obstacle = try file.attempt { (file) throws(StorageError) in
+            let stallCause = try file.attempt { (file) throws(StorageError) in
                 hasMore = try file.maintain(isIdle: isIdle, isLongIdle: isLongIdle, on: executor)
             }
             // A file shrinks only at a checkpoint.
             try file.checkpointIfDue(
-                isWanted: isIdle && !file.compaction.hasRoom || isLongIdle && !hasMore && file.compaction.hasReleasedPages)
+                isWanted: isIdle && !file.compaction.hasFreeSpace || isLongIdle && !hasMore && file.compaction.hasReleasedPages)
             if truncatesWAL && isLongIdle && !hasMore || isIdle && file.hasLongWAL { try file.truncateWAL() }
             // Unlike a table, a ledger is not opened again after another program's commit.
             if checksFiles, !isIdle { try Additions.drop(file.connection) }
             if isIdle, !hasMore { file.connection.releaseCache() }
-            return hasMore && obstacle == nil
+            return hasMore && stallCause == nil
         }
         let backlogInterval = state.withLock { state in
             let commitTime = exchange(&state.commitTime, with: .zero)
-            if isLongIdle || isIdle && !state.room.hasRoom { return Self.backlogIntervals.idle }
-            let yielded = state.room.hasRoom ? min(commitTime * Self.delayPerCommitTime, Self.interval) : .zero
+            if isLongIdle || isIdle && !state.diskSpace.hasFreeSpace { return Self.backlogIntervals.idle }
+            let yielded = state.diskSpace.hasFreeSpace ? min(commitTime * Self.delayPerCommitTime, Self.interval) : .zero
             return max(Self.backlogIntervals.busy, yielded)
         }
         if let hasMore { scheduleMaintenance(hasMore ? backlogInterval : state.withLock { $0.pause }) }

@@ -7,7 +7,7 @@ struct LogCompaction {
     /// The newest slot whose row was found damaged.
     var damagedUpTo = Slot.none
     /// Whether the disk has free space. Without it, rows are deleted at once, and free pages go back to the file system as soon as no write waits.
-    var hasRoom = true
+    var hasFreeSpace = true
     private(set) var durableUpTo = Slot.none
     private var wantedUpTo = Slot.none
     private let bytesMax: Int
@@ -52,7 +52,7 @@ struct LogCompaction {
     var isTooLarge: Bool { (pageCount - freePageCount) * DatabaseKind.pageBytes - extraBytes > bytesMax }
 
     /// Whether compacted rows are deleted. Otherwise they stay until new rows are written over them.
-    var isLowOnSpace: Bool { isTooLarge || !hasRoom }
+    var isLowOnSpace: Bool { isTooLarge || !hasFreeSpace }
 
     var hasFree: Bool { freePageCount > 0 }
 
@@ -187,20 +187,20 @@ extension LedgerFile {
             try finish(transaction, next, segmentMap)
             return true
         }
-        guard compaction.hasManyFreePages || isIdle && !compaction.hasRoom && compaction.hasFree else { return false }
+        guard compaction.hasManyFreePages || isIdle && !compaction.hasFreeSpace && compaction.hasFree else { return false }
         try releaseFreePages(on: executor)
         compaction.hasReleasedPages = true
         return true
     }
 
     private borrowing func releaseFreePages(on executor: any StorageExecutor) throws(StorageError) {
-        let pagesAtOnce = 4
+        let pagesPerStep = 4
         let transaction = try connection.begin()
         var spent = TimeSpan.zero
-        for _ in 0..<LogCompaction.freePagesReleased / pagesAtOnce where spent < LogCompaction.releaseTimeMax {
+        for _ in 0..<LogCompaction.freePagesReleased / pagesPerStep where spent < LogCompaction.releaseTimeMax {
             var result = Result<Void, StorageError>.success(())
             let time = executor.measure {
-                result = Result { () throws(StorageError) in try connection.execute("PRAGMA incremental_vacuum(\(pagesAtOnce))") }
+                result = Result { () throws(StorageError) in try connection.execute("PRAGMA incremental_vacuum(\(pagesPerStep))") }
             }
             try result.get()
             spent = spent + time

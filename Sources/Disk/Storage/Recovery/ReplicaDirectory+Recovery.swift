@@ -17,24 +17,24 @@ extension ReplicaDirectory {
         ledgerExecutor: any StorageExecutor, tableExecutor: any StorageExecutor, writerExecutor: any StorageExecutor,
         snapshotExecutor: any StorageExecutor, readerExecutor: (any StorageExecutor)? = nil, handlers: StorageHandlers,
         nodeNames: [NodeID: String] = [:],
-        medium: StorageMedium = .operatingSystem(), hashEvery: UInt64 = Self.hashEvery, random: () -> UInt64
+        environment: StorageEnvironment = .operatingSystem(), hashEvery: UInt64 = Self.hashEvery, random: () -> UInt64
     ) throws(StorageError) -> OpenReplica {
-        DiskSpace(directory: nodeDirectory, medium).freeSpaceToOpen()
-        try medium.fileSystem.makeDirectory(path)
-        let files = TableFiles(path, medium.fileSystem)
+        DiskSpace(directory: nodeDirectory, environment).freeSpaceToOpen()
+        try environment.fileSystem.makeDirectory(path)
+        let files = TableFiles(path, environment.fileSystem)
         // SQLite would delete the write-ahead log of a file that it creates.
-        guard try !Self.hasLostLedger(path, medium.fileSystem) else { throw .lostLedger(Self.ledgerPath(path)) }
-        let hasTornTail = try Self.renewLog(of: Self.ledgerPath(path), medium.fileSystem)
+        guard try !Self.hasLostLedger(path, environment.fileSystem) else { throw .lostLedger(Self.ledgerPath(path)) }
+        let hasTornTail = try Self.renewLog(of: Self.ledgerPath(path), environment.fileSystem)
         let fresh = LedgerFile.Fresh(
             incarnation: Incarnation(random: random(), isWitness: makesWitness), stage: replacesLost ? .notMember : .bootstrapping,
             tableGeneration: try files.nextGeneration(above: 0))
         var ledger = try LedgerFile(
-            path: Self.ledgerPath(path), medium: medium, owner: owner, fresh: try files.generations().isEmpty ? fresh : nil,
+            path: Self.ledgerPath(path), environment: environment, owner: owner, fresh: try files.generations().isEmpty ? fresh : nil,
             startNumber: Self.startNumber(random()), nodeNames: nodeNames, hasTornTail: hasTornTail)
-        let folder = try SnapshotFolder(path: Self.snapshotsPath(path), medium.fileSystem)
-        let receiver = try SnapshotReceiver(folder: folder.path, medium.fileSystem)
+        let folder = try SnapshotFolder(path: Self.snapshotsPath(path), environment.fileSystem)
+        let receiver = try SnapshotReceiver(folder: folder.path, environment.fileSystem)
         var recovery = TableRecovery(
-            directory: path, owner: owner, medium: medium, hashEvery: hashEvery, folder: folder, writerExecutor: writerExecutor,
+            directory: path, owner: owner, environment: environment, hashEvery: hashEvery, folder: folder, writerExecutor: writerExecutor,
             handlers: handlers)
         let recovered = try recovery.recover(&ledger)
         files.link(to: ledger.acceptor.tableGeneration, noticed: handlers.noticed)
@@ -45,7 +45,8 @@ extension ReplicaDirectory {
         let memory = recovered.replayed.memory
         let rest = recovered.rest
         let applied = AppliedTable(
-            path: recovered.file.path, sums: recovered.file.sums, recovered.replayed, rest: rest, medium: medium, hashEvery: hashEvery)
+            path: recovered.file.path, checksums: recovered.file.checksums, recovered.replayed, rest: rest, environment: environment,
+            hashEvery: hashEvery)
         let appliedUpTo = rest.last?.slot ?? memory.state.appliedUpTo
         let state = try startState(ledger, memory.state, appliedUpTo: appliedUpTo, leastSlot: recovered.leastSlot)
         let file = recovered.file
@@ -54,16 +55,16 @@ extension ReplicaDirectory {
         file.connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
         // Most of these pages are not needed again, and the next replica can use their memory.
         file.connection.releaseCache()
-        if medium.limits.closesAtStart { ledger.connection.releaseCache() }
+        if environment.limits.closesAtStart { ledger.connection.releaseCache() }
         let ledgerStore = LedgerStore(
-            ledger, nodeDirectory: nodeDirectory, medium: medium, executor: ledgerExecutor, handlers: handlers)
+            ledger, nodeDirectory: nodeDirectory, environment: environment, executor: ledgerExecutor, handlers: handlers)
         let tableStore = TableStore(
-            applied, file: file, ledger: ledgerStore, nodeDirectory: nodeDirectory, medium: medium, executor: tableExecutor,
+            applied, file: file, ledger: ledgerStore, nodeDirectory: nodeDirectory, environment: environment, executor: tableExecutor,
             writerExecutor: writerExecutor, readerExecutor: readerExecutor ?? snapshotExecutor, handlers: handlers)
         ledgerStore.attach(tableStore)
         let snapshots = SnapshotStore(
             SnapshotStoreState(folder: recovery.folder, receiver: receiver), directory: path, expected: tableState, table: tableStore,
-            ledger: ledgerStore, medium: medium, executor: snapshotExecutor, handlers: handlers)
+            ledger: ledgerStore, environment: environment, executor: snapshotExecutor, handlers: handlers)
         return OpenReplica(
             state: state, appliedUpTo: appliedUpTo, rolledUpTo: memory.state.appliedUpTo, transfers: memory.machine.transfers,
             ledger: ledgerStore,

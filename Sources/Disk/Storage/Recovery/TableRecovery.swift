@@ -7,15 +7,15 @@ import DecreeSQLite
 struct TableRecovery: Sendable {
     let directory: String
     let owner: ReplicaOwner
-    let medium: StorageMedium
+    let environment: StorageEnvironment
     let hashEvery: UInt64
     var folder: SnapshotFolder
     let writerExecutor: any StorageExecutor
     let handlers: StorageHandlers
     /// The table that was opened last.
-    var current: (path: String, sums: PageSums)?
+    var current: (path: String, checksums: PageChecksums)?
 
-    private var files: TableFiles { TableFiles(directory, medium.fileSystem) }
+    private var files: TableFiles { TableFiles(directory, environment.fileSystem) }
 
     struct Recovered: ~Copyable {
         /// The table's file.
@@ -35,14 +35,14 @@ struct TableRecovery: Sendable {
         do throws(StorageError) {
             return try rollForward(&ledger)
         } catch {
-            guard let (path, sums) = current.take(), let mismatch = sums.mismatch else { throw error }
-            try SuspectMark(ofTable: path, medium.fileSystem).set(mismatch)
+            guard let (path, checksums) = current.take(), let mismatch = checksums.mismatch else { throw error }
+            try SuspectMark(ofTable: path, environment.fileSystem).set(mismatch)
         }
         return try rollForward(&ledger)
     }
 
     /// Whether the error shows that the table is damaged. After a mismatch its sums may be wrong instead.
-    private func isDamage(_ error: StorageError) -> Bool { error.kind == .damaged && current?.sums.mismatch == nil }
+    private func isDamage(_ error: StorageError) -> Bool { error.kind == .damaged && current?.checksums.mismatch == nil }
 
     private mutating func rollForward(_ ledger: inout LedgerFile) throws(StorageError) -> sending Recovered {
         var table = try table(&ledger)
@@ -84,14 +84,14 @@ struct TableRecovery: Sendable {
     private func nextEntries(after applied: Slot, in ledger: borrowing LedgerFile, isMemoryFull: Bool) throws(StorageError)
         -> [SlottedEntry]
     {
-        let (limits, chosenUpTo) = (medium.limits, ledger.acceptor.chosenUpTo)
+        let (limits, chosenUpTo) = (environment.limits, ledger.acceptor.chosenUpTo)
         let remaining = applied.distance(to: chosenUpTo)
         if isMemoryFull, remaining <= limits.unwrittenEntriesMax {
-            let batchBytes = min(limits.unwrittenBytesMax, medium.writeBudget.share)
-            return try ledger.piece(from: applied.next, through: chosenUpTo, byteLimit: batchBytes).entries
+            let batchBytes = min(limits.unwrittenBytesMax, environment.writeBudget.share)
+            return try ledger.chunk(from: applied.next, through: chosenUpTo, byteLimit: batchBytes).entries
         }
         let early = remaining - limits.replayEntriesMax
-        return try ledger.piece(
+        return try ledger.chunk(
             from: applied.next, through: early > 0 ? applied.advanced(by: early) : chosenUpTo, byteLimit: limits.replayBytesMax,
             countLimit: limits.replayEntriesMax
         ).entries
@@ -99,10 +99,10 @@ struct TableRecovery: Sendable {
 
     /// How many of the log's last entries may be left to the running replica. The limits count each command of a shared entry.
     private func lateCount(of entries: [SlottedEntry], isMemoryFull: Bool) -> Int {
-        var room = max(isMemoryFull ? medium.limits.unwrittenEntriesMax : 0, medium.limits.replayEntriesMax)
+        var entriesLeft = max(isMemoryFull ? environment.limits.unwrittenEntriesMax : 0, environment.limits.replayEntriesMax)
         var count = 0
-        for slotted in entries.reversed() where room > 0 {
-            room -= slotted.entry.commandCount
+        for slotted in entries.reversed() where entriesLeft > 0 {
+            entriesLeft -= slotted.entry.commandCount
             count += 1
         }
         return count
@@ -133,7 +133,7 @@ struct TableRecovery: Sendable {
             return try rebuild(&ledger, instead: "\(path) is missing" + (former.map { ", and \($0) was given up" } ?? ""))
         }
         let log = try ReplicaDirectory.renewedLog(
-            ofTable: path, medium.fileSystem, executor: writerExecutor, failed: handlers.failed)
+            ofTable: path, environment.fileSystem, executor: writerExecutor, failed: handlers.failed)
         var table: OpenTable
         do throws(StorageError) {
             table = try open(expected(generation, ledger), log)
@@ -154,17 +154,19 @@ struct TableRecovery: Sendable {
 
     private mutating func open(_ expected: TableState, _ log: WriteAheadLog) throws(StorageError) -> sending OpenTable {
         let path = ReplicaDirectory.tablePath(directory, generation: expected.generation)
-        return try open(path, expected, TableSums(path: path, medium: medium).open(as: expected, log, noticed: handlers.noticed))
+        return try open(
+            path, expected, TableChecksums(path: path, environment: environment).open(as: expected, log, noticed: handlers.noticed))
     }
 
     private mutating func create(_ expected: TableState) throws(StorageError) -> sending OpenTable {
         let path = ReplicaDirectory.tablePath(directory, generation: expected.generation)
-        return try open(path, expected, TableSums(path: path, medium: medium).create())
+        return try open(path, expected, TableChecksums(path: path, environment: environment).create())
     }
 
-    private mutating func open(_ path: String, _ expected: TableState, _ sums: PageSums) throws(StorageError) -> sending OpenTable {
-        current = (path, sums)
-        return try OpenTable(path: path, sums: sums, medium: medium, expected: expected, hashEvery: hashEvery)
+    private mutating func open(_ path: String, _ expected: TableState, _ checksums: PageChecksums) throws(StorageError) -> sending OpenTable
+    {
+        current = (path, checksums)
+        return try OpenTable(path: path, checksums: checksums, environment: environment, expected: expected, hashEvery: hashEvery)
     }
 
     private func expected(_ generation: UInt64, _ ledger: borrowing LedgerFile) -> TableState {
@@ -191,14 +193,14 @@ struct TableRecovery: Sendable {
         let least = max(ledger.acceptor.compactedUpTo, Slot(1))
         while let offer = folder.newestAgreed(atLeast: least) {
             try refuseOlderLedger(ledger, appliedUpTo: offer.slot, of: folder.filePath(offer.slot))
-            guard try folder.isSound(offer), let contents = try copy(offer) else {
+            guard try folder.isIntact(offer), let contents = try copy(offer) else {
                 try folder.delete(offer.slot)
                 continue
             }
             var own = expected(ledger.acceptor.tableGeneration, ledger)
             own.isCopy = contents.state.isCopy
-            let sums = try TableSums(path: folder.adoptingPath, medium: medium).compute()
-            let state = try files.adopt(folder.adoptingPath, sums: sums, as: own, medium)
+            let checksums = try TableChecksums(path: folder.adoptingPath, environment: environment).compute()
+            let state = try files.adopt(folder.adoptingPath, checksums: checksums, as: own, environment)
             let adoption = Adoption(
                 slot: offer.slot, stamp: contents.state.stamp, group: contents.group, generation: state.generation,
                 isOfPeer: false)
@@ -211,9 +213,9 @@ struct TableRecovery: Sendable {
     /// Nil if this replica can't use the snapshot.
     private func copy(_ offer: SnapshotOffer) throws(StorageError) -> SnapshotContents? {
         try folder.clearAdopting()
-        guard try medium.fileSystem.copy(folder.filePath(offer.slot), to: folder.adoptingPath) else { return nil }
+        guard try environment.fileSystem.copy(folder.filePath(offer.slot), to: folder.adoptingPath) else { return nil }
         do throws(StorageError) {
-            let contents = try SnapshotContents(path: folder.adoptingPath, vfs: medium.vfs)
+            let contents = try SnapshotContents(path: folder.adoptingPath, vfs: environment.vfs)
             let found = contents.state.owner
             return found.cluster == owner.cluster && found.shard == owner.shard && contents.state.appliedUpTo == offer.slot ? contents : nil
         } catch {
@@ -238,7 +240,7 @@ struct TableRecovery: Sendable {
         let path = ReplicaDirectory.tablePath(directory, generation: newest)
         var state: TableState?
         // A damaged table says nothing of the ledger.
-        do { state = try TableState.read(Database.connect(path, .readOnly, vfs: medium.vfs)) } catch {
+        do { state = try TableState.read(Database.connect(path, .readOnly, vfs: environment.vfs)) } catch {
             guard error.isOfContents else { throw error }
         }
         guard let state, state.incarnation == ledger.identity.incarnation else { return }

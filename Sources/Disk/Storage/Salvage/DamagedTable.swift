@@ -3,7 +3,7 @@ package import DecreeSQLite
 
 /// The file of a table, a snapshot or a backup that a salvage reads. Any of its bytes may be wrong, and it stays as it is.
 package struct DamagedTable {
-    private typealias Found = (state: TableState, isSound: Bool, machineHash: Int64?)
+    private typealias Found = (state: TableState, isIntact: Bool, machineHash: Int64?)
 
     package let path: String
     let pages: RawPages
@@ -31,28 +31,28 @@ package struct DamagedTable {
         try pages.addLog(of: path)
         var found = try Self.state(in: pages)
         // What is left of a damaged log may end before what a checkpoint has copied. It would put older pages over newer ones.
-        if let logged = found, let copied = try Self.state(in: file), copied.isSound, copied.state.appliedUpTo > logged.state.appliedUpTo {
+        if let logged = found, let copied = try Self.state(in: file), copied.isIntact, copied.state.appliedUpTo > logged.state.appliedUpTo {
             pages = file
             found = copied
         }
         var lastWrite: UInt64 = 0
-        if found?.isSound != true {
+        if found?.isIntact != true {
             var scan = try RecordScan(pages)
             try scan.visitUsedPages { (record, _) throws(StorageError) in
                 let kind = RecordKind(record)
                 if kind == .key { lastWrite = max(lastWrite, record.modifiedSlot) }
-                if kind == .state, found?.isSound != true { found = try Self.state(of: record) }
+                if kind == .state, found?.isIntact != true { found = try Self.state(of: record) }
             }
         }
         self.path = path
         self.pages = pages
-        state = found?.isSound == true ? found?.state : nil
+        state = found?.isIntact == true ? found?.state : nil
         owner = found?.state.owner
         rowsHash = found?.state.rowsHash
         machineHash = found?.machineHash
         // The count guards against a bad bit in the incarnation.
         isOfWitness = found.map { $0.state.incarnation.isWitness && $0.state.keyCount == 0 } ?? false
-        slot = found.flatMap { $0.isSound ? $0.state.appliedUpTo : nil } ?? Slot(lastWrite)
+        slot = found.flatMap { $0.isIntact ? $0.state.appliedUpTo : nil } ?? Slot(lastWrite)
     }
 
     private static func state(in pages: RawPages) throws(StorageError) -> Found? {
@@ -72,7 +72,7 @@ package struct DamagedTable {
         try record.bind(to: insert, count: names.count, hasText: true)
         try insert.run()
         let machineHash = record.isNull(stateColumns.count) ? nil : record.integer(stateColumns.count)
-        do throws(StorageError) { return try TableState.unchecked(connection).map { ($0.state, $0.isSound, machineHash) } } catch {
+        do throws(StorageError) { return try TableState.unchecked(connection).map { ($0.state, $0.isIntact, machineHash) } } catch {
             guard error.isOfContents else { throw error }
             return nil
         }

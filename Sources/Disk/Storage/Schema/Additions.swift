@@ -28,7 +28,7 @@ enum Additions {
             for addition in all { try connection.execute("DROP \(addition)") }
             return !all.isEmpty
         } catch {
-            guard StorageObstacle(error) != nil else { throw error }
+            guard StallCause(error) != nil else { throw error }
             return false
         }
     }

@@ -10,8 +10,9 @@ enum Database {
     static let busyOpeningMilliseconds = 10_000
 
     /// The connection waits long for locks. A caller that goes on to serve requests sets `busySliceMilliseconds`.
-    static func open(_ path: String, _ kind: DatabaseKind, vfs: String?, sums: PageSums? = nil) throws(StorageError) -> Connection {
-        let connection = try connect(path, .readWrite, busyTimeout: Int32(busyOpeningMilliseconds), vfs: vfs, sums: sums)
+    static func open(_ path: String, _ kind: DatabaseKind, vfs: String?, checksums: PageChecksums? = nil) throws(StorageError) -> Connection
+    {
+        let connection = try connect(path, .readWrite, busyTimeout: Int32(busyOpeningMilliseconds), vfs: vfs, checksums: checksums)
         try Schema.check(connection, kind)
         if try connection.integer("SELECT count(*) FROM sqlite_schema") == 0 { try connection.execute(kind.creationPragmas) }
         // From here on readers and the writer never wait for each other. The file keeps the mode.
@@ -22,16 +23,16 @@ enum Database {
         guard mode == "wal" else { throw StorageError(.inputOutput, "\(path): this file system can't hold a write-ahead log") }
         try Schema.upgrade(connection, kind)
         // A connection keeps the statistics that it has loaded.
-        if try Additions.drop(connection) { return try open(path, kind, vfs: vfs, sums: sums) }
+        if try Additions.drop(connection) { return try open(path, kind, vfs: vfs, checksums: checksums) }
         return connection
     }
 
     /// Neither checks nor upgrades the file.
-    static func connect(_ path: String, _ access: Connection.Access, busyTimeout: Int32 = 0, vfs: String?, sums: PageSums? = nil)
+    static func connect(_ path: String, _ access: Connection.Access, busyTimeout: Int32 = 0, vfs: String?, checksums: PageChecksums? = nil)
         throws(StorageError)
         -> Connection
     {
-        try Connection(path: path, access: access, busyTimeout: busyTimeout, vfs: vfs, sums: sums)
+        try Connection(path: path, access: access, busyTimeout: busyTimeout, vfs: vfs, checksums: checksums)
     }
 
     /// Copies the whole write-ahead log into the file, and truncates it. False if another program or a full disk prevents that.

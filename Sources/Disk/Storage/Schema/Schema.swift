@@ -7,7 +7,7 @@ import DecreeSQLite
 /// Checks which numbered scripts of `migrations/` a file has seen, and applies the rest.
 enum Schema {
     /// The first version of tables that have page sums, and a `machine_hash`.
-    static let pageSumsVersion = 21
+    static let pageChecksumsVersion = 21
     static let firstReleasedVersion = 3
 
     /// Refuses a file that is not ours, or that this version must not touch. Returns the file's schema version, or 0 if it has none yet.
@@ -94,7 +94,7 @@ enum Schema {
         case (.table, 2): try RowChecksum.fill(connection)
         case (.table, 18): try TableState.fillTTLCounts(connection)
         case (.table, 19): try TableState.fillChecksum(connection)
-        case (.table, pageSumsVersion): try MachineTables.writeHash(connection)
+        case (.table, pageChecksumsVersion): try MachineTables.writeHash(connection)
         default: break
         }
     }

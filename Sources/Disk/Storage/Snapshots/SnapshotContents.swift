@@ -13,11 +13,11 @@ struct SnapshotContents: Sendable {
     ///
     /// `hasMakersHash` says that the file has the hash that its node gave it. From 0.6.0 on, a node hashes only checked pages, so the rows
     /// need not be read then.
-    init(path: String, vfs: String?, sums: PageSums? = nil, hasMakersHash: Bool = false) throws(StorageError) {
-        let connection = try Database.connect(path, .immutable, vfs: vfs, sums: sums)
+    init(path: String, vfs: String?, checksums: PageChecksums? = nil, hasMakersHash: Bool = false) throws(StorageError) {
+        let connection = try Database.connect(path, .immutable, vfs: vfs, checksums: checksums)
         let version = try Schema.check(connection, .table)
         guard version > 0 else { throw StorageError(.damaged, "\(path) is empty") }
-        let hasCheckedPages = hasMakersHash && version >= Schema.pageSumsVersion
+        let hasCheckedPages = hasMakersHash && version >= Schema.pageChecksumsVersion
         if !hasCheckedPages, let problem = try TableCheck.problems(of: connection).first { throw .damaged(path, problem) }
         guard let state = try TableState.read(connection) else { throw StorageError(.damaged, "\(path) has no state row") }
         guard !state.incarnation.isWitness else { throw StorageError(.foreign, "\(path) is the table of a witness, which has no keys") }
@@ -27,12 +27,12 @@ struct SnapshotContents: Sendable {
     }
 
     /// Replaces the `LogStart` that a witness has received at `path` with a table at its slot.
-    init(replacingLogStartAt path: String, of witness: TableState, _ medium: StorageMedium) throws(StorageError) {
-        guard let start = LogStart(bytes: try medium.fileSystem.read(path, at: 0, count: SnapshotChunk.bytesMax)) else {
+    init(replacingLogStartAt path: String, of witness: TableState, _ environment: StorageEnvironment) throws(StorageError) {
+        guard let start = LogStart(bytes: try environment.fileSystem.read(path, at: 0, count: SnapshotChunk.bytesMax)) else {
             throw StorageError(.damaged, "\(path) does not say where the log of a witness begins")
         }
-        try medium.fileSystem.delete(path)
-        state = try SnapshotFile.makeWithoutRows(path, of: witness, at: start.slot, medium)
+        try environment.fileSystem.delete(path)
+        state = try SnapshotFile.makeWithoutRows(path, of: witness, at: start.slot, environment)
         group = GroupRecord(configurations: start.configurations, settings: start.settings)
         hash = 0
     }

@@ -6,8 +6,8 @@ import DecreeSQLite
 enum SnapshotFile {
     /// Makes a backup's copy a file of its own. It gets rid of the write-ahead log and of free pages, and adds what was chosen about the
     /// group up to the snapshot's slot.
-    static func finish(_ path: String, _ group: GroupRecord, vfs: String?, sums: PageSums? = nil) throws(StorageError) {
-        let mode = try changing(path, vfs, sums) { (connection) throws(StorageError) in
+    static func finish(_ path: String, _ group: GroupRecord, vfs: String?, checksums: PageChecksums? = nil) throws(StorageError) {
+        let mode = try changing(path, vfs, checksums) { (connection) throws(StorageError) in
             let mode = try connection.text("PRAGMA journal_mode = DELETE")
             try connection.execute("PRAGMA synchronous = OFF")
             let transaction = try connection.begin()
@@ -26,25 +26,26 @@ enum SnapshotFile {
 
     /// Makes a witness's table at `path`, which is free. It holds nothing but its slot.
     @discardableResult
-    static func makeWithoutRows(_ path: String, of witness: TableState, at slot: Slot, _ medium: StorageMedium) throws(StorageError)
+    static func makeWithoutRows(_ path: String, of witness: TableState, at slot: Slot, _ environment: StorageEnvironment)
+        throws(StorageError)
         -> TableState
     {
         invariant(witness.incarnation.isWitness, "only a witness skips slots without their rows")
         let state = TableState(owner: witness.owner, incarnation: witness.incarnation, generation: witness.generation, appliedUpTo: slot)
-        try makeEmpty(path, state, medium)
+        try makeEmpty(path, state, environment)
         return state
     }
 
     /// Makes the file at `path` the table of a shard that has applied nothing, and that belongs to no running replica.
-    static func replaceWithEmpty(_ path: String, for owner: ReplicaOwner, _ medium: StorageMedium) throws(StorageError) {
-        try medium.fileSystem.delete(path)
-        try makeEmpty(path, TableState(owner: owner, incarnation: Incarnation(random: 1, isWitness: false), generation: 1), medium)
+    static func replaceWithEmpty(_ path: String, for owner: ReplicaOwner, _ environment: StorageEnvironment) throws(StorageError) {
+        try environment.fileSystem.delete(path)
+        try makeEmpty(path, TableState(owner: owner, incarnation: Incarnation(random: 1, isWitness: false), generation: 1), environment)
     }
 
     /// Makes a table at `path`, which is free. The commit syncs the whole file.
-    private static func makeEmpty(_ path: String, _ state: TableState, _ medium: StorageMedium) throws(StorageError) {
-        try medium.fileSystem.write(try DatabaseTemplate.bytes(.table, vfs: medium.vfs), to: path, at: 0)
-        try changing(path, medium.vfs) { (connection) throws(StorageError) in
+    private static func makeEmpty(_ path: String, _ state: TableState, _ environment: StorageEnvironment) throws(StorageError) {
+        try environment.fileSystem.write(try DatabaseTemplate.bytes(.table, vfs: environment.vfs), to: path, at: 0)
+        try changing(path, environment.vfs) { (connection) throws(StorageError) in
             let transaction = try connection.begin()
             try state.insert(connection)
             try transaction.commit()
@@ -53,9 +54,9 @@ enum SnapshotFile {
 
     /// Makes the file the table of this incarnation of the replica. The file keeps its name, and is durable on return.
     static func adopt(
-        _ path: String, sums: PageSums, as state: TableState, forgetsSessions: Bool = false, _ medium: StorageMedium
+        _ path: String, checksums: PageChecksums, as state: TableState, forgetsSessions: Bool = false, _ environment: StorageEnvironment
     ) throws(StorageError) {
-        try changing(path, medium.vfs, sums) { (connection) throws(StorageError) in
+        try changing(path, environment.vfs, checksums) { (connection) throws(StorageError) in
             // The file of a backup or a peer may come from an older release.
             try Schema.upgrade(connection, .table)
             try connection.execute("PRAGMA synchronous = FULL")
@@ -68,7 +69,7 @@ enum SnapshotFile {
             try state.writeOwner(connection)
             try transaction.commit()
         }
-        try medium.fileSystem.sync(path)
+        try environment.fileSystem.sync(path)
     }
 
     static func upgrade(_ path: String, _ vfs: String?) throws(StorageError) {
@@ -76,9 +77,9 @@ enum SnapshotFile {
     }
 
     private static func changing<Result>(
-        _ path: String, _ vfs: String?, _ sums: PageSums? = nil, _ body: (borrowing Connection) throws(StorageError) -> Result
+        _ path: String, _ vfs: String?, _ checksums: PageChecksums? = nil, _ body: (borrowing Connection) throws(StorageError) -> Result
     ) throws(StorageError) -> Result {
-        let connection = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs, sums: sums)
+        let connection = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs, checksums: checksums)
         return try body(connection)
     }
 }

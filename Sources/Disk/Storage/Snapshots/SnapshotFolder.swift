@@ -112,7 +112,7 @@ struct SnapshotFolder: Sendable {
     }
 
     /// Reads the whole file. If the disk has changed it, deletes it and returns false.
-    mutating func isSound(_ offer: SnapshotOffer) throws(StorageError) -> Bool {
+    mutating func isIntact(_ offer: SnapshotOffer) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: filePath(offer.slot)) == offer.byteCount,
             try SnapshotHash.of(filePath(offer.slot), byteCount: offer.byteCount, fileSystem) == offer.hash
         else {
@@ -125,7 +125,7 @@ struct SnapshotFolder: Sendable {
     /// Returns a piece. Nil if the file turns out to be damaged; it is deleted then.
     mutating func read(_ offer: SnapshotOffer, at offset: UInt64) throws(StorageError) -> [UInt8]? {
         // A transfer may go on from an earlier process, without an offer.
-        if self[offer.slot].stage == .unused, try !isSound(offer) { return nil }
+        if self[offer.slot].stage == .unused, try !isIntact(offer) { return nil }
         let bytes: [UInt8] = try fileSystem.read(filePath(offer.slot), at: offset, count: SnapshotChunk.bytesMax)
         let end: UInt64 = offset + UInt64(bytes.count)
         guard end == min(offer.byteCount, offset + UInt64(SnapshotChunk.bytesMax)) else {
@@ -157,21 +157,22 @@ struct SnapshotFolder: Sendable {
 
 /// The `Checksum` of a snapshot's whole file, read in pieces. Part of the disk and wire formats.
 enum SnapshotHash {
-    /// It also checks the pages against `sums`, or teaches them. The result is of no use if `goesOn` has returned false.
+    /// It also checks the pages against `checksums`, or teaches them. The result is of no use if `goesOn` has returned false.
     static func of(
-        _ path: String, byteCount: UInt64, _ fileSystem: any StorageFileSystem, sums: PageSums? = nil, while goesOn: () -> Bool = { true }
+        _ path: String, byteCount: UInt64, _ fileSystem: any StorageFileSystem, checksums: PageChecksums? = nil,
+        while goesOn: () -> Bool = { true }
     )
         throws(StorageError) -> UInt64
     {
         var hash = ChecksumStream()
         var offset: UInt64 = 0
         while offset < byteCount, goesOn() {
-            let piece = try fileSystem.read(path, at: offset, count: SnapshotChunk.bytesMax)
+            let chunk = try fileSystem.read(path, at: offset, count: SnapshotChunk.bytesMax)
             // The file is shorter than it was. Its hash is wrong, whatever the rest holds.
-            guard !piece.isEmpty else { return ~hash.checksum }
-            guard sums?.check(piece, at: offset) != false else { throw .damaged(path, "it is not what was written") }
-            hash.add(piece)
-            offset += UInt64(piece.count)
+            guard !chunk.isEmpty else { return ~hash.checksum }
+            guard checksums?.check(chunk, at: offset) != false else { throw .damaged(path, "it is not what was written") }
+            hash.add(chunk)
+            offset += UInt64(chunk.count)
         }
         return hash.checksum
     }

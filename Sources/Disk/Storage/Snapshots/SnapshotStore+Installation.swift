@@ -11,9 +11,9 @@ extension SnapshotStore {
         executor.enqueue { [self] in
             let received: Result<Installation, StorageError>? = desk.perform { (desk) throws(StorageError) in
                 do throws(StorageError) {
-                    let (contents, sums) = try verified(slot, &desk)
+                    let (contents, checksums) = try verified(slot, &desk)
                     desk.isInstalling = true
-                    return .success(Installation(slot: slot, replayThrough: replayThrough, contents: contents, sums: sums))
+                    return .success(Installation(slot: slot, replayThrough: replayThrough, contents: contents, checksums: checksums))
                 } catch {
                     guard error.kind != .inputOutput else { throw error }
                     return .failure(error)
@@ -32,26 +32,28 @@ extension SnapshotStore {
         let replayThrough: Slot
         let contents: SnapshotContents
         /// The sums of the bytes that had the peer's hash.
-        let sums: PageSums
+        let checksums: PageChecksums
     }
 
     /// Moves the received file to where the next start would delete it, and checks that it is what the peer made.
-    private func verified(_ slot: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) -> (SnapshotContents, PageSums) {
+    private func verified(_ slot: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) -> (SnapshotContents, PageChecksums) {
         let path = desk.folder.adoptingPath
         guard let incoming = desk.receiver.incoming, incoming.offer.slot == slot, incoming.isWhole else {
             throw StorageError(.other, "the snapshot at slot \(slot) is incomplete")
         }
         let offer = incoming.offer
-        var sums = PageSums(PageMap(unknownBytes: offer.byteCount))
-        guard try SnapshotHash.of(desk.receiver.partPath(slot), byteCount: offer.byteCount, medium.fileSystem, sums: sums) == offer.hash
+        var checksums = PageChecksums(PageMap(unknownBytes: offer.byteCount))
+        guard
+            try SnapshotHash.of(desk.receiver.partPath(slot), byteCount: offer.byteCount, environment.fileSystem, checksums: checksums)
+                == offer.hash
         else { throw StorageError(.damaged, "the snapshot at slot \(slot) is not what the peer sent: its hash is another") }
         try desk.receiver.hand(over: slot, to: path)
         let contents: SnapshotContents
         if expected.incarnation.isWitness {
-            contents = try SnapshotContents(replacingLogStartAt: path, of: expected, medium)
-            sums = try TableSums(path: path, medium: medium).compute()
+            contents = try SnapshotContents(replacingLogStartAt: path, of: expected, environment)
+            checksums = try TableChecksums(path: path, environment: environment).compute()
         } else {
-            contents = try SnapshotContents(path: path, vfs: medium.vfs, sums: sums, hasMakersHash: true)
+            contents = try SnapshotContents(path: path, vfs: environment.vfs, checksums: checksums, hasMakersHash: true)
         }
         let found = contents.state.owner
         let own = expected.owner
@@ -61,7 +63,7 @@ extension SnapshotStore {
         guard contents.state.appliedUpTo == slot else {
             throw StorageError(.damaged, "the snapshot stands at slot \(contents.state.appliedUpTo), not at \(slot)")
         }
-        return (contents, sums)
+        return (contents, checksums)
     }
 
     private func refuse(_ slot: Slot, _ line: String) {
@@ -90,12 +92,15 @@ extension SnapshotStore {
     private func makeOwn(_ installation: Installation) {
         var copy = expected
         copy.isCopy = true
-        let adopted = desk.attempt { [copy] (desk) throws(StorageError) -> (TableState, PageSums)? in
+        let adopted = desk.attempt { [copy] (desk) throws(StorageError) -> (TableState, PageChecksums)? in
             do throws(StorageError) {
-                let files = TableFiles(directory, medium.fileSystem)
-                let state = try files.adopt(desk.folder.adoptingPath, sums: installation.sums, as: copy, medium)
+                let files = TableFiles(directory, environment.fileSystem)
+                let state = try files.adopt(desk.folder.adoptingPath, checksums: installation.checksums, as: copy, environment)
                 let path = ReplicaDirectory.tablePath(directory, generation: state.generation)
-                return (state, try TableSums(path: path, medium: medium).open(as: state, WriteAheadLog(), noticed: handlers.noticed))
+                return (
+                    state,
+                    try TableChecksums(path: path, environment: environment).open(as: state, WriteAheadLog(), noticed: handlers.noticed)
+                )
             } catch {
                 guard error.kind == .damaged else { throw error }
                 // The table is paused, and only an opening ends that.
@@ -106,34 +111,34 @@ extension SnapshotStore {
         switch adopted {
         case nil, .success(nil): return
         case .failure: executor.enqueue(after: Self.retryInterval) { [self] in makeOwn(installation) }
-        case .success(let (state, sums)?): changeOver(installation, to: state, sums)
+        case .success(let (state, checksums)?): changeOver(installation, to: state, checksums)
         }
     }
 
-    private func changeOver(_ installation: Installation, to state: TableState, _ sums: PageSums) {
+    private func changeOver(_ installation: Installation, to state: TableState, _ checksums: PageChecksums) {
         let contents = installation.contents
         let adoption = Adoption(
             slot: installation.slot, stamp: contents.state.stamp, group: contents.group, generation: state.generation,
             isOfPeer: true)
         ledger.perform(
             { (file) throws(StorageError) in try file.attempt { (file) throws(StorageError) in try file.adopt(adoption) } },
-            then: { [self] obstacle in
-                if obstacle == nil {
+            then: { [self] stallCause in
+                if stallCause == nil {
                     let path = ReplicaDirectory.tablePath(directory, generation: state.generation)
-                    table.switchOver(to: path, sums: sums, state) { [self] in
+                    table.switchOver(to: path, checksums: checksums, state) { [self] in
                         executor.enqueue { [self] in deleteTables(before: state) }
                         replay(installation, from: installation.slot)
                     }
                 } else {
-                    executor.enqueue(after: Self.retryInterval) { [self] in changeOver(installation, to: state, sums) }
+                    executor.enqueue(after: Self.retryInterval) { [self] in changeOver(installation, to: state, checksums) }
                 }
             })
     }
 
     private func deleteTables(before state: TableState) {
         _ = desk.perform { (desk) throws(StorageError) in
-            TableFiles(directory, medium.fileSystem).link(to: state.generation, noticed: handlers.noticed)
-            try TableFiles(directory, medium.fileSystem).delete { $0 < state.generation }
+            TableFiles(directory, environment.fileSystem).link(to: state.generation, noticed: handlers.noticed)
+            try TableFiles(directory, environment.fileSystem).delete { $0 < state.generation }
             desk.isInstalling = false
         }
         make()
@@ -144,7 +149,7 @@ extension SnapshotStore {
 
     private func replay(_ installation: Installation, from slot: Slot) {
         ledger.perform(
-            { [limits = medium.limits] (file) throws(StorageError) in
+            { [limits = environment.limits] (file) throws(StorageError) in
                 try file.entries(
                     from: slot.next, through: installation.replayThrough, byteLimit: limits.replayBytesMax,
                     countLimit: min(limits.replayEntriesMax, Self.rowsMax))

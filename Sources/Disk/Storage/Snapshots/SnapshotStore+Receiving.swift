@@ -57,11 +57,11 @@ extension SnapshotStore {
         var shortage = claim(offer.byteCount, desk)
         if shortage != nil {
             // A table that was given up is not the only copy once a peer sends its own.
-            try TableFiles(directory, medium.fileSystem).delete { $0 < expected.generation }
+            try TableFiles(directory, environment.fileSystem).delete { $0 < expected.generation }
             shortage = claim(offer.byteCount, desk)
         }
         if let shortage {
-            guard desk.receiver.incoming != nil else { return .snapshotLacksRoom(shortage) }
+            guard desk.receiver.incoming != nil else { return .snapshotLacksSpace(shortage) }
             return try abandon(offer.slot, "the disk needs \(shortage)", &desk)
         }
         do throws(StorageError) {
@@ -73,7 +73,7 @@ extension SnapshotStore {
         } catch {
             guard error.kind == .full else { throw error }
             space.deleteIdle()
-            return .snapshotLacksRoom(DiskShortage(bytes: offer.byteCount - (desk.receiver.incoming?.stored ?? 0)))
+            return .snapshotLacksSpace(DiskShortage(bytes: offer.byteCount - (desk.receiver.incoming?.stored ?? 0)))
         }
     }
 

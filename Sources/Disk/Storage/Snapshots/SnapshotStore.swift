@@ -8,7 +8,7 @@ import DecreeShardState
 package final class SnapshotStore: SnapshotPort, Sendable {
     let executor: any StorageExecutor
     let handlers: StorageHandlers
-    let medium: StorageMedium
+    let environment: StorageEnvironment
     let table: TableStore
     let ledger: LedgerStore
     /// The owner and incarnation that a received snapshot gets when it becomes the table. The generation here is that of no table.
@@ -22,12 +22,13 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     static let retryInterval = TimeSpan.milliseconds(500)
 
     init(
-        _ desk: SnapshotStoreState, directory: String, expected: TableState, table: TableStore, ledger: LedgerStore, medium: StorageMedium,
+        _ desk: SnapshotStoreState, directory: String, expected: TableState, table: TableStore, ledger: LedgerStore,
+        environment: StorageEnvironment,
         executor: any StorageExecutor, handlers: StorageHandlers
     ) {
         self.executor = executor
         self.handlers = handlers
-        self.medium = medium
+        self.environment = environment
         self.table = table
         self.ledger = ledger
         self.expected = expected
@@ -46,7 +47,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
             guard !expected.incarnation.isWitness else { return handlers.completed(.snapshotOffered(nil)) }
             // Offers are answered in order, so none overtakes one that waits.
             let found: SnapshotOffer?? = desk.perform { (desk) throws(StorageError) in
-                if !isFresh, desk.waiting.isEmpty, let offer = try soundOffer(atLeast: atLeast, &desk) { return offer }
+                if !isFresh, desk.waiting.isEmpty, let offer = try intactOffer(atLeast: atLeast, &desk) { return offer }
                 desk.waiting.append(atLeast)
                 return nil
             }
@@ -55,7 +56,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         }
     }
 
-    package func read(_ request: SnapshotPiece) {
+    package func read(_ request: ChunkRequest) {
         executor.enqueue { [self] in
             let chunk: SnapshotChunk?? = desk.perform { (desk) throws(StorageError) in
                 guard let offer = desk.folder.offer(at: request.slot), request.offset < offer.byteCount,
@@ -97,7 +98,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         }
     }
 
-    private func soundOffer(atLeast: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) -> SnapshotOffer? {
+    private func intactOffer(atLeast: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) -> SnapshotOffer? {
         while let offer = desk.folder.newestAgreed(atLeast: atLeast) {
             if try offerAgain(offer, &desk) { return offer }
         }
@@ -108,7 +109,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     private func offerAgain(_ offer: SnapshotOffer, _ desk: inout SnapshotStoreState) throws(StorageError) -> Bool {
         let slot: Slot = offer.slot
         let isOffered: Bool? = try use(offer, &desk) { (desk) throws(StorageError) in
-            guard try desk.folder.isSound(offer) else { return nil }
+            guard try desk.folder.isIntact(offer) else { return nil }
             // An older release may have copied damage from its table, which the hash does not show.
             let isInherited = desk.folder[slot].stage == .unused && desk.folder[slot].isCovered
             if isInherited, try damage(in: desk.folder.filePath(slot), hasMakersHash: true) != nil { return nil }
@@ -144,7 +145,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     private func checkRows(at slot: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) {
         guard let offer = desk.folder.offer(at: slot) else { return }
         _ = try use(offer, &desk) { (desk) throws(StorageError) -> Bool? in
-            guard try desk.folder.isSound(offer) else { return nil }
+            guard try desk.folder.isIntact(offer) else { return nil }
             guard let damage = try damage(in: desk.folder.filePath(slot)) else { return true }
             table.damage.suspect("its copy is damaged: \(damage)")
             return nil
@@ -153,7 +154,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 
     private func damage(in path: String, hasMakersHash: Bool = false) throws(StorageError) -> StorageError? {
         do throws(StorageError) {
-            _ = try SnapshotContents(path: path, vfs: medium.vfs, hasMakersHash: hasMakersHash)
+            _ = try SnapshotContents(path: path, vfs: environment.vfs, hasMakersHash: hasMakersHash)
             return nil
         } catch {
             guard error.kind == .damaged else { throw error }
@@ -189,7 +190,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
                 return try keep(copy, group, &desk)
             } catch {
                 guard error.kind == .damaged else { throw error }
-                if copy.sums.mismatch == nil { table.damage.suspect("its copy is damaged: \(error)") }
+                if copy.checksums.mismatch == nil { table.damage.suspect("its copy is damaged: \(error)") }
                 return .failure(.other(error))
             }
         }
@@ -210,19 +211,19 @@ package final class SnapshotStore: SnapshotPort, Sendable {
             try desk.folder.clearMaking()
             return .success(offer)
         }
-        try SnapshotFile.finish(path, group, vfs: medium.vfs, sums: copy.sums)
-        let size: UInt64 = try medium.fileSystem.byteCount(of: path) ?? 0
-        guard size == copy.sums.pageCount * DatabaseKind.pageBytes else {
+        try SnapshotFile.finish(path, group, vfs: environment.vfs, checksums: copy.checksums)
+        let size: UInt64 = try environment.fileSystem.byteCount(of: path) ?? 0
+        guard size == copy.checksums.pageCount * DatabaseKind.pageBytes else {
             return .failure(.other(.damaged(path, "it is not what was written")))
         }
         var shortage: DiskShortage?
-        let hash: UInt64 = try SnapshotHash.of(path, byteCount: size, medium.fileSystem, sums: copy.sums) {
+        let hash: UInt64 = try SnapshotHash.of(path, byteCount: size, environment.fileSystem, checksums: copy.checksums) {
             shortage = space.claim(path, byteCount: size, written: size)
             return shortage == nil
         }
-        if let shortage { return .failure(.lacksRoom(shortage)) }
-        try medium.fileSystem.sync(path)
-        let offer: SnapshotOffer = try desk.folder.keep(state, byteCount: size, hash: hash, countMax: medium.limits.snapshotsMax)
+        if let shortage { return .failure(.lacksSpace(shortage)) }
+        try environment.fileSystem.sync(path)
+        let offer: SnapshotOffer = try desk.folder.keep(state, byteCount: size, hash: hash, countMax: environment.limits.snapshotsMax)
         desk.folder[offer.slot].stage = .offered
         publish(&desk)
         return .success(offer)
@@ -231,7 +232,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     private func giveUp(_ failure: SnapshotFailure) {
         _ = desk.perform { (desk) throws(StorageError) in try desk.folder.clearMaking() }
         switch failure {
-        case .lacksRoom(let shortage): handlers.completed(.snapshotLacksRoom(shortage))
+        case .lacksSpace(let shortage): handlers.completed(.snapshotLacksSpace(shortage))
         case .other(let error):
             handlers.noticed("no snapshot could be made: \(error)")
             if error.kind == .full { space.deleteIdle() }

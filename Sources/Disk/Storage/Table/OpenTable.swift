@@ -7,12 +7,15 @@ struct OpenTable: ~Copyable {
     var file: TableFile
     var applied: AppliedTable
 
-    init(path: String, sums: PageSums, medium: StorageMedium, expected: TableState, hashEvery: UInt64) throws(StorageError) {
-        var file = try TableFile(path: path, sums: sums, medium: medium, expected: expected)
+    init(path: String, checksums: PageChecksums, environment: StorageEnvironment, expected: TableState, hashEvery: UInt64)
+        throws(StorageError)
+    {
+        var file = try TableFile(path: path, checksums: checksums, environment: environment, expected: expected)
         // A start writes batches before the table has its share of the caches.
-        try file.fitCache(byteCount: medium.batchPageBytes)
+        try file.fitCache(byteCount: environment.batchPageBytes)
         applied = AppliedTable(
-            path: path, sums: sums, file.state, try file.machine(), isRollingForward: true, medium: medium, hashEvery: hashEvery)
+            path: path, checksums: checksums, file.state, try file.machine(), isRollingForward: true, environment: environment,
+            hashEvery: hashEvery)
         self.file = file
     }
 
@@ -36,7 +39,7 @@ struct OpenTable: ~Copyable {
     mutating func writeBatch() throws(StorageError) {
         let batch: TableBatch = applied.takeBatch()
         batch.obsolete.free()
-        if let obstacle = try file.write(batch) { throw StorageError(obstacle, path: file.path) }
+        if let stallCause = try file.write(batch) { throw StorageError(stallCause, path: file.path) }
         applied.batchIsWritten()
         _ = try file.checkpoint()
     }
@@ -44,11 +47,11 @@ struct OpenTable: ~Copyable {
 
 extension StorageError {
     /// Describes an obstacle that a start does not wait for any longer.
-    fileprivate init(_ obstacle: StorageObstacle, path: String) {
-        switch obstacle {
+    fileprivate init(_ stallCause: StallCause, path: String) {
+        switch stallCause {
         case .lock: self = .locked(path)
         case .reader: self.init(.busy, "\(path) has a write-ahead log that can't be reset: another program reads from it")
-        case .noRoom: self.init(.full, "\(path): no room on the disk")
+        case .diskFull: self.init(.full, "\(path): no room on the disk")
         }
     }
 }

@@ -8,18 +8,18 @@ final class TableDamage: Sendable {
     private let ledger: LedgerStore
     private let fileSystem: any StorageFileSystem
     private let handlers: StorageHandlers
-    private let table: Mutex<(path: String, sums: PageSums)>
+    private let table: Mutex<(path: String, checksums: PageChecksums)>
     private let isReported = Atomic(false)
 
-    init(path: String, sums: PageSums, ledger: LedgerStore, _ fileSystem: any StorageFileSystem, handlers: StorageHandlers) {
+    init(path: String, checksums: PageChecksums, ledger: LedgerStore, _ fileSystem: any StorageFileSystem, handlers: StorageHandlers) {
         self.ledger = ledger
         self.fileSystem = fileSystem
         self.handlers = handlers
-        table = Mutex((path, sums))
+        table = Mutex((path, checksums))
     }
 
     /// A snapshot replaces the table.
-    func watch(_ path: String, _ sums: PageSums) { table.withLock { $0 = (path, sums) } }
+    func watch(_ path: String, _ checksums: PageChecksums) { table.withLock { $0 = (path, checksums) } }
 
     var path: String { table.withLock { $0.path } }
 
@@ -30,14 +30,14 @@ final class TableDamage: Sendable {
 
     /// Has all rows checked. Only the result decides whether the table is kept.
     func suspect(_ reason: String) {
-        let (path, sums) = table.withLock { $0 }
-        sums.recordMismatch(reason)
+        let (path, checksums) = table.withLock { $0 }
+        checksums.recordMismatch(reason)
         report(.damaged(path, reason))
     }
 
     /// Takes any error that has ended the use of the table.
     func report(_ error: StorageError) {
-        let (path, mismatch) = table.withLock { ($0.path, $0.sums.mismatch) }
+        let (path, mismatch) = table.withLock { ($0.path, $0.checksums.mismatch) }
         guard error.kind == .damaged else { return handlers.failed(error) }
         guard !isReported.exchange(true, ordering: .relaxed) else { return }
         ledger.perform(

@@ -14,7 +14,7 @@ extension TableStore {
         let before = share.byteCount
         let goesOn = table.perform { (table) throws(StorageError) in
             // Only the share depends on the sizes. If the disk fails, the next read or write reports it.
-            let sizes = [table.path, table.path + "-wal"].compactMap { try? medium.fileSystem.byteCount(of: $0) }
+            let sizes = [table.path, table.path + "-wal"].compactMap { try? environment.fileSystem.byteCount(of: $0) }
             let goesOn = share.review(fileBytes: Int(clamping: sizes.reduce(0, +)))
             try table.fitCaches(byteCount: share.byteCount, isIdle: !goesOn)
             return goesOn

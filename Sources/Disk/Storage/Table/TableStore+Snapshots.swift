@@ -48,12 +48,13 @@ extension TableStore {
     ///
     /// The table is paused, so it makes no more batches. If the writer still has a batch that waits for a lock or for disk space, that batch goes with the
     /// old file.
-    func switchOver(to path: String, sums: PageSums, _ expected: TableState, then: @escaping @Sendable () -> Void) {
-        damage.watch(path, sums)
-        writer.switchOver(to: path, sums: sums, expected) { [self] state, machine in
+    func switchOver(to path: String, checksums: PageChecksums, _ expected: TableState, then: @escaping @Sendable () -> Void) {
+        damage.watch(path, checksums)
+        writer.switchOver(to: path, checksums: checksums, expected) { [self] state, machine in
             executor.enqueue { [self] in
                 let isOpen: Void? = table.perform { (table) throws(StorageError) in
-                    var next = AppliedTable(path: path, sums: sums, state, machine, medium: medium, hashEvery: table.hashEvery)
+                    var next = AppliedTable(
+                        path: path, checksums: checksums, state, machine, environment: environment, hashEvery: table.hashEvery)
                     next.take(over: &table)
                     table = next
                 }

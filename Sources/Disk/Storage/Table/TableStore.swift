@@ -11,7 +11,7 @@ import Synchronization
 package final class TableStore: TablePort, LedgerDependent, Sendable {
     let executor: any StorageExecutor
     let handlers: StorageHandlers
-    let medium: StorageMedium
+    let environment: StorageEnvironment
     let table: GuardedFile<AppliedTable>
     let writer: TableWriter
     let damage: TableDamage
@@ -33,20 +33,21 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
 
     init(
         _ table: consuming sending AppliedTable, file: consuming sending TableFile, ledger: LedgerStore, nodeDirectory: String,
-        medium: StorageMedium, executor: any StorageExecutor, writerExecutor: any StorageExecutor, readerExecutor: any StorageExecutor,
+        environment: StorageEnvironment, executor: any StorageExecutor, writerExecutor: any StorageExecutor,
+        readerExecutor: any StorageExecutor,
         handlers: StorageHandlers
     ) {
         self.executor = executor
         self.handlers = handlers
-        self.medium = medium
+        self.environment = environment
         viewReader = ViewReader(executor: readerExecutor, handlers: handlers)
-        damage = TableDamage(path: file.path, sums: file.sums, ledger: ledger, medium.fileSystem, handlers: handlers)
+        damage = TableDamage(path: file.path, checksums: file.checksums, ledger: ledger, environment.fileSystem, handlers: handlers)
         let failed: @Sendable (StorageError) -> Void = damage.report
         hasAppliedRange = Atomic(table.hasRange)
         let guarded = GuardedFile(table, failed: failed)
         self.table = guarded
         writer = TableWriter(
-            file, nodeDirectory: nodeDirectory, medium: medium, executor: writerExecutor, handlers: handlers, failed: failed
+            file, nodeDirectory: nodeDirectory, environment: environment, executor: writerExecutor, handlers: handlers, failed: failed
         ) { state in
             executor.enqueue {
                 _ = guarded.perform { (table) throws(StorageError) in table.closeReader(at: state) }
@@ -235,11 +236,11 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
 
     /// Makes the table durable while the disk is full. Then the log's rows can be deleted, which frees space. It is called repeatedly.
     func makeDurable() {
-        writer.executor.enqueue { [writer] in writer.checkpointWithoutRoom() }
+        writer.executor.enqueue { [writer] in writer.checkpointOnFullDisk() }
         guard !isFlushing.exchange(true, ordering: .relaxed) else { return }
         flush { [self] in
             isFlushing.store(false, ordering: .relaxed)
-            writer.checkpointWithoutRoom()
+            writer.checkpointOnFullDisk()
         }
     }
 
@@ -262,7 +263,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
             if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
             try body(&table, &after)
             try table.releaseLocks()
-            isPolling.store(table.waitingReads.obstacle == .disk || table.backlog.yield?.missing.isEmpty == false, ordering: .relaxed)
+            isPolling.store(table.waitingReads.blocker == .disk || table.backlog.yield?.missing.isEmpty == false, ordering: .relaxed)
             if let parts = table.takePartChanges() { after.add(parts) }
             appliedKeyCount.store(table.keyCount, ordering: .relaxed)
             noteRange(of: table)
@@ -309,8 +310,8 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
                 runWithFollowUp { (table, after) throws(StorageError) in
                     if let error { throw error }
                     table.recorder.longReads.firstIsDone()
-                    if table.waitingReads.obstacle == .longReads {
-                        table.waitingReads.obstacle = nil
+                    if table.waitingReads.blocker == .longReads {
+                        table.waitingReads.blocker = nil
                         try perform(.waitingReads, &table, &after)
                     }
                 }
@@ -327,7 +328,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
                 executor.enqueue { [self] in batchIsWritten() }
             }
         }
-        if after.needsInterval { runInterval(medium.batchPace.beginWait(), looks: medium.limits.looksPerInterval) }
+        if after.needsInterval { runInterval(environment.batchPace.beginWait(), looks: environment.limits.looksPerInterval) }
         for work in after.continuations { work() }
     }
 
@@ -340,7 +341,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
 
     private func runInterval(_ wait: BatchPace.Wait, looks: Int) {
         let whole = Self.writeInterval * Int64(wait.intervalCount)
-        executor.enqueue(after: TimeSpan(nanoseconds: whole.nanoseconds / Int64(medium.limits.looksPerInterval))) { [weak self] in
+        executor.enqueue(after: TimeSpan(nanoseconds: whole.nanoseconds / Int64(environment.limits.looksPerInterval))) { [weak self] in
             self?.runWithFollowUp { (table, _) throws(StorageError) in
                 if looks > 1 { table.lookForPause() } else { table.intervalsHavePassed(wait.intervalCount) }
             }
@@ -368,7 +369,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
             endReadSlice(&table, &after)
         case .waitingReads:
             table.beginReadSlice()
-            while !table.isReadBudgetSpent, table.waitingReads.obstacle == nil, let (queries, time) = table.waitingReads.first {
+            while !table.isReadBudgetSpent, table.waitingReads.blocker == nil, let (queries, time) = table.waitingReads.first {
                 let count = try answer(queries, at: time, &table, &after)
                 table.waitingReads.removeFirst(count)
             }
@@ -415,7 +416,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         outcomes.reserveCapacity(rest.count)
         var hashes: [TableHash] = []
         let count = try table.apply(rest, to: &outcomes, &hashes)
-        if let expired = table.takeExpiredCounts(), isAnswered { medium.expiredTotals.add(expired) }
+        if let expired = table.takeExpiredCounts(), isAnswered { environment.expiredTotals.add(expired) }
         // The replica has to know the shard's time before it acts on these outcomes.
         if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
         let waiting = rest.dropFirst(count)

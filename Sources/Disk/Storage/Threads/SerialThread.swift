@@ -102,7 +102,7 @@ package final class SerialThread: StorageExecutor {
         state.withLock { $0.runningThread = pthread_self() }
         while true {
             switch next() {
-            case .run(let work): for piece in work { piece() }
+            case .run(let work): for item in work { item() }
             case .sleep(let deadline):
                 if wake.wait(timeout: deadline) == .timedOut {
                     // A signal may have come just after the timeout. Take it, so that it doesn't wake the thread for nothing.

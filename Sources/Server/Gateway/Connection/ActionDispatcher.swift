@@ -211,7 +211,7 @@ struct ActionDispatcher {
     private func reserve(_ order: PipelineOrder.Kind, as kind: CommandKind, _ form: ReplyForm, isWork: Bool = true) -> Int? {
         guard handler.order.begin(order, sequence: replies.ring.nextSequence) else { return nil }
         let work: Int = isWork ? handler.reader.current.work + (kind == .script ? Admission.scriptWork : 0) : 0
-        let command = CommandUnderway(
+        let command = CommandInFlight(
             startedAt: handler.reader.current.startedAt, kind: kind, ordinal: client.lastCommand?.ordinal ?? 0, shard: nil, work: work,
             request: handler.reader.current.takeCopy())
         if kind == .read { handler.order.readBegan(ordinal: command.ordinal) }

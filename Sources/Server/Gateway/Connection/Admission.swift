@@ -61,7 +61,7 @@ final class Admission {
         byShard[shard].add(work)
     }
 
-    func ended(_ command: CommandUnderway, _ share: inout Share) {
+    func ended(_ command: CommandInFlight, _ share: inout Share) {
         if command.work > 0 { add(-command.work, at: command.shard, &share) }
     }
 

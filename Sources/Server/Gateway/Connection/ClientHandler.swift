@@ -24,7 +24,7 @@ package final class ClientHandler: ChannelDuplexHandler {
     let replies: ReplyWriter
     private(set) lazy var reads = ImmediateReads(gateway, replies: replies) { [unowned self] in
         updateMemoryAccount()
-        return hasRoom(for: $0)
+        return hasCapacity(for: $0)
     }
     /// Nil until the gateway has admitted the connection.
     private(set) var interpreter: CommandInterpreter?
@@ -290,8 +290,8 @@ package final class ClientHandler: ChannelDuplexHandler {
 
     private var memory: ClientMemory { gateway.shared.memory }
 
-    private func hasRoom(for byteCount: Int) -> Bool {
-        memory.hasRoom(for: byteCount, besides: replies.heldBytes, clients: gateway.connectedClients)
+    private func hasCapacity(for byteCount: Int) -> Bool {
+        memory.hasCapacity(for: byteCount, besides: replies.heldBytes, clients: gateway.connectedClients)
     }
 
     /// The estimated size of the replies to commands in flight. Idle workers must not use up the room of other clients, so a blocked
@@ -369,7 +369,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         guard replies.heldBytes + byteCount > SharedBound.uncountedBytes else { return fill(sequence, answer) }
         updateMemoryAccount()
         // A refusal would take as much as a small reply.
-        if byteCount <= 128 || hasRoom(for: byteCount) { return fill(sequence, answer) }
+        if byteCount <= 128 || hasCapacity(for: byteCount) { return fill(sequence, answer) }
         guard isQuery else {
             account.isOverLimit = true
             return fill(sequence, answer)
@@ -419,7 +419,7 @@ package final class ClientHandler: ChannelDuplexHandler {
         if replies.heldBytes + message.readableBytes > SharedBound.uncountedBytes {
             updateMemoryAccount()
             let isWithinLimit: Bool = replies.heldBytes + message.readableBytes <= gateway.limits.subscriberBytesMax
-            guard isWithinLimit, hasRoom(for: message.readableBytes) else { return dropSlowSubscriber() }
+            guard isWithinLimit, hasCapacity(for: message.readableBytes) else { return dropSlowSubscriber() }
         }
         replies.push(message)
         scheduleProcessing()

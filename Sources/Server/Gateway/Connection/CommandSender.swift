@@ -152,9 +152,9 @@ struct CommandSender {
     }
 
     private func send(_ request: ServiceRequest, for script: PendingScript) {
-        gateway.shared.scriptsUnderway.add(1, ordering: .relaxed)
+        gateway.shared.scriptsInFlight.add(1, ordering: .relaxed)
         let shard = service.execute(request, connection: connection) { reply in
-            gateway.shared.scriptsUnderway.subtract(1, ordering: .relaxed)
+            gateway.shared.scriptsInFlight.subtract(1, ordering: .relaxed)
             received(reply, for: script)
         }
         handler.routed(script.sequence, to: shard)

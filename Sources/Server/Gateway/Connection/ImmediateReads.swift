@@ -20,12 +20,12 @@ final class ImmediateReads {
     /// Is used again and again, so that a `GET` allocates nothing.
     private var name: [UInt8] = []
     /// Asked before the output grows beyond what is not counted.
-    private let hasRoom: (_ byteCount: Int) -> Bool
+    private let hasCapacity: (_ byteCount: Int) -> Bool
     /// The approximate size of the last reply.
     private(set) var lastByteCount: Int = 0
 
-    init(_ gateway: Gateway, replies: ReplyWriter, hasRoom: @escaping (_ byteCount: Int) -> Bool) {
-        self.hasRoom = hasRoom
+    init(_ gateway: Gateway, replies: ReplyWriter, hasCapacity: @escaping (_ byteCount: Int) -> Bool) {
+        self.hasCapacity = hasCapacity
         self.gateway = gateway
         self.replies = replies
     }
@@ -80,7 +80,7 @@ final class ImmediateReads {
         replies.ring.isEmpty && client.replies == .on && client.tracking == nil && !client.readsLocally && !gateway.holdsBackClients
     }
 
-    private func fits(_ byteCount: Int) -> Bool { replies.heldBytes + byteCount <= SharedBound.uncountedBytes || hasRoom(byteCount) }
+    private func fits(_ byteCount: Int) -> Bool { replies.heldBytes + byteCount <= SharedBound.uncountedBytes || hasCapacity(byteCount) }
 
     private func firstKey(ofOneShard keys: CommandKeys) -> Key? {
         switch keys {

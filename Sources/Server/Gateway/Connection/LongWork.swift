@@ -19,7 +19,7 @@ struct LongWork {
 
     /// Nil if the event loop has to do the work.
     init?(_ gateway: Gateway) {
-        guard let worker: GatewayWorker = gateway.shared.worker, worker.hasRoom else { return nil }
+        guard let worker: GatewayWorker = gateway.shared.worker, worker.hasCapacity else { return nil }
         self.worker = worker
         self.gateway = gateway
     }

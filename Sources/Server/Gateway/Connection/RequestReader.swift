@@ -89,13 +89,13 @@ final class RequestReader {
         let action: Action? = interpreter.interpret(arguments, parsed: parsed.take(), reads: reads)
         if gateway.hasMonitors, client.lastCommand?.flags.contains(.admin) == false { gateway.show(arguments, of: client) }
         guard let action else {
-            current.startedAt = gateway.clock.answeredAtOnce(arguments, since: current.startedAt, client, readOf: reads.shard)
+            current.startedAt = gateway.clock.answeredInline(arguments, since: current.startedAt, client, readOf: reads.shard)
             return .answered
         }
         handler.waiting.keepArguments(arguments, of: action, gateway)
         if case .reply(.error(let text)) = action { gateway.clock.countError(text.utf8, command: client.lastCommand?.ordinal) }
         if action.isAnswered {
-            current.startedAt = gateway.clock.answeredAtOnce(arguments, since: current.startedAt, client)
+            current.startedAt = gateway.clock.answeredInline(arguments, since: current.startedAt, client)
         } else if gateway.clock.slowLog.thresholdMicroseconds != nil {
             current.keepCopy(of: arguments, isOnlyRequest: handler.replies.ring.isEmpty)
         }

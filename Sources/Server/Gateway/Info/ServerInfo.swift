@@ -27,7 +27,7 @@ final class ServerInfo {
     private let version: String
     private let startedAt: NIODeadline
     /// Counts that the replicas have not answered yet.
-    private var countsUnderway: Int = 0
+    private var countsInFlight: Int = 0
 
     private static let countsMax: Int = 8
     private static let countTimeMax: TimeAmount = .milliseconds(250)
@@ -69,10 +69,10 @@ final class ServerInfo {
             deadline?.cancel()
             waiting.take()?(gateway.shared.keyCounts.withLock { $0 })
         }
-        guard countsUnderway < Self.countsMax else { return finish() }
-        countsUnderway += 1
+        guard countsInFlight < Self.countsMax else { return finish() }
+        countsInFlight += 1
         gateway.service.execute(.keyCounts) { [self] reply in
-            countsUnderway -= 1
+            countsInFlight -= 1
             if case .outcome(let outcome) = reply, let counts = KeyCounts(outcome) { gateway.shared.keyCounts.withLock { $0 = counts } }
             finish()
         }

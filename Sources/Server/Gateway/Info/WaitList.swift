@@ -29,7 +29,7 @@ enum WaitList {
         }
         switch handler.flow.pause {
         case .kind: return Wait(.connection, for: .earlierCommand, age: age, key: nil, connection: client.connection)
-        case .outstanding, .output: return Wait(.connection, for: .room, age: age, key: nil, connection: client.connection)
+        case .outstanding, .output: return Wait(.connection, for: .capacity, age: age, key: nil, connection: client.connection)
         case .input, .yielding, .end: return nil
         }
     }

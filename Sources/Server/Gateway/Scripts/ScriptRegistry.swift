@@ -29,7 +29,7 @@ package final class ScriptRegistry {
     }
 
     /// Of this node's clients, or of any client where this node leads.
-    var isAnyRunning: Bool { shared.scriptsUnderway.load(ordering: .relaxed) > 0 || engine?.isBusy ?? false }
+    var isAnyRunning: Bool { shared.scriptsInFlight.load(ordering: .relaxed) > 0 || engine?.isBusy ?? false }
 
     /// Returns the script's hash.
     @discardableResult func add(_ source: [UInt8]) -> [UInt8] {
@@ -66,11 +66,11 @@ package final class ScriptRegistry {
 
     /// All at once would fill the queues to other nodes, which then drop the rest.
     private func shareSomeScripts() {
-        var room = 1 << 20
-        while room > 0, let hash = unsharedScripts.popFirst() {
+        var remaining = 1 << 20
+        while remaining > 0, let hash = unsharedScripts.popFirst() {
             guard let source = cache.source(of: hash) else { continue }
             broadcast(.script(source))
-            room -= source.count + hash.count
+            remaining -= source.count + hash.count
         }
         guard !unsharedScripts.isEmpty else { return }
         eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { [self] in shareSomeScripts() }

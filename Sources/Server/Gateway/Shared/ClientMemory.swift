@@ -21,7 +21,7 @@ final class ClientMemory: Sendable {
 
     /// Whether a client may get another `byteCount` bytes of replies, while `own` bytes are held for it already. The last third of the
     /// limit is for clients that hold little.
-    func hasRoom(for byteCount: Int, besides own: Int, clients: Int) -> Bool {
+    func hasCapacity(for byteCount: Int, besides own: Int, clients: Int) -> Bool {
         let bytes = waitingReplyBytes + byteCount
         return bytes <= replies.bytesMax || bytes <= outputBytesMax && own + byteCount <= outputBytesMax / max(clients, 1)
     }
@@ -30,8 +30,8 @@ final class ClientMemory: Sendable {
     func count(_ held: HeldBytes, insteadOf earlier: HeldBytes) -> Bool {
         unfinished.add(held.unfinishedRequest - earlier.unfinishedRequest, ordering: .relaxed)
         untaken.add(held.replies - earlier.replies, ordering: .relaxed)
-        let hasReplyRoom = replies.count(held.replies + held.expectedReplies, insteadOf: earlier.replies + earlier.expectedReplies)
-        return requests.count(held.waitingRequests, insteadOf: earlier.waitingRequests) || hasReplyRoom
+        let hasReplyCapacity = replies.count(held.replies + held.expectedReplies, insteadOf: earlier.replies + earlier.expectedReplies)
+        return requests.count(held.waitingRequests, insteadOf: earlier.waitingRequests) || hasReplyCapacity
     }
 }
 

@@ -21,7 +21,7 @@ package final class GatewayWorker: Sendable {
         self.init { queue.async(execute: $1) }
     }
 
-    var hasRoom: Bool { jobCount.load(ordering: .relaxed) < Self.jobsMax }
+    var hasCapacity: Bool { jobCount.load(ordering: .relaxed) < Self.jobsMax }
 
     /// Call it on the event loop. `completion` is called there, unless the loop has ended.
     func run<Value: Sendable>(for eventLoop: any EventLoop, _ work: @escaping @Sendable () -> Value, completion: @escaping (Value) -> Void)

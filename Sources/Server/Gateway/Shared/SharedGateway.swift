@@ -30,7 +30,7 @@ package final class SharedGateway: Sendable {
     /// As many as `clients` has, to be read without its lock.
     let clientCount = Atomic(0)
     /// Scripts of this node's clients that are not answered yet.
-    let scriptsUnderway = Atomic(0)
+    let scriptsInFlight = Atomic(0)
     let relayCount = Atomic<Int>(0)
     let slowLog = Mutex(SlowLog())
     let aclLog = Mutex(ACLLog())

@@ -4,7 +4,7 @@ import NIOCore
 import Synchronization
 
 /// What a reply's slot keeps of its command, to measure it.
-struct CommandUnderway {
+struct CommandInFlight {
     let startedAt: NIODeadline
     let kind: CommandKind
     /// `CommandSpecification.ordinal`.
@@ -47,7 +47,7 @@ final class CommandClock {
     func batchBegins() { replyTime = nil }
 
     /// `isBatchScheduled`: `batchBegins` comes before the event loop waits again.
-    func answered(_ command: CommandUnderway, _ client: ClientState?, isBatchScheduled: Bool) {
+    func answered(_ command: CommandInFlight, _ client: ClientState?, isBatchScheduled: Bool) {
         let now = isBatchScheduled ? replyTime ?? eventLoop.now : eventLoop.now
         if isBatchScheduled { replyTime = now }
         let nanoseconds = (now - command.startedAt).nanoseconds
@@ -71,7 +71,7 @@ final class CommandClock {
     func failed(_ failure: ServiceFailure) { times.addFailure(failure) }
 
     /// The gateway has answered a request at once. Returns the time.
-    func answeredAtOnce(_ arguments: Arguments, since start: NIODeadline, _ client: ClientState, readOf shard: Int? = nil) -> NIODeadline {
+    func answeredInline(_ arguments: Arguments, since start: NIODeadline, _ client: ClientState, readOf shard: Int? = nil) -> NIODeadline {
         let now = eventLoop.now
         let nanoseconds = (now - start).nanoseconds
         times.add(nanoseconds: nanoseconds, shard == nil ? .other : .read, shard: shard)

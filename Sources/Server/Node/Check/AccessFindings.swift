@@ -43,7 +43,7 @@ struct AccessFindings {
             guard FileManager.default.isReadableFile(atPath: path) else {
                 return [.note("\(path) can't be read here: no node starts without it")]
             }
-            findings = [.sound("the users of \(path) can be read")]
+            findings = [.intact("the users of \(path) can be read")]
         }
         let text: UsersText?
         do throws(ConfigurationProblem) {
@@ -69,7 +69,7 @@ struct AccessFindings {
             "clients refuse the certificate of \(node.name): \($0)"
         }
         let end: String = min(encryption.expiry.own, encryption.expiry.authority ?? .distantFuture).formatted(.iso8601)
-        return [.sound("the certificate of \(node.name) is from the authority, and is valid until \(end)")]
+        return [.intact("the certificate of \(node.name) is from the authority, and is valid until \(end)")]
             + (expiry + [clients].compactMap(\.self)).map(CheckFinding.note)
     }
 }

@@ -68,7 +68,7 @@ struct DirectoryFindings {
         let lost: [String]
         do throws(StorageError) { lost = try folders.lost(of: cluster, at: node) } catch { throw ExitFailure(error) }
         let isOld = !lost.isEmpty || cluster.shards.contains { ReplicaPaths.isReplica("\(directory)/\($0.name)") }
-        guard isOld else { return [.sound("\(directory) is new: the node begins without data")] }
+        guard isOld else { return [.intact("\(directory) is new: the node begins without data")] }
         var findings: [CheckFinding] = []
         var stored: [ShardID: StoredKeys?] = [:]
         for shard in NodeStorage.ordinals(directory, cluster, node).map({ cluster.shards[$0] }) {
@@ -101,12 +101,12 @@ struct DirectoryFindings {
 
     private static func finding(_ replica: StoredReplica) -> CheckFinding {
         let text = "\(replica.directory) belongs to \(replica.owner.nodeName), started \(counted(replica.identity.boot.count, "time"))"
-        return replica.stage == .notMember ? .note("\(text), and does not vote: run decree replace") : .sound(text)
+        return replica.stage == .notMember ? .note("\(text), and does not vote: run decree replace") : .intact(text)
     }
 
     private static func freeSpace(in existingPath: String, reserve: Int) -> CheckFinding? {
-        guard let free = StorageMedium.operatingSystem().fileSystem.freeBytes(in: existingPath) else { return nil }
+        guard let free = StorageEnvironment.operatingSystem().fileSystem.freeBytes(in: existingPath) else { return nil }
         let text = "\(free >> 20) MiB are free on the disk"
-        return free < UInt64(reserve) ? .note("\(text), less than disk-reserve (\(reserve >> 20) MiB): writes are refused") : .sound(text)
+        return free < UInt64(reserve) ? .note("\(text), less than disk-reserve (\(reserve >> 20) MiB): writes are refused") : .intact(text)
     }
 }

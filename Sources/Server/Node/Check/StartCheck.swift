@@ -70,7 +70,7 @@ package struct StartCheck {
             try protections.checkEncryption(cluster.encryption, users: effective)
         }
         let encryption = files.encryption == nil ? "connections are not encrypted" : "connections are encrypted"
-        return users.isOpen ? .note("\(encryption), and \(AccessFiles.openText(node))") : .sound("\(encryption), and clients need a user")
+        return users.isOpen ? .note("\(encryption), and \(AccessFiles.openText(node))") : .intact("\(encryption), and clients need a user")
     }
 
     /// One finding for each port that the node opens.
@@ -79,7 +79,7 @@ package struct StartCheck {
         if let http = node.http { ports.append(("http", node.listening(for: http), .tcp)) }
         return ports.map { role, address, networkProtocol in
             let name = "\(role) port \(address) (\(networkProtocol.rawValue))"
-            guard let problem = PortCheck.problem(with: address, networkProtocol) else { return .sound("\(name) is free") }
+            guard let problem = PortCheck.problem(with: address, networkProtocol) else { return .intact("\(name) is free") }
             let text = "\(name) can't be opened: \(problem)"
             return role == "http" ? .note("\(text); the node serves without it, and tries again") : .problem(.unavailable(text))
         }
@@ -87,7 +87,7 @@ package struct StartCheck {
 
     private static func socket(of node: NodeDescription) -> [CheckFinding] {
         guard let socket = node.socket else { return [] }
-        guard let problem = PortCheck.problem(with: socket) else { return [.sound("socket \(socket.path) is free")] }
+        guard let problem = PortCheck.problem(with: socket) else { return [.intact("socket \(socket.path) is free")] }
         return [.problem(.unavailable(problem))]
     }
 
@@ -96,6 +96,6 @@ package struct StartCheck {
         let usualMax = GatewayLimits().clientsMax
         let clientsMax = openFiles.clientsMax(cluster, node, directory: directory, loops: LoopPlacement.defaultCount(), atMost: usualMax)
         let text = "\(openFiles.limit) open files allow \(clientsMax) clients"
-        return clientsMax < usualMax ? .note("\(text): raise the limit (ulimit -Hn, LimitNOFILE=) for up to \(usualMax)") : .sound(text)
+        return clientsMax < usualMax ? .note("\(text): raise the limit (ulimit -Hn, LimitNOFILE=) for up to \(usualMax)") : .intact(text)
     }
 }

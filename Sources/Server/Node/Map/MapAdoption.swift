@@ -57,7 +57,7 @@ package struct MapAdoption: Sendable {
     package static func check(from former: ClusterDescription, to next: ClusterDescription, at node: NodeDescription) throws(ExitFailure)
         -> NodeDescription
     {
-        if let obstacle = former.obstacle(to: next) { throw .configuration(obstacle) }
+        if let blocker = former.blocker(to: next) { throw .configuration(blocker) }
         guard let own = next.node(node.id) else { throw .configuration("\(node.name) has been removed: stop that node") }
         return own
     }

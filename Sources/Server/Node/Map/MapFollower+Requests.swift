@@ -91,7 +91,7 @@ extension MapFollower {
         // Other nodes may run with a map that this one has not seen yet.
         let isBehind = former.epoch > max(epoch, ClusterMap.firstEpoch)
         let known = if isBehind { try former.rows.cluster(source: "the map") } else { configuration.cluster }
-        if let obstacle = known.obstacle(to: try map.rows.cluster(source: "the new map")) { throw .configuration(obstacle) }
+        if let blocker = known.blocker(to: try map.rows.cluster(source: "the new map")) { throw .configuration(blocker) }
         try await replace(former, with: map)
     }
 

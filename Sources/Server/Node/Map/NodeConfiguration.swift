@@ -34,9 +34,9 @@ struct NodeConfiguration: Sendable {
         guard let map = copy?.map, map.epoch > ClusterMap.firstEpoch, rows != map.rows,
             let agreed = try? map.rows.cluster(source: "the map"),
             agreed.history.hasMerges || !agreed.removedShards.isEmpty || (agreed.shards + cluster.shards).contains(where: \.isAdded),
-            let obstacle = agreed.obstacle(to: cluster)
+            let blocker = agreed.blocker(to: cluster)
         else { return }
-        throw .configuration("\(path) does not fit the map, since \(obstacle)")
+        throw .configuration("\(path) does not fit the map, since \(blocker)")
     }
 
     /// Only `decree apply` makes sure that a shard has no keys left. So the map has to remove a shard before a node's own file may.

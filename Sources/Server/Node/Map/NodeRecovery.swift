@@ -78,11 +78,11 @@ package struct NodeRecovery {
     }
 
     private static func make(_ path: String) throws(ExitFailure) {
-        do { try StorageMedium.operatingSystem().fileSystem.makeDirectory(path) } catch { throw ExitFailure(error) }
+        do { try StorageEnvironment.operatingSystem().fileSystem.makeDirectory(path) } catch { throw ExitFailure(error) }
     }
 
     private static func sync(_ directory: String) throws(ExitFailure) {
-        do { try StorageMedium.operatingSystem().fileSystem.syncDirectory(directory) } catch { throw ExitFailure(error) }
+        do { try StorageEnvironment.operatingSystem().fileSystem.syncDirectory(directory) } catch { throw ExitFailure(error) }
     }
 
     private static func move(_ path: String, to other: String) throws(ExitFailure) {

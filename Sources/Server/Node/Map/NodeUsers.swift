@@ -55,7 +55,7 @@ actor NodeUsers {
     static func copy(in directory: String) throws(ExitFailure) -> UserChanges? {
         guard FileLookup.mayExist(path(directory)) else { return try? replicated(in: directory) }
         guard FileManager.default.contents(atPath: path(directory)) != nil else { throw OutputFile.failure("read", path(directory)) }
-        guard let text = try? FileText.read(path(directory)), CheckedJSON.isSound(text.utf8), let copy = decoded(text) else {
+        guard let text = try? FileText.read(path(directory)), CheckedJSON.isIntact(text.utf8), let copy = decoded(text) else {
             throw .inputOutput("\(path(directory)) can't be read as the users of ACL SETUSER: take another node's, or rename it")
         }
         return copy

@@ -24,7 +24,7 @@ final class DiskUsage: Sendable {
     private let directory: String
     private let log: Logger
     private let shardNames: Mutex<[String]>
-    private let fileSystem = StorageMedium.operatingSystem().fileSystem
+    private let fileSystem = StorageEnvironment.operatingSystem().fileSystem
     private let queue = DispatchQueue(label: "decree.disk-usage")
     private let state = Mutex(State())
 

@@ -15,7 +15,7 @@ final class Monitor {
     }
 
     /// Why `/ready` and `/in-service` fail.
-    private struct Obstacles: Sendable {
+    private struct Blockers: Sendable {
         let toReadiness: [String]
         let toService: [String]
     }
@@ -36,7 +36,7 @@ final class Monitor {
     /// The last request to the node's event loop.
     private var collected: EventLoopFuture<NodeReport>
     /// The last check of readiness. Requests share it while it runs, and for the rest of `reportAge`.
-    private var checked: (future: EventLoopFuture<Obstacles>, sharedUntil: NIODeadline)?
+    private var checked: (future: EventLoopFuture<Blockers>, sharedUntil: NIODeadline)?
     private var gate = ServiceGate()
     private var isStopped = false
     private var latestPicture: (future: EventLoopFuture<ClusterPicture>, askedAt: NIODeadline)?
@@ -126,26 +126,26 @@ final class Monitor {
         return HTTPAnswer(contentType: MetricsText.contentType, body: Array(text.utf8))
     }
 
-    private func verdict(_ success: String, unless select: @escaping @Sendable (Obstacles) -> [String]) -> EventLoopFuture<HTTPAnswer> {
+    private func verdict(_ success: String, unless select: @escaping @Sendable (Blockers) -> [String]) -> EventLoopFuture<HTTPAnswer> {
         let lines: EventLoopFuture<[String]> = report().assumeIsolated().flatMap { [self] in check($0) }.nonisolated().map(select)
         return orTimeout(lines.map { $0.isEmpty ? .line(success) : .line($0.joined(separator: "; "), status: 503) })
     }
 
-    private func check(_ report: NodeReport) -> EventLoopFuture<Obstacles> {
+    private func check(_ report: NodeReport) -> EventLoopFuture<Blockers> {
         guard !isStopped else { return eventLoop.makeFailedFuture(ChannelError.eof) }
         if let checked, eventLoop.now < checked.sharedUntil { return checked.future }
         let doubts: [String: String] = Readiness.doubts(report.status, settings: cluster.settings)
-        let future: EventLoopFuture<Obstacles> = runtime.checkReadiness(doubts: doubts).hop(to: eventLoop).assumeIsolated()
-            .map { [self] in obstacles(report.status, $0) }.nonisolated()
+        let future: EventLoopFuture<Blockers> = runtime.checkReadiness(doubts: doubts).hop(to: eventLoop).assumeIsolated()
+            .map { [self] in blockers(report.status, $0) }.nonisolated()
         let end: NIODeadline = (latest?.askedAt ?? eventLoop.now) + Self.reportAge
         checked = (future, .distantFuture)
         future.assumeIsolated().whenComplete { [self] _ in checked?.sharedUntil = end }
         return future
     }
 
-    private func obstacles(_ status: StatusDocument, _ gaps: Readiness.Gaps?) -> Obstacles {
-        guard let gaps else { return Obstacles(toReadiness: ["the node stops"], toService: ["the node stops"]) }
-        return Obstacles(toReadiness: gaps.lines, toService: gate.obstacles(status, gaps))
+    private func blockers(_ status: StatusDocument, _ gaps: Readiness.Gaps?) -> Blockers {
+        guard let gaps else { return Blockers(toReadiness: ["the node stops"], toService: ["the node stops"]) }
+        return Blockers(toReadiness: gaps.lines, toService: gate.blockers(status, gaps))
     }
 
     private func document(_ report: NodeReport) -> NodeDocument {

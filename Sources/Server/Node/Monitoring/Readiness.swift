@@ -43,7 +43,7 @@ package enum Readiness {
         case "leader": return nil
         case StatusDocument.Shard.withoutReplica: return "no leader answers this node"
         case "unborn":
-            if let obstacle = shard.bootstrapObstacle { return "can't begin: \(obstacle); see decree status" }
+            if let blocker = shard.bootstrapObstacle { return "can't begin: \(blocker); see decree status" }
             return "waits for \(shard.waitingFor.joined(separator: ", ")): a new cluster serves once all nodes have reached each other"
         case "stranger": return "this replica is not a member of its group: see decree replace"
         default: break

@@ -21,7 +21,7 @@ package struct ServiceGate {
     package init() {}
 
     /// Why the node is out of service. Empty if it is in service.
-    package mutating func obstacles(_ status: StatusDocument, _ gaps: Readiness.Gaps) -> [String] {
+    package mutating func blockers(_ status: StatusDocument, _ gaps: Readiness.Gaps) -> [String] {
         let groups: [StatusDocument.Shard] = status.shards + [status.map?.replica].compactMap(\.self)
         // No read tests the map, or a shard whose keys are still in another one. A non-member never knows a leader.
         let working = Set<String>(groups.filter { $0.leader != nil || $0.role == "stranger" }.map(\.name))
@@ -37,12 +37,12 @@ package struct ServiceGate {
             return gaps.lines
         }
 
-        var obstacles: [String] = []
+        var blockers: [String] = []
         // The node's own file may lack replicas that the cluster counts on.
-        if let map = status.map, map.epoch == 0 { obstacles.append(map.difference ?? "this node does not have the map yet") }
+        if let map = status.map, map.epoch == 0 { blockers.append(map.difference ?? "this node does not have the map yet") }
         // If another node stopped now, the remaining two might not reach each other.
         for peer in awaitedPeers ?? [] where status.uptimeSeconds < Self.waitSeconds {
-            obstacles.append("waits for connections with \(peer), for at most \(Self.waitSeconds) s after the start")
+            blockers.append("waits for connections with \(peer), for at most \(Self.waitSeconds) s after the start")
         }
         var behind: Set<String> = []
         for group in groups where awaitedGroups?.contains(group.name) != false || group.olderCopy != nil {
@@ -51,10 +51,10 @@ package struct ServiceGate {
             // An election looks like a loss for a while, and each change of members brings one. A missing vote must not pass meanwhile.
             let mayWork: Bool = status.uptimeSeconds - workedAt[group.name, default: 0] < Self.waitSeconds
             let isVoterOfSilentShard: Bool = gaps.shards.contains { $0.name == group.name } && Self.votes(group, status)
-            if mayWork, !isVoterOfSilentShard { obstacles.append("\(group.name): \(lack)") }
+            if mayWork, !isVoterOfSilentShard { blockers.append("\(group.name): \(lack)") }
         }
-        if obstacles.isEmpty { awaitedGroups = behind }
-        return obstacles
+        if blockers.isEmpty { awaitedGroups = behind }
+        return blockers
     }
 
     /// Why the group can't rely on this node's replica yet. Nil also if the cluster file wants no replica here.

@@ -74,7 +74,7 @@ final class NodeStorage: Sendable {
 
         func open(
             _ ordinal: Int, of groups: NodeGroups, _ queues: StorageThreads.Queues, isWitness: Bool? = nil,
-            supervisor: StorageMedium.CheckSupervisor?
+            supervisor: StorageEnvironment.CheckSupervisor?
         ) throws(StorageError) -> Replica {
             let cluster = groups.cluster
             let shard = groups.all[ordinal]
@@ -95,17 +95,17 @@ final class NodeStorage: Sendable {
             replica.replacesLost = folders.held.contains(shard.name)
             // The map has the hashes of ACL SETUSER. If this fails, `open` says why.
             if shard.isMap { mkdir("\(directory)/\(shard.folder)", 0o700) }
-            var medium = StorageMedium.operatingSystem(limits: limits, cacheBudget: cacheBudget)
-            medium.batchPace = batchPace
-            medium.writeBudget = writeBudget
-            medium.expiredTotals = expiredTotals
-            medium.snapshotRegistry = snapshotRegistry
-            medium.checkSupervisor = supervisor
+            var environment = StorageEnvironment.operatingSystem(limits: limits, cacheBudget: cacheBudget)
+            environment.batchPace = batchPace
+            environment.writeBudget = writeBudget
+            environment.expiredTotals = expiredTotals
+            environment.snapshotRegistry = snapshotRegistry
+            environment.checkSupervisor = supervisor
             let files = try replica.open(
                 ledgerExecutor: queues.ledger, tableExecutor: queues.table, writerExecutor: queues.writer,
                 snapshotExecutor: queues.snapshots, readerExecutor: queues.reader, handlers: handlers(ordinal, shard, mailbox),
                 nodeNames: nodeNames,
-                medium: medium,
+                environment: environment,
                 random: { UInt64.random(in: .min ... .max) })
             return Replica(shard: shard, files: files, queues: queues)
         }
@@ -154,7 +154,7 @@ final class NodeStorage: Sendable {
             lockedAt = BootClock.now
             ReplicaFolders(in: directory).finishDeletions()
             try Self.checkFits(directory, groups.cluster)
-            try StorageMedium.operatingSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
+            try StorageEnvironment.operatingSystem().fileSystem.makeDirectory("\(directory)/\(ClusterDescription.mapName)")
             threads = try StorageThreads()
             opener = Opener(
                 directory: directory, node: node, mailboxes: mailboxes, cacheBudget: cacheBudget, log: log)
@@ -266,7 +266,7 @@ final class NodeStorage: Sendable {
         }
     }
 
-    private func open(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, supervisor: StorageMedium.CheckSupervisor?)
+    private func open(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, supervisor: StorageEnvironment.CheckSupervisor?)
         throws(StorageError) -> Replica
     {
         let queues = threads.makeQueues()

@@ -8,7 +8,7 @@ import Foundation
 /// Deletes the directories of replicas that their groups do without, and sets aside those that can't be used. The node holds its lock.
 struct ReplicaFolders: Sendable {
     let directory: String
-    private let files: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+    private let files: any StorageFileSystem = StorageEnvironment.operatingSystem().fileSystem
 
     /// Marks a directory that is being deleted. It can't clash with a shard's name, which never has a dot.
     private static let removedSuffix = ".removed"

@@ -37,7 +37,7 @@ final class TableChecks: Sendable {
     func remove(_ ordinal: Int) -> String? { checks.withLock { $0.removeValue(forKey: ordinal)?.path } }
 
     /// Refuses a long check, and keeps its replica for a later opening.
-    func supervisorAtStart(of ordinal: Int) -> StorageMedium.CheckSupervisor {
+    func supervisorAtStart(of ordinal: Int) -> StorageEnvironment.CheckSupervisor {
         { [self] progress in
             if progress.tableBytes <= Self.bytesAtStartMax { return true }
             add(ordinal, table: progress.path)
@@ -45,7 +45,7 @@ final class TableChecks: Sendable {
         }
     }
 
-    func supervisor(of ordinal: Int, log: Logger) -> StorageMedium.CheckSupervisor {
+    func supervisor(of ordinal: Int, log: Logger) -> StorageEnvironment.CheckSupervisor {
         { [self] progress in
             let now = ContinuousClock.now
             let isLogged = checks.withLock { checks in

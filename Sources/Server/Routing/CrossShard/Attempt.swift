@@ -57,12 +57,12 @@ final class Attempt {
 
     /// Waits for each shard's locks in the order of the names, so that no two transactions wait for each other. A leader below feature level 4
     /// ignores renewals, so its locks have to last for the later shards' locks and for `runTime`.
-    func lock(_ locks: [String: Footprint], runTime: TimeSpan, completion: @escaping (Setback?) -> Void) {
-        guard let shard = locks.keys.min(), let footprint = locks[shard] else { return completion(nil) }
+    func lock(_ locks: [String: ReadWriteSet], runTime: TimeSpan, completion: @escaping (Setback?) -> Void) {
+        guard let shard = locks.keys.min(), let readWriteSet = locks[shard] else { return completion(nil) }
         invariant(!hasPrepared && locked.last ?? "" < shard, "locks come before the prepares, in the order of the shards")
         locked.append(shard)
         let unrenewed: TimeSpan = links.takesRenewals(shard) ? .zero : runTime * 2 + Self.lockTime / 2 * Int64(locks.count - 1)
-        links.write(.lock(id, footprint, milliseconds: UInt32(clamping: Int64((Self.lockTime + unrenewed).milliseconds))), to: shard) {
+        links.write(.lock(id, readWriteSet, milliseconds: UInt32(clamping: Int64((Self.lockTime + unrenewed).milliseconds))), to: shard) {
             [self] reply in
             guard reply == .outcome(.done) else { return completion(setback(reply.ofLoggedRead)) }
             lock(locks.filter { $0.key != shard }, runTime: runTime, completion: completion)

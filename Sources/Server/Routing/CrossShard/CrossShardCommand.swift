@@ -122,8 +122,8 @@ final class CrossShardCommand: CoordinatedTask {
         let last: String? = transactions.keys.max()
         let ranges: [String: [KeyBounds]] = concernsAllKeys ? attempt.layout.ranges : [:]
         // The last prepare waits by itself, except for a script.
-        let locks: [String: Footprint] =
-            locksFirst ? transactions.filter { $0.key != last || hasMetScript }.mapValues { Footprint(.query(.transaction($0))) } : [:]
+        let locks: [String: ReadWriteSet] =
+            locksFirst ? transactions.filter { $0.key != last || hasMetScript }.mapValues { ReadWriteSet(.query(.transaction($0))) } : [:]
         lock(locks, attempt, checking: Array(transactions.keys)) { [self] in
             let prepared: [String: Attempt.Part] = Dictionary(uniqueKeysWithValues: transactions.map { ($0, ($1, ranges[$0] ?? [])) })
             attempt.commit(prepared, mayWait: true, committed: { [self] in finish(parts, $0) }, failed: failed)
@@ -132,7 +132,7 @@ final class CrossShardCommand: CoordinatedTask {
 
     private func read(_ parts: ShardParts, _ attempt: Attempt) {
         let transactions: [String: Transaction] = parts.transactions
-        lock(locksFirst ? transactions.mapValues { Footprint(.query(.transaction($0))) } : [:], attempt) { [self] in
+        lock(locksFirst ? transactions.mapValues { ReadWriteSet(.query(.transaction($0))) } : [:], attempt) { [self] in
             let reads: [String: PartRead] = transactions.mapValues { transaction in
                 var read = PartRead()
                 read.holder = attempt.hasLocks ? attempt.id : nil
@@ -156,13 +156,13 @@ final class CrossShardCommand: CoordinatedTask {
 
     // MARK: Commands that read before they write
 
-    private func locks(_ layout: ShardLayout) -> [String: Footprint] {
+    private func locks(_ layout: ShardLayout) -> [String: ReadWriteSet] {
         guard locksFirst else { return [:] }
         if concernsAllKeys { return layout.ranges.mapValues { _ in .allKeys(isExclusive: !onlyReads) } }
         var grouped: [String: [Key]] = [:]
         for key in keys { if let shard = layout.holder(of: key) { grouped[shard, default: []].append(key) } }
         let takesAllKeys: Bool = conflictCount >= Self.conflictsBeforeAllKeys
-        return grouped.mapValues { takesAllKeys ? .allKeys(isExclusive: !onlyReads) : Footprint($0, isExclusive: !onlyReads) }
+        return grouped.mapValues { takesAllKeys ? .allKeys(isExclusive: !onlyReads) : ReadWriteSet($0, isExclusive: !onlyReads) }
     }
 
     private func run(_ attempt: Attempt) {
@@ -210,7 +210,7 @@ final class CrossShardCommand: CoordinatedTask {
                 if let setback { failed(setback) } else { finish(.outcome(result.outcome)) }
             }
         }
-        if let text = view.clockObstacle(toWriting: result.writes) {
+        if let text = view.clockObjection(toWriting: result.writes) {
             return failed(.final(.failed(.unavailable(text))), releasing: attempt)
         }
         let parts: [String: Attempt.Part] = view.parts(writing: result.writes, watched: command.watchedKeys)
@@ -235,7 +235,7 @@ final class CrossShardCommand: CoordinatedTask {
     }
 
     /// Calls `then` unless the attempt fails. `others` are further shards that will get a prepare.
-    private func lock(_ locks: [String: Footprint], _ attempt: Attempt, checking others: [String] = [], then: @escaping () -> Void) {
+    private func lock(_ locks: [String: ReadWriteSet], _ attempt: Attempt, checking others: [String] = [], then: @escaping () -> Void) {
         if !locks.isEmpty { coordinator.counts.waits += 1 }
         // A prepare of whole shards would keep all their keys locked for one that is down.
         coordinator.links.check(Set(locks.keys).union(others).sorted(), asksAll: concernsAllKeys) { [self] failure in

@@ -35,7 +35,7 @@ final class CrossShardView: ProcedureRows {
     /// Dry runs do not help a script in which each key depends on the one before.
     private static let dryRunsMax: Int = 6
     private static let guessesMax: Int = 65_536
-    private static let keysAtOnce: Int = 4096
+    private static let keysPerBatch: Int = 4096
     /// One locked key makes its shard refuse a whole read. Halving finds it, at the cost of this many refusals in all.
     private static let refusalsMax: Int = 24
 
@@ -139,7 +139,7 @@ final class CrossShardView: ProcedureRows {
         let inHalves: () -> Void = { [self] in
             prefetch(Array(wanted.prefix(wanted.count / 2))) { [self] in prefetch(Array(wanted.dropFirst(wanted.count / 2)), then: then) }
         }
-        guard wanted.count <= Self.keysAtOnce else { return inHalves() }
+        guard wanted.count <= Self.keysPerBatch else { return inHalves() }
         let byteCountBefore: Int = byteCount
         fetch(wanted) { [self] in
             prefetchedByteCount += exchange(&byteCount, with: byteCountBefore) - byteCountBefore
@@ -380,7 +380,7 @@ final class CrossShardView: ProcedureRows {
 
     /// A run takes expiry times from one shard to another. A shard whose time is ahead would drop such a key at once. A time that is
     /// behind the wall clock does not count, since no reset cures it.
-    func clockObstacle(toWriting writes: [AnyWrite]) -> String? {
+    func clockObjection(toWriting writes: [AnyWrite]) -> String? {
         guard shards.count > 1, writes.contains(where: { ($0.operation as? PutRow)?.hasExpiry == true }) else { return nil }
         func lead(of time: UInt64, over instant: Instant) -> Double { Double(time) - Double(instant.nanoseconds) / 1e6 }
         let all: [(name: String, least: Double, most: Double)] = shards.sorted { $0.key < $1.key }.map {

@@ -35,15 +35,15 @@ final class KeyLines {
             keys = mutation.keys.all.filter { seen.insert($0).inserted }
             shards = Set(keys.compactMap(layout.holder))
             guard let batchKind = BatchKind.of(.mutation(mutation), layout) else { return }
-            let needsRoom: Bool = Command.mutation(mutation).asTransaction?.writes.contains { !$0.onlyRemoves } ?? true
-            kind = Kind(shards: shards, needsRoom: needsRoom, batchKind: batchKind)
+            let needsDiskSpace: Bool = Command.mutation(mutation).asTransaction?.writes.contains { !$0.onlyRemoves } ?? true
+            kind = Kind(shards: shards, needsDiskSpace: needsDiskSpace, batchKind: batchKind)
         }
     }
 
     /// Writes of one kind fail for the same reasons.
     fileprivate struct Kind: Equatable {
         let shards: Set<String>
-        let needsRoom: Bool
+        let needsDiskSpace: Bool
         let batchKind: BatchKind
     }
 

@@ -56,7 +56,7 @@ final class LibraryChanges: CoordinatedTask {
             coordinator.links.check([shard]) { [self] failure in
                 // Groups below feature level 3 have no locks.
                 if let failure { return failure == .belowLevel ? runRound { $0(true) } : refuseAll(failure) }
-                attempt.lock([shard: Footprint([key], isExclusive: true)], runTime: coordinator.handOverMax) { [self] setback in
+                attempt.lock([shard: ReadWriteSet([key], isExclusive: true)], runTime: coordinator.handOverMax) { [self] setback in
                     guard let setback else { return runRound { Self.unlock(attempt, in: shard, then: $0) } }
                     attempt.release()
                     retry(after: setback)

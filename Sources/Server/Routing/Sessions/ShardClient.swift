@@ -96,7 +96,7 @@ final class ShardClient {
     private var leader: NodeID? { search.leader }
     var waits: [Wait] { deferred.waits(at: timing.now) }
     var writeCount: Int { writes.openCount + deferred.count + sharedExtraCount }
-    var writeRoom: Int { limits.writesMax - writeCount }
+    var writeCapacity: Int { limits.writesMax - writeCount }
     var queryCount: Int { queries.count }
     private var keepAliveInterval: TimeSpan { limits.sessionTimeToLive / 3 }
     private var keepAliveAt: Instant { isKeptAlive && session.isOpen && writes.isEmpty ? lastSentAt + keepAliveInterval : .distantFuture }
@@ -105,7 +105,7 @@ final class ShardClient {
 
     func write(_ mutation: Mutation, of connection: ConnectionID, completion: @escaping Completion) {
         if let refusal = limits.refusal(of: .mutation(mutation)) { return completion(.failed(refusal)) }
-        guard writeRoom > 0 else { return completion(.failed(failures.full)) }
+        guard writeCapacity > 0 else { return completion(.failed(failures.full)) }
         openSessionIfNeeded()
         _ = writes.append(
             PendingWrite(mutation: mutation, connection: connection, deadline: timing.now + requestTimeout, completion: completion))
@@ -420,7 +420,7 @@ final class ShardClient {
         expire(now)
         if now >= deferred.deadline { askForDeferred() }
         if let retryAt, now >= retryAt {
-            if exchange(&wasDiskFull, with: false) { refuseWritesThatNeedRoom() }
+            if exchange(&wasDiskFull, with: false) { refuseWritesThatNeedSpace() }
             let before = leader
             search.retry(at: now)
             resendAll(exceptBelow: leader == before ? run.takenBelow : 0)
@@ -437,9 +437,11 @@ final class ShardClient {
     }
 
     /// The leader would refuse them one by one, each at the cost of a retry. A procedure may turn out to need no room.
-    private func refuseWritesThatNeedRoom() {
+    private func refuseWritesThatNeedSpace() {
         for number in writes.numbers {
-            guard let write = writes[number], write.openAttempts == 0, write.procedure == nil, write.mutation.needsRoom else { continue }
+            guard let write = writes[number], write.openAttempts == 0, write.procedure == nil, write.mutation.needsDiskSpace else {
+                continue
+            }
             writes.remove(number)?.completion?(.failed(failures.diskFull))
         }
     }

@@ -35,7 +35,7 @@ final class WriteGatherer {
         guard connection == self.connection, write.operation.onlyRemoves == last.operation.onlyRemoves else { return false }
         // A `KeyRoute` holds up all commands for moved keys until its writes are answered. They must not wait for a key that stays.
         guard leavingRanges.allSatisfy({ $0.contains(write.firstKey) == $0.contains(last.firstKey) }) else { return false }
-        return writes.count < min(SharedWrites.countMax, client.writeRoom) && byteCount + write.byteCount <= bytesMax
+        return writes.count < min(SharedWrites.countMax, client.writeCapacity) && byteCount + write.byteCount <= bytesMax
     }
 
     func flush() {

@@ -23,7 +23,7 @@ struct BackupSalvage {
         _ = FileManager.default.fileExists(atPath: path, isDirectory: &isDirectory)
         let files = try isDirectory.boolValue ? readDirectory(path, cluster, report) : [readFile(path, cluster)]
         for (shard, file, slot) in files {
-            let table = BackupTable(path: target(shard), medium: .operatingSystem())
+            let table = BackupTable(path: target(shard), environment: .operatingSystem())
             let owner = ReplicaOwner(backupOf: shard, in: clusterName)
             let outcome = try TableRepair.run(from: DamagedTable(path: file), to: table.path, as: owner, slot: slot)
             tables[shard] = table.path
@@ -31,7 +31,7 @@ struct BackupSalvage {
             // The restore warns if it has no users.
             if !isDirectory.boolValue, let text = outcome.users { users = try? SavedUsers(text: text, from: file) }
         }
-        let hasKeys = try tables.values.contains { try BackupTable(path: $0, medium: .operatingSystem()).position().keyCount > 0 }
+        let hasKeys = try tables.values.contains { try BackupTable(path: $0, environment: .operatingSystem()).position().keyCount > 0 }
         guard hasKeys || found.losses.values.contains(where: { $0.isCountExact && $0.lost.count == 0 }) else {
             throw ExitFailure.inputOutput("\(path) has no key left to salvage: take another copy or backup")
         }

@@ -32,12 +32,12 @@ package struct FollowedGeneration {
         var notes: [String] = []
         for (directory, manifest) in listed.reversed() {
             if point == .end, all.contains(where: { notes.isEmpty || $0.manifest.until >= manifest.until }) { break }
-            let rounds = RoundFiles(in: directory, StorageMedium.operatingSystem().fileSystem)
+            let rounds = RoundFiles(in: directory, StorageEnvironment.operatingSystem().fileSystem)
             if point == .end, !salvages, let damaged = try rounds.damagedPaths(after: manifest.round ?? 0).first {
                 throw ExitFailure.inputOutput(
                     "\(damaged) has a damaged line; --until \(TimeText.of(manifest.until)) does without it")
             }
-            let copy = try GenerationCopy(manifest, in: directory, medium: .operatingSystem(), salvages: salvages)
+            let copy = try GenerationCopy(manifest, in: directory, environment: .operatingSystem(), salvages: salvages)
             if let held = copy.manifest { all.insert(FollowedGeneration(held, in: directory), at: 0) }
             guard let shortfall = copy.shortfall else { continue }
             let time: String? = copy.manifest.map { TimeText.of($0.until) }
@@ -118,18 +118,18 @@ package struct FollowedGeneration {
     }
 
     /// Each table is a copy at its `path`.
-    package func shards(medium: StorageMedium, path: (_ shard: String) -> String) throws(StorageError) -> [LoggedShard] {
+    package func shards(environment: StorageEnvironment, path: (_ shard: String) -> String) throws(StorageError) -> [LoggedShard] {
         try manifest.shards.map { (shard) throws(StorageError) in
-            let table = BackupTable(path: path(shard.name), medium: medium)
-            try copySnapshot(of: shard, to: table, medium)
-            return try logged(shard, table, medium)
+            let table = BackupTable(path: path(shard.name), environment: environment)
+            try copySnapshot(of: shard, to: table, environment)
+            return try logged(shard, table, environment)
         }
     }
 
-    func copySnapshot(of shard: FollowManifest.Shard, to table: BackupTable, _ medium: StorageMedium) throws(StorageError) {
+    func copySnapshot(of shard: FollowManifest.Shard, to table: BackupTable, _ environment: StorageEnvironment) throws(StorageError) {
         guard shard.slot > 0 else { return try table.makeEmpty(for: ReplicaOwner(backupOf: shard.name, in: manifest.cluster)) }
-        try medium.fileSystem.delete(table.path)
-        try medium.fileSystem.copy(FollowManifest.tablePath(of: shard.name, in: directory), to: table.path)
+        try environment.fileSystem.delete(table.path)
+        try environment.fileSystem.copy(FollowManifest.tablePath(of: shard.name, in: directory), to: table.path)
     }
 
     /// Nil if the generation has no cluster file.
@@ -142,7 +142,7 @@ package struct FollowedGeneration {
     /// Like `shards`, but each table has only the sound rows of its snapshot.
     func salvagedShards(found: inout SalvageReport, path: (_ shard: String) -> String) throws -> [LoggedShard] {
         try manifest.shards.map { shard in
-            let table = BackupTable(path: path(shard.name), medium: .operatingSystem())
+            let table = BackupTable(path: path(shard.name), environment: .operatingSystem())
             let owner = ReplicaOwner(backupOf: shard.name, in: manifest.cluster)
             if shard.slot == 0 {
                 try table.makeEmpty(for: owner)
@@ -156,8 +156,10 @@ package struct FollowedGeneration {
         }
     }
 
-    private func logged(_ shard: FollowManifest.Shard, _ table: BackupTable, _ medium: StorageMedium) throws(StorageError) -> LoggedShard {
-        let log = manifest.log(of: shard, in: directory, medium)
+    private func logged(_ shard: FollowManifest.Shard, _ table: BackupTable, _ environment: StorageEnvironment) throws(StorageError)
+        -> LoggedShard
+    {
+        let log = manifest.log(of: shard, in: directory, environment)
         return try LoggedShard(name: shard.name, table: table, log: log, takenBy: manifest.since, followedUntil: manifest.until)
     }
 }

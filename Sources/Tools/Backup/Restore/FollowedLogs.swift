@@ -35,7 +35,7 @@ package struct FollowedLogs {
     package init(in path: String, through last: String? = nil) throws {
         var former: FollowManifest?
         for (directory, listed) in try FollowManifest.all(inCopy: path) {
-            let copy = try GenerationCopy(listed, in: directory, medium: .operatingSystem())
+            let copy = try GenerationCopy(listed, in: directory, environment: .operatingSystem())
             if let shortfall = copy.shortfall { warnings.append("CHANGES ARE MISSING in \(directory): \(shortfall)") }
             if let manifest = copy.manifest {
                 try add(FollowedGeneration(manifest, in: directory), after: exchange(&former, with: manifest))

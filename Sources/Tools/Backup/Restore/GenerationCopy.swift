@@ -12,23 +12,23 @@ package struct GenerationCopy {
     private(set) var isDamaged: Bool = false
 
     /// It reads all logs. A salvage also takes snapshots that are missing or cut short.
-    package init(_ listed: FollowManifest, in directory: String, medium: StorageMedium, salvages: Bool = false) throws {
+    package init(_ listed: FollowManifest, in directory: String, environment: StorageEnvironment, salvages: Bool = false) throws {
         // A snapshot that can't be looked at is not gone, and an older generation must not take its place.
         for shard in listed.shards where shard.slot > 0 {
-            _ = try medium.fileSystem.byteCount(of: FollowManifest.tablePath(of: shard.name, in: directory))
+            _ = try environment.fileSystem.byteCount(of: FollowManifest.tablePath(of: shard.name, in: directory))
         }
-        shortfall = salvages ? nil : listed.missingSnapshot(in: directory, medium.fileSystem)
+        shortfall = salvages ? nil : listed.missingSnapshot(in: directory, environment.fileSystem)
         guard shortfall == nil else { return }
         var held: FollowManifest = listed
         for (index, shard) in listed.shards.enumerated() {
-            let (last, damage): (SlottedEntry?, StorageError?) = try listed.log(of: shard, in: directory, medium).lastStored()
+            let (last, damage): (SlottedEntry?, StorageError?) = try listed.log(of: shard, in: directory, environment).lastStored()
             held.shards[index].end = last?.slot.rawValue ?? shard.slot
             guard held.shards[index].end < shard.end else { continue }
             shortfall = damage?.description ?? shortfall ?? "the log of \(shard.name) ends before slot \(shard.end)"
             isDamaged = isDamaged || damage != nil
             guard listed.round == nil else { continue }
             // Release 0.3.0 has noted no rounds. The missing entries are no older than the last one.
-            let time: UInt64? = try last.map { try listed.log(of: shard, in: directory, medium).times().of($0) }
+            let time: UInt64? = try last.map { try listed.log(of: shard, in: directory, environment).times().of($0) }
             held.until = min(held.until, max(time ?? 0, 1) - 1)
         }
         // A file that can't be read is reported when the users are restored.
@@ -39,7 +39,7 @@ package struct GenerationCopy {
             }
         }
         if shortfall != nil, listed.round != nil {
-            manifest = try Self.lastRound(within: held, in: directory, medium.fileSystem)
+            manifest = try Self.lastRound(within: held, in: directory, environment.fileSystem)
         } else if held.since <= held.until {
             manifest = held
         }

@@ -73,7 +73,7 @@ package struct NodeRestore {
             do {
                 defer { try? FileManager.default.removeItem(atPath: scratch) }
                 if plain == nil {
-                    try StorageMedium.operatingSystem().fileSystem.makeDirectory(scratch)
+                    try StorageEnvironment.operatingSystem().fileSystem.makeDirectory(scratch)
                     try source.write(to: scratch, for: cluster, report: reportingSource)
                 }
                 try restore(plain ?? scratch, report)
@@ -113,7 +113,7 @@ package struct NodeRestore {
     private func restoreUsers(_ users: SavedUsers?, _ report: (String) -> Void) throws {
         if let users, !users.names.isEmpty {
             let folder: String = "\(directory)/\(ClusterDescription.mapName)"
-            try StorageMedium.operatingSystem().fileSystem.makeDirectory(folder)
+            try StorageEnvironment.operatingSystem().fileSystem.makeDirectory(folder)
             try users.write(in: folder)
             report("the changes of ACL SETUSER and DELUSER are restored, and override the files for \(NameList.text(users.names))")
         } else if users == nil {

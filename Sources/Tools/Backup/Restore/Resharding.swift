@@ -16,7 +16,7 @@ enum Resharding {
     /// Without `keys`, each table says which keys it has.
     static func copy(_ sources: [String: String], holding keys: KeyHolders?, into cluster: ClusterDescription, in directory: String) throws
     {
-        let tables: [String: BackupTable] = sources.mapValues { BackupTable(path: $0, medium: .operatingSystem()) }
+        let tables: [String: BackupTable] = sources.mapValues { BackupTable(path: $0, environment: .operatingSystem()) }
         let holders: KeyHolders = try keys ?? KeyHolders(tables.mapValues { try $0.transfers() })
         let stamps: [String: Stamp] = try tables.mapValues { try $0.position().stamp }.filter { holders.ranges[$0.key] != nil }
         let stamp: Stamp = stamps.values.max() ?? .zero
@@ -74,8 +74,8 @@ private final class ShardFeed {
     private static let attempt: UInt64 = 1
 
     init(_ path: String, stamp: Stamp) throws(StorageError) {
-        table = BackupTable(path: path, medium: .operatingSystem())
-        log = BackupLog(path: path + ".rows", after: .none, medium: .operatingSystem())
+        table = BackupTable(path: path, environment: .operatingSystem())
+        log = BackupLog(path: path + ".rows", after: .none, environment: .operatingSystem())
         self.stamp = stamp
         try send([.openSession(timeToLive: 1), .transfer(.prepare(attempt: Self.attempt, .all))])
     }
@@ -94,7 +94,7 @@ private final class ShardFeed {
         try table.rollForward(log, through: log.last)
         let applied: Slot = try table.position().slot
         invariant(rows.isEmpty && applied == log.last, "a new table has applied every row that was copied for it")
-        try StorageMedium.operatingSystem().fileSystem.delete(table.path + ".rows")
+        try StorageEnvironment.operatingSystem().fileSystem.delete(table.path + ".rows")
         guard try table.position().keyCount == keyCount else {
             throw ExitFailure.inputOutput(
                 "two shards of the backup have the same key of \(owner.shardName): restore it into its own shards")

@@ -109,7 +109,7 @@ package struct RestorePlan: Hashable, Sendable {
 
     /// Checks that a node can be restored into `directory`: it must be empty, except for an unfinished restore.
     package static func checkIsFree(_ directory: String) throws(ExitFailure) {
-        guard let other = RestoreMark.obstacle(in: directory) else { return }
+        guard let other = RestoreMark.blocker(in: directory) else { return }
         guard case .node? = try? DataPath(directory), FileLookup.mayExist("\(directory)/LOCK") else {
             throw .configuration(
                 "\(directory) is not empty, it has \(other): a backup is restored into a new directory, never over anything")

@@ -138,7 +138,7 @@ package struct RestoreSource {
             let past = try prepareTables(in: directory, for: cluster, report: report)
             let tables = past.paths
             let users = try users(of: past, report: report)
-            let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+            let fileSystem: any StorageFileSystem = StorageEnvironment.operatingSystem().fileSystem
             if past.keys?.fit(cluster) == true {
                 invariant(cluster.shards.allSatisfy { tables[$0.name] != nil }, "tables that fit a cluster file include each of its shards")
                 for shard in cluster.shards { try fileSystem.rename(tables[shard.name] ?? "", to: "\(directory)/\(shard.name).sqlite") }
@@ -151,7 +151,7 @@ package struct RestoreSource {
                 for suffix in ["", "-log"] { try fileSystem.delete(Self.scratchPath(shard, in: directory) + suffix) }
             }
             let shards: [BackupManifest.Shard] = try cluster.shards.map { shard in
-                let table = BackupTable(path: "\(directory)/\(shard.name).sqlite", medium: .operatingSystem())
+                let table = BackupTable(path: "\(directory)/\(shard.name).sqlite", environment: .operatingSystem())
                 try fileSystem.sync(table.path)
                 return try BackupManifest.shard(shard.name, keys: shard.keys.text, slot: try table.position().slot, cut: nil, in: directory)
             }
@@ -210,7 +210,7 @@ package struct RestoreSource {
         case .backup(let path) where salvages:
             let saved = try BackupSalvage(path, for: cluster(), report: report) { Self.scratchPath($0, in: directory) }
             try saved.found.lines(for: saved.tables).forEach(report)
-            let keys = KeyHolders(try saved.tables.mapValues { try BackupTable(path: $0, medium: .operatingSystem()).transfers() })
+            let keys = KeyHolders(try saved.tables.mapValues { try BackupTable(path: $0, environment: .operatingSystem()).transfers() })
             let incomplete = Set(saved.incomplete + saved.found.incomplete).sorted()
             return PastTables(
                 clusterName: saved.clusterName, paths: saved.tables, keys: keys, incomplete: incomplete, salvagedUsers: saved.users)
@@ -225,7 +225,7 @@ package struct RestoreSource {
             let path = { Self.scratchPath($0, in: directory) }
             let shards =
                 try salvages
-                ? generation.salvagedShards(found: &found, path: path) : generation.shards(medium: .operatingSystem(), path: path)
+                ? generation.salvagedShards(found: &found, path: path) : generation.shards(environment: .operatingSystem(), path: path)
             return try rewind(shards, of: former, named: generation.manifest.cluster, followedUntil: generation.manifest.until)
         case .nodes(let paths):
             let nodes = try StoppedNodes(paths, given: cluster(), salvages: salvages)

@@ -23,7 +23,7 @@ struct SalvageReport {
                 lines.append("VALUES MAY BE OUTDATED, and deleted keys may be back: no hash shows that these rows are the last ones")
             }
             var keptCount: UInt64 = 0
-            if let path = tables[name] { keptCount = try BackupTable(path: path, medium: .operatingSystem()).position().keyCount }
+            if let path = tables[name] { keptCount = try BackupTable(path: path, environment: .operatingSystem()).position().keyCount }
             let isExact = own.isCountExact && tables[name] != nil
             lines.append("kept \(keptCount) \(keptCount == 1 ? "key" : "keys"), lost \(own.lost.count)\(isExact ? "" : " or more")")
             all += lines.map { "\(name): \($0)" }

@@ -73,16 +73,16 @@ struct StoppedNodes {
     }
 
     /// The damaged replicas are listed by their shards' names.
-    private static func read(_ directories: [String]) throws -> (sound: [StoredReplica], damaged: [String: [StoppedShard.Damaged]]) {
-        var sound: [StoredReplica] = []
+    private static func read(_ directories: [String]) throws -> (intact: [StoredReplica], damaged: [String: [StoppedShard.Damaged]]) {
+        var intact: [StoredReplica] = []
         var damaged: [String: [StoppedShard.Damaged]] = [:]
         for directory in directories {
-            do throws(StorageError) { sound.append(try StoredReplica(stopped: directory)) } catch {
+            do throws(StorageError) { intact.append(try StoredReplica(stopped: directory)) } catch {
                 guard error.isOfContents else { throw error }
                 damaged[(directory as NSString).lastPathComponent, default: []].append((directory, error))
             }
         }
-        return (sound, damaged)
+        return (intact, damaged)
     }
 
     /// The replicas that were set aside, and may have writes that the shard's present members lack.
@@ -152,7 +152,7 @@ struct StoppedNodes {
             try OutputFile.makeDirectories("\(folder)/\(replica.owner.shardName)")
             try replica.copyPast(to: "\(folder)/\(replica.owner.shardName)")
         }
-        try StorageMedium.operatingSystem().fileSystem.copy(MapCopy.path(path), to: MapCopy.path(folder))
+        try StorageEnvironment.operatingSystem().fileSystem.copy(MapCopy.path(path), to: MapCopy.path(folder))
         return folder
     }
 

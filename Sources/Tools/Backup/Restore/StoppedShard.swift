@@ -9,7 +9,7 @@ struct StoppedShard {
 
     private enum Source {
         /// The full replica that has learnt the most, and the rest of its group.
-        case sound(ReplicaCopy, others: [StoredReplica])
+        case intact(ReplicaCopy, others: [StoredReplica])
         /// The damaged replicas that reach further than any sound one, and the best sound one.
         case salvage([ReplicaSalvage])
     }
@@ -46,15 +46,15 @@ struct StoppedShard {
                         + StorageError.rescueAdvice(forReplica: first.directory))
             }
             let all = try damaged.map { try ReplicaSalvage(directory: $0.directory, members: members) }
-            let sound = try best.map { try ReplicaSalvage(directory: $0.replica.directory, members: members) }
-            let newer = all.filter { salvage in sound.map { $0.lastSlot < salvage.lastSlot } ?? true }
+            let intact = try best.map { try ReplicaSalvage(directory: $0.replica.directory, members: members) }
+            let newer = all.filter { salvage in intact.map { $0.lastSlot < salvage.lastSlot } ?? true }
             if !newer.isEmpty {
-                source = .salvage(newer + [sound].compactMap(\.self))
+                source = .salvage(newer + [intact].compactMap(\.self))
                 return
             }
         }
         guard let best else { return nil }
-        source = .sound(best, others: others)
+        source = .intact(best, others: others)
     }
 
     var name: String { owner.shardName }
@@ -63,30 +63,30 @@ struct StoppedShard {
 
     /// A witness may know of slots that no directory has.
     var chosenUpTo: Slot? {
-        guard case .sound(let best, let others) = source else { return nil }
+        guard case .intact(let best, let others) = source else { return nil }
         return others.map(\.chosenUpTo).reduce(best.replica.chosenUpTo, max)
     }
 
     /// Whether absent replicas may have acknowledged writes up to `end` by themselves.
     func lacksMajority(upTo end: Slot) throws(StorageError) -> Bool {
-        guard case .sound(let best, let others) = source, end >= best.replica.chosenUpTo else { return false }
+        guard case .intact(let best, let others) = source, end >= best.replica.chosenUpTo else { return false }
         return try !best.replica.meetsEveryQuorum(with: others)
     }
 
     /// Copies the table to `path`, and the log beside it. Nil if a salvage finds nothing.
     func copy(to path: String, losses: inout TableLosses?, report: (String) -> Void) throws(StorageError) -> LoggedShard? {
         for replica in damaged { report("\(name) has a damaged replica: \(replica.error.cause)") }
-        let table = BackupTable(path: path, medium: .operatingSystem())
+        let table = BackupTable(path: path, environment: .operatingSystem())
         let logPath = path + "-log"
         let (log, found) =
             switch source {
-            case .sound(let best, let others) where salvages: try best.salvage(to: table, logPath: logPath, with: others)
-            case .sound(let best, let others): (try best.write(to: table, logPath: logPath, with: others), TableLosses())
+            case .intact(let best, let others) where salvages: try best.salvage(to: table, logPath: logPath, with: others)
+            case .intact(let best, let others): (try best.write(to: table, logPath: logPath, with: others), TableLosses())
             case .salvage(let replicas): try ReplicaSalvage.write(bestOf: replicas, to: table, logPath: logPath, as: owner)
             }
         if salvages { losses = found }
         guard !isSalvaged || log.last > .none else {
-            try StorageMedium.operatingSystem().fileSystem.delete(path)
+            try StorageEnvironment.operatingSystem().fileSystem.delete(path)
             return nil
         }
         return try LoggedShard(name: name, table: table, log: log)

@@ -66,9 +66,9 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         var checksum = ChecksumStream()
         var byteCount: UInt64 = 0
         do {
-            while let piece = try file.read(upToCount: 256 << 10), !piece.isEmpty {
-                checksum.add(Array(piece))
-                byteCount += UInt64(piece.count)
+            while let chunk = try file.read(upToCount: 256 << 10), !chunk.isEmpty {
+                checksum.add(Array(chunk))
+                byteCount += UInt64(chunk.count)
             }
         } catch { throw .inputOutput("can't read \(path): \(error.localizedDescription)") }
         return (byteCount, checksum.checksum)
@@ -80,7 +80,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         return Shard(
             name: name, keys: keys, file: "\(name).sqlite", slot: slot.rawValue, cut: cut?.rawValue, bytes: byteCount,
             hash: hexadecimal(hash),
-            seal: try failing { try BackupTable(path: "\(directory)/\(name).sqlite", medium: .operatingSystem()).seal() })
+            seal: try failing { try BackupTable(path: "\(directory)/\(name).sqlite", environment: .operatingSystem()).seal() })
     }
 
     /// It comes last: without it, a directory is no backup.
@@ -108,7 +108,7 @@ package struct BackupManifest: Codable, Hashable, Sendable {
         guard let data = FileManager.default.contents(atPath: path) else {
             throw .configuration("\(path) can't be read: is \(directory) a complete backup?")
         }
-        guard CheckedJSON.isSound(data) else {
+        guard CheckedJSON.isIntact(data) else {
             throw .inputOutput("\(path) does not match its checksum: take another backup or, if you have edited it, take the checksum out")
         }
         let manifest: BackupManifest

@@ -10,7 +10,7 @@ package struct BackupVerification {
     private let root: String
     /// Stands for `root` in the output: the files of a stream have temporary paths.
     private let shownRoot: String
-    private let medium: StorageMedium = .operatingSystem()
+    private let environment: StorageEnvironment = .operatingSystem()
     private var problemCount: Int = 0
 
     /// Returns whether the backup is sound. `kind` is what `root` is.
@@ -83,14 +83,14 @@ package struct BackupVerification {
 
     /// Returns the last instant that it reaches.
     private mutating func checkGeneration(_ listed: FollowManifest, in directory: String) throws -> UInt64? {
-        for path in try RoundFiles(in: directory, medium.fileSystem).damagedPaths() {
+        for path in try RoundFiles(in: directory, environment.fileSystem).damagedPaths() {
             fail("DAMAGED", "\(path) has a damaged line")
         }
-        if FollowManifest.first(in: directory, medium.fileSystem) == nil {
+        if FollowManifest.first(in: directory, environment.fileSystem) == nil {
             let path: String = "\(directory)/\(FollowManifest.name)"
             fail(Self.isFile(path) && !FollowManifest.isCutShort(in: directory) ? "DAMAGED" : "INCOMPLETE", "\(path) can't be read")
         }
-        let copy = try GenerationCopy(listed, in: directory, medium: medium)
+        let copy = try GenerationCopy(listed, in: directory, environment: environment)
         if let shortfall = copy.shortfall {
             fail(copy.isDamaged ? "DAMAGED" : "INCOMPLETE", "\(directory) does not reach \(TimeText.of(listed.until)): \(shortfall)")
         }
@@ -130,7 +130,7 @@ package struct BackupVerification {
     }
 
     private static func checkRows(_ path: String) throws(ExitFailure) {
-        guard let problem = SnapshotVerification.findings(inSnapshot: path).first(where: { $0.severity != .sound }) else { return }
+        guard let problem = SnapshotVerification.findings(inSnapshot: path).first(where: { $0.severity != .intact }) else { return }
         throw .inputOutput(problem.line)
     }
 

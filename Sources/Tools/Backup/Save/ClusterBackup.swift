@@ -19,7 +19,7 @@ package struct ClusterBackup {
     private let out: String
     private let needsLeaders: Bool
     private let source: ConnectedNodes
-    private let medium: StorageMedium = .operatingSystem()
+    private let environment: StorageEnvironment = .operatingSystem()
 
     /// `out` is a new or empty directory, or `-`. For a cluster with a single shard it may also be a file whose name ends in `.sqlite`.
     package init(access: NodeAccess, out: String, needsLeaders: Bool) {
@@ -97,17 +97,17 @@ package struct ClusterBackup {
 
     /// The files get their names once all of them are finished.
     private func copy(_ status: ClusterStatus, in directory: String, to path: @escaping (String) -> String) throws -> Copies {
-        let shards = ShardCopies(source, status, endpoint: access.endpoint, medium: medium) { path($0) + ".part" }
+        let shards = ShardCopies(source, status, endpoint: access.endpoint, environment: environment) { path($0) + ".part" }
         let copies: [ShardCopies.Copy] = try shards.take(needsLeaders: needsLeaders)
-        defer { for name in status.shardNames { try? medium.fileSystem.delete(path(name) + ".part") } }
+        defer { for name in status.shardNames { try? environment.fileSystem.delete(path(name) + ".part") } }
         let users: SavedUsers? = try failing { try fetchUsers(scratchPath: path(ClusterDescription.mapName) + ".users.part") }
         if out.hasSuffix(".sqlite") { try failing { try users?.write(intoFile: out + ".part") } }
         do throws(StorageError) {
             for name in status.shardNames {
-                try medium.fileSystem.sync(path(name) + ".part")
-                try medium.fileSystem.rename(path(name) + ".part", to: path(name))
+                try environment.fileSystem.sync(path(name) + ".part")
+                try environment.fileSystem.rename(path(name) + ".part", to: path(name))
             }
-            try medium.fileSystem.syncDirectory(directory)
+            try environment.fileSystem.syncDirectory(directory)
         } catch { throw ExitFailure(error) }
         return (copies, users)
     }

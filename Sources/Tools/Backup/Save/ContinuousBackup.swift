@@ -17,7 +17,7 @@ package final class ContinuousBackup {
     private var current: LogFollower?
     private var progress: LogFollower.Progress = .current
     /// Why the last attempt has failed, so that the same line does not come each second.
-    private var obstacle: String?
+    private var blocker: String?
     /// When the cluster is told next how far the backup reaches. Wall clocks may go back, so these two are monotonic.
     private var notesAt: Int64 = 0
     /// No other generation begins before this, unless the current one ends.
@@ -135,9 +135,9 @@ package final class ContinuousBackup {
     }
 
     private func report(_ new: String?) {
-        guard new != obstacle else { return }
+        guard new != blocker else { return }
         printNow(new.map { "the backup is waiting: \($0)" } ?? "the backup has caught up")
-        obstacle = new
+        blocker = new
     }
 
     /// A disk without room for two generations still has room for the log of one.
@@ -158,7 +158,7 @@ package final class ContinuousBackup {
             throw ExitFailure.unavailable("\(shard) has no leader")
         }
         let directory: String = "\(out)/\(TimeText.of(source.wallMilliseconds).filter { !"-:".contains($0) })"
-        try StorageMedium.operatingSystem().fileSystem.makeDirectory(directory)
+        try StorageEnvironment.operatingSystem().fileSystem.makeDirectory(directory)
         let next: LogFollower = follower(nil, in: directory, status)
         try next.copySnapshots(askingFirst: access.endpoint, meanwhile: advance)
         for _ in 0..<Self.firstRoundsMax {
@@ -181,7 +181,7 @@ package final class ContinuousBackup {
         let watch: ListingWatch? = ListingWatch(directory)
         if watch == nil { printNow("inotify can't watch \(directory), so its newest files may grow while you copy them") }
         let copyCount: () -> Int = { watch?.count() ?? 0 }
-        let follower = LogFollower(manifest, in: directory, source, status, medium: .operatingSystem(), copyCount: copyCount) {
+        let follower = LogFollower(manifest, in: directory, source, status, environment: .operatingSystem(), copyCount: copyCount) {
             [source] status, followed in
             let state: [String] = status.newestShards.flatMap { [$0.name, $0.keys] } + [String(status.newestMap?.epoch ?? 0)]
             if let known, known.state == state { return known.cluster }
@@ -215,7 +215,7 @@ package final class ContinuousBackup {
     /// never finished go too.
     private func deleteOldGenerations() throws {
         let all: [(directory: String, manifest: FollowManifest)] = try FollowManifest.all(in: out, running: current)
-        let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+        let fileSystem: any StorageFileSystem = StorageEnvironment.operatingSystem().fileSystem
         for path in FollowManifest.generations(in: out) where path != current?.directory {
             if let index = all.firstIndex(where: { $0.directory == path }) {
                 let own: FollowManifest = all[index].manifest

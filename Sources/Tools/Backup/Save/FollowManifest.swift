@@ -59,12 +59,15 @@ package struct FollowManifest: Codable, Hashable, Sendable {
 
     package static func tablePath(of shard: String, in directory: String) -> String { "\(directory)/\(shard).sqlite" }
 
-    func log(of shard: Shard, in directory: String, _ medium: StorageMedium, copyCount: @escaping () -> Int = { 0 }) -> BackupLog {
+    func log(of shard: Shard, in directory: String, _ environment: StorageEnvironment, copyCount: @escaping () -> Int = { 0 }) -> BackupLog
+    {
         let prefix: String = "\(directory)/\(shard.name)"
         let start = Slot(shard.slot)
         let end = Slot(shard.end)
-        guard round == nil else { return BackupLog(segments: prefix, after: start, through: end, medium: medium, copyCount: copyCount) }
-        return BackupLog(path: prefix + ".log.sqlite", after: start, through: end, isDurable: true, medium: medium)
+        guard round == nil else {
+            return BackupLog(segments: prefix, after: start, through: end, environment: environment, copyCount: copyCount)
+        }
+        return BackupLog(path: prefix + ".log.sqlite", after: start, through: end, isDurable: true, environment: environment)
     }
 
     /// Says which snapshot is gone, or has another size.
@@ -113,7 +116,7 @@ package struct FollowManifest: Codable, Hashable, Sendable {
             if isListed, path == directory || !isCutShort(in: path) {
                 all.append((path, try last(in: path)))
             } else if isListed || named.contains(path),
-                let manifest = try RoundFiles(in: path, StorageMedium.operatingSystem().fileSystem).last()
+                let manifest = try RoundFiles(in: path, StorageEnvironment.operatingSystem().fileSystem).last()
             {
                 all.append((path, manifest))
             }
@@ -143,14 +146,14 @@ package struct FollowManifest: Codable, Hashable, Sendable {
     package static func first(in directory: String, _ fileSystem: any StorageFileSystem) -> FollowManifest? {
         let path: String = "\(directory)/\(name)"
         guard let byteCount = try? fileSystem.byteCount(of: path), let bytes = try? fileSystem.read(path, at: 0, count: Int(byteCount)),
-            CheckedJSON.isSound(bytes),
+            CheckedJSON.isIntact(bytes),
             let manifest = try? JSONDecoder().decode(FollowManifest.self, from: Data(bytes)), manifest.isValid
         else { return nil }
         return manifest
     }
 
     private static func last(in directory: String) throws(ExitFailure) -> FollowManifest {
-        let fileSystem: any StorageFileSystem = StorageMedium.operatingSystem().fileSystem
+        let fileSystem: any StorageFileSystem = StorageEnvironment.operatingSystem().fileSystem
         // An interrupted copy may have cut `follow.json` short.
         let last: FollowManifest? = try failing { try RoundFiles(in: directory, fileSystem).last() }
         guard let manifest = last ?? first(in: directory, fileSystem) else {

@@ -31,7 +31,7 @@ package final class LogFollower {
     /// The last result of `complete`, so that the same line does not come each second.
     private var reported: String?
     private let source: any BackupSource
-    private let medium: StorageMedium
+    private let environment: StorageEnvironment
     private let describe: Describe
     private let copyCount: () -> Int
     private var rounds: RoundFiles
@@ -43,7 +43,8 @@ package final class LogFollower {
 
     /// Continues `manifest`, or begins a generation in an empty directory. `copyCount` grows when a copy of the directory begins.
     package init(
-        _ manifest: FollowManifest?, in directory: String, _ source: any BackupSource, _ status: ClusterStatus, medium: StorageMedium,
+        _ manifest: FollowManifest?, in directory: String, _ source: any BackupSource, _ status: ClusterStatus,
+        environment: StorageEnvironment,
         copyCount: @escaping () -> Int = { 0 }, describe: @escaping Describe
     ) {
         self.manifest = manifest ?? FollowManifest(cluster: status.cluster, version: Version.text, round: 0)
@@ -51,10 +52,10 @@ package final class LogFollower {
         self.directory = directory
         self.source = source
         self.status = status
-        self.medium = medium
+        self.environment = environment
         self.describe = describe
         self.copyCount = copyCount
-        rounds = RoundFiles(in: directory, medium.fileSystem)
+        rounds = RoundFiles(in: directory, environment.fileSystem)
         for shard in self.manifest.shards where !self.manifest.removed.contains(shard.name) { follow(shard, at: nil) }
     }
 
@@ -77,16 +78,16 @@ package final class LogFollower {
             var shard = FollowManifest.Shard(name: name, genesis: status.geneses(of: name).first)
             let path: String = FollowManifest.tablePath(of: name, in: directory)
             let snapshot = try SnapshotDownload.copy(
-                name, of: status, askingFirst: endpoint, to: path + ".part", source, medium,
+                name, of: status, askingFirst: endpoint, to: path + ".part", source, environment,
                 began: {
                     shard.slot = $0.slot.rawValue
                     shard.end = $0.slot.rawValue
                     follow(shard, at: $0.node)
                 }, meanwhile: keepUp)
-            try medium.fileSystem.sync(path + ".part")
-            try medium.fileSystem.rename(path + ".part", to: path)
+            try environment.fileSystem.sync(path + ".part")
+            try environment.fileSystem.rename(path + ".part", to: path)
             (shard.bytes, shard.hash) = (snapshot.byteCount, hexadecimal(snapshot.hash))
-            shard.seal = try BackupTable(path: path, medium: medium).seal()
+            shard.seal = try BackupTable(path: path, environment: environment).seal()
             manifest.shards.append(shard)
         }
     }
@@ -104,9 +105,9 @@ package final class LogFollower {
 
     /// Why no restore could use the files, as far as their sizes and ends show.
     func damage() -> String? {
-        if let missing = manifest.missingSnapshot(in: directory, medium.fileSystem) { return missing }
+        if let missing = manifest.missingSnapshot(in: directory, environment.fileSystem) { return missing }
         for shard in manifest.shards {
-            let log: BackupLog = logs[shard.name]?.log ?? endedLogs[shard.name] ?? manifest.log(of: shard, in: directory, medium)
+            let log: BackupLog = logs[shard.name]?.log ?? endedLogs[shard.name] ?? manifest.log(of: shard, in: directory, environment)
             if logs[shard.name] == nil { endedLogs[shard.name] = log }
             do throws(StorageError) {
                 try log.checkEnds()
@@ -120,7 +121,7 @@ package final class LogFollower {
     private func follow(_ shard: FollowManifest.Shard, at node: String?) {
         let hosts: [String] = status.hosts(of: shard.name)
         logs[shard.name] = LogDownload(
-            shard.name, into: manifest.log(of: shard, in: directory, medium, copyCount: copyCount),
+            shard.name, into: manifest.log(of: shard, in: directory, environment, copyCount: copyCount),
             from: hosts.filter { $0 == node } + hosts.filter { $0 != node }, source)
     }
 
@@ -167,14 +168,14 @@ package final class LogFollower {
             manifest.shards[index].genesis = genesis
             try count(log, at: index)
         }
-        let obstacle: String? = try complete(&manifest, status)
+        let blocker: String? = try complete(&manifest, status)
         if progress == .current {
             if manifest.since == 0 { manifest.since = began }
             manifest.until = max(began, manifest.since)
         }
         if manifest.since > 0 { try save() }
-        if let obstacle, obstacle != reported { source.report(obstacle) }
-        reported = obstacle
+        if let blocker, blocker != reported { source.report(blocker) }
+        reported = blocker
         return progress
     }
 
@@ -189,7 +190,7 @@ package final class LogFollower {
         if let chosen = try download.chosenEntry(at: end) {
             // A file that can't be read is found by `damage`.
             if let own = try? download.log.entry(at: end), own != chosen { return true }
-            let table = BackupTable(path: FollowManifest.tablePath(of: shard.name, in: directory), medium: medium)
+            let table = BackupTable(path: FollowManifest.tablePath(of: shard.name, in: directory), environment: environment)
             if shard.end == shard.slot, let stamp = try? table.position().stamp, stamp != chosen.stamp { return true }
         } else if !download.hasCompacted(through: end) {
             return download.log.last > end ? nil : false
@@ -204,7 +205,7 @@ package final class LogFollower {
             manifest.round = former + 1
             try rounds.append(manifest, number: former + 1, copyCount: copyCount)
         }
-        if written == nil || manifest.round == nil { try manifest.write(in: directory, medium.fileSystem) }
+        if written == nil || manifest.round == nil { try manifest.write(in: directory, environment.fileSystem) }
         written = manifest
     }
 
@@ -234,7 +235,7 @@ package final class LogFollower {
             var isEmptied: Bool = shard.isCalledOff
             if let index = manifest.shards.firstIndex(where: { $0.name == shard.name }), let log = logs[shard.name]?.log {
                 let own: FollowManifest.Shard = manifest.shards[index]
-                let table = BackupTable(path: FollowManifest.tablePath(of: own.name, in: directory), medium: medium)
+                let table = BackupTable(path: FollowManifest.tablePath(of: own.name, in: directory), environment: environment)
                 let steps = try MoveLog(log, before: own.slot == 0 ? KeyTransfers() : try table.transfers())
                 isEmptied = isEmptied || steps.hasMerged
                 if isEmptied { try count(log, at: index) }

@@ -83,7 +83,7 @@ struct RoundFiles {
         let decoder = JSONDecoder()
         var rounds: [FollowManifest] = []
         for line in bytes.split(separator: Self.lineFeed, omittingEmptySubsequences: false).dropLast() {
-            guard CheckedJSON.isSound(line) else { return (rounds, true) }
+            guard CheckedJSON.isIntact(line) else { return (rounds, true) }
             let stepped: FollowManifest? = rounds.last.flatMap { try? decoder.decode(Step.self, from: Data(line)).applied(to: $0) }
             guard let next = stepped ?? (try? decoder.decode(FollowManifest.self, from: Data(line))), next.isValid, next.round != nil else {
                 return (rounds, true)

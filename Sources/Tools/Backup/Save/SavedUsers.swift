@@ -93,7 +93,7 @@ package struct SavedUsers {
     }
 
     private mutating func take(_ text: String, from path: String) throws(ExitFailure) {
-        guard CheckedJSON.isSound(text.utf8), let next = try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) else {
+        guard CheckedJSON.isIntact(text.utf8), let next = try? JSONDecoder().decode(UserChanges.self, from: Data(text.utf8)) else {
             throw .inputOutput(
                 "\(path) can't be read as the users of ACL SETUSER: take that file from another backup or node. In a node's directory, you may rename it instead"
             )

@@ -26,20 +26,20 @@ package final class ShardCopies {
     private let source: any BackupSource
     private let status: ClusterStatus
     private let endpoint: String
-    private let medium: StorageMedium
+    private let environment: StorageEnvironment
     private let path: (_ shard: String) -> String
     private var logs: [String: LogDownload] = [:]
     private var keptUpAt: Int64
 
     /// `status` is of the backup's beginning. The node at `endpoint` is asked first. Each shard's file is made at its `path`, and is not synced.
     package init(
-        _ source: any BackupSource, _ status: ClusterStatus, endpoint: String, medium: StorageMedium,
+        _ source: any BackupSource, _ status: ClusterStatus, endpoint: String, environment: StorageEnvironment,
         path: @escaping (_ shard: String) -> String
     ) {
         self.source = source
         self.status = status
         self.endpoint = endpoint
-        self.medium = medium
+        self.environment = environment
         self.path = path
         keptUpAt = source.milliseconds
     }
@@ -68,16 +68,16 @@ package final class ShardCopies {
     }
 
     private func delete(_ suffixes: [String]) {
-        for name in status.shardNames { for suffix in suffixes { try? medium.fileSystem.delete(path(name) + suffix) } }
+        for name in status.shardNames { for suffix in suffixes { try? environment.fileSystem.delete(path(name) + suffix) } }
     }
 
-    private func table(_ shard: String) -> BackupTable { BackupTable(path: path(shard), medium: medium) }
+    private func table(_ shard: String) -> BackupTable { BackupTable(path: path(shard), environment: environment) }
 
     // MARK: Snapshots
 
     private func copySnapshot(of shard: StatusDocument.Shard) throws -> Copy {
         let snapshot = try SnapshotDownload.copy(
-            shard.name, of: status, askingFirst: endpoint, to: path(shard.name), source, medium,
+            shard.name, of: status, askingFirst: endpoint, to: path(shard.name), source, environment,
             began: { if status.backupNeedsLog(of: shard.name) { follow(shard.name, after: $0.slot, at: $0.node) } }, meanwhile: keepUp)
         return Copy(shard: shard, cut: snapshot.slot)
     }
@@ -87,7 +87,7 @@ package final class ShardCopies {
     private func follow(_ shard: String, after slot: Slot, at node: String) {
         // A node that has not answered may be back, and lead.
         let hosts: [String] = status.replicas(of: shard).map(\.node.client) + status.nodes.filter { $0.status == nil }.map(\.client)
-        let log = BackupLog(path: path(shard) + "-log", after: slot, medium: medium)
+        let log = BackupLog(path: path(shard) + "-log", after: slot, environment: environment)
         logs[shard] = LogDownload(shard, into: log, from: [node] + hosts.filter { $0 != node }, source)
     }
 

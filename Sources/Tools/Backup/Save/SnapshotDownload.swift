@@ -44,7 +44,7 @@ struct SnapshotDownload {
     /// Copies a snapshot from the first node that gives one, beginning with `endpoint`. It calls `began` before each copy.
     static func copy(
         _ shard: String, of status: ClusterStatus, askingFirst endpoint: String, to path: String, _ source: any BackupSource,
-        _ medium: StorageMedium, began: (SnapshotDownload) -> Void, meanwhile: () throws -> Void
+        _ environment: StorageEnvironment, began: (SnapshotDownload) -> Void, meanwhile: () throws -> Void
     ) throws -> SnapshotDownload {
         let hosts: [String] = status.replicas(of: shard).filter(\.replica.hasKeys).map(\.node.client)
         var reasons: [String] = hosts.isEmpty ? ["none of those that answer has its table"] : []
@@ -58,8 +58,8 @@ struct SnapshotDownload {
                 began(snapshot)
                 // The snapshot may be damaged, or give way to clients' writes. Then the node makes another, or says how much room it needs.
                 if retried.insert(node).inserted { pending.append(node) }
-                try snapshot.copy(to: path, medium.fileSystem, meanwhile: meanwhile)
-                try snapshot.check(BackupTable(path: path, medium: medium), meanwhile: meanwhile)
+                try snapshot.copy(to: path, environment.fileSystem, meanwhile: meanwhile)
+                try snapshot.check(BackupTable(path: path, environment: environment), meanwhile: meanwhile)
                 return snapshot
             } catch let error as ExitFailure where error.isUnavailable {
                 reasons.append("\(node): \(error)")

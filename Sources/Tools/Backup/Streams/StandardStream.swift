@@ -8,7 +8,7 @@ import Foundation
 /// Standard input or output, where a command has got `-` for a path.
 package struct StandardStream {
     package static let path: String = "-"
-    static let pieceBytes: Int = 256 << 10
+    static let chunkBytes: Int = 256 << 10
 
     private let descriptor: Int32
 
@@ -60,7 +60,7 @@ package struct StandardStream {
 
     package func write(fileAt path: String) throws(ExitFailure) {
         guard let file = FileHandle(forReadingAtPath: path) else { throw OutputFile.failure("open", path) }
-        try failing { while let piece = try file.read(upToCount: Self.pieceBytes), !piece.isEmpty { try write(Array(piece)) } }
+        try failing { while let chunk = try file.read(upToCount: Self.chunkBytes), !chunk.isEmpty { try write(Array(chunk)) } }
     }
 
     /// Leaves the output to its owner, if it is a file of this user.

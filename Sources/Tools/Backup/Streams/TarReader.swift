@@ -118,17 +118,17 @@ package struct TarReader {
         let file: Int32 = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard file >= 0 else { throw OutputFile.failure("make", path) }
         defer { close(file) }
-        try readContents(of: header) { (piece) throws(ExitFailure) in try OutputFile.write(piece, to: file, named: path) }
+        try readContents(of: header) { (chunk) throws(ExitFailure) in try OutputFile.write(chunk, to: file, named: path) }
     }
 
     private mutating func readContents(of header: TarHeader, _ take: ([UInt8]) throws(ExitFailure) -> Void) throws(ExitFailure) {
         var rest: UInt64 = header.byteCount
         while rest > 0 {
-            let piece = try stream.read(Int(min(rest, UInt64(StandardStream.pieceBytes))))
-            guard !piece.isEmpty else { throw noteTruncation(in: header.name) }
-            offset += piece.count
-            try take(piece)
-            rest -= UInt64(piece.count)
+            let chunk = try stream.read(Int(min(rest, UInt64(StandardStream.chunkBytes))))
+            guard !chunk.isEmpty else { throw noteTruncation(in: header.name) }
+            offset += chunk.count
+            try take(chunk)
+            rest -= UInt64(chunk.count)
         }
         _ = try read(header.paddingBytes, in: header.name)
     }
@@ -150,12 +150,12 @@ package struct TarReader {
 
     /// Reads all padding too, or the writer would fail on a closed pipe.
     private mutating func readEnd() throws(ExitFailure) {
-        var piece: [UInt8] = try read(TarHeader.blockBytes, in: "its end mark")
-        while !piece.isEmpty {
-            guard piece.allSatisfy({ $0 == 0 }) else {
+        var chunk: [UInt8] = try read(TarHeader.blockBytes, in: "its end mark")
+        while !chunk.isEmpty {
+            guard chunk.allSatisfy({ $0 == 0 }) else {
                 throw .inputOutput("the stream goes on behind its end mark: pipe in only one backup")
             }
-            piece = try stream.read(StandardStream.pieceBytes)
+            chunk = try stream.read(StandardStream.chunkBytes)
         }
     }
 

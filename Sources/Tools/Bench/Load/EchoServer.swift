@@ -59,8 +59,8 @@ package final class EchoServer {
 
     private func serve(_ socket: Int32) {
         guard let client = clients[Int(socket)] else { return }
-        let room = client.input.room(65_536)
-        let count = recv(socket, room.baseAddress, room.count, 0)
+        let freeSpace = client.input.freeSpace(65_536)
+        let count = recv(socket, freeSpace.baseAddress, freeSpace.count, 0)
         client.input.commit(max(0, count))
         guard count > 0, (try? answerRequests(of: client)) != nil else {
             clients[Int(socket)] = nil

@@ -77,11 +77,11 @@ final class LoadConnection {
 
     /// Reads what has arrived. Returns `partly` if there may be more.
     func receive() -> Progress {
-        let room = input.room(4096)
-        let count = recv(socket, room.baseAddress, room.count, 0)
+        let freeSpace = input.freeSpace(4096)
+        let count = recv(socket, freeSpace.baseAddress, freeSpace.count, 0)
         guard count > 0 else { return count < 0 && (errno == EAGAIN || errno == EINTR) ? .whole : .broken }
         input.commit(count)
-        return count == room.count ? .partly : .whole
+        return count == freeSpace.count ? .partly : .whole
     }
 
     func close() {

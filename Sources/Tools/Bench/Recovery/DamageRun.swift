@@ -93,14 +93,14 @@ final class DamageRun {
             try cluster.wipe(node)
             try cluster.driver.replace(node, in: cluster) { try cluster.waitUntilCurrent(node) }
         }
-        let isSound = (needsReplacement ? watch.observe(seconds: options.repairSeconds) : first) == .sound
+        let isIntact = (needsReplacement ? watch.observe(seconds: options.repairSeconds) : first) == .intact
         let time = Figure("sound after", Clock.seconds(Clock.now() - start), .seconds)
         let bound: ClosedRange<Double>? = cluster.driver.mustDetectDamage ? 0...0 : nil
         return [
             Figure("wrong answers", watch.wrongKeys.count, allowed: bound), Figure("refused reads", watch.refusedKeys.count),
             Figure("exits", first == .ended ? 1 : 0), Figure("replaced", needsReplacement ? 1 : 0),
             // A server without peers may have no way to mend its files.
-            Figure("never sound", isSound ? 0 : 1, allowed: hasPeers ? bound : nil),
-        ] + (isSound ? [time] : [])
+            Figure("never sound", isIntact ? 0 : 1, allowed: hasPeers ? bound : nil),
+        ] + (isIntact ? [time] : [])
     }
 }

@@ -4,7 +4,7 @@ import DecreeProcesses
 final class DamageWatch {
     enum State {
         /// The server is current, and has answered each key correctly.
-        case sound
+        case intact
         case answeringWrongly
         case refusing
         case ended
@@ -34,7 +34,7 @@ final class DamageWatch {
         _ = Deadline(seconds).wait(pollMilliseconds: 5) {
             state = cluster.isCurrent(node) ? readAll() : readDamagedKey()
             if cluster.processes[node]?.poll() != nil { state = .ended }
-            return state == .sound || state == .ended
+            return state == .intact || state == .ended
         }
         return state
     }
@@ -46,7 +46,7 @@ final class DamageWatch {
     }
 
     private func readAll() -> State {
-        var state = State.sound
+        var state = State.intact
         for batch in keys.batches(valueSize: load.valueSize) {
             guard let verdicts = verdicts(of: batch) else {
                 // Each further batch might wait for the whole timeout.

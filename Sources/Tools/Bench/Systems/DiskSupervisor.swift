@@ -15,7 +15,7 @@ package final class DiskSupervisor {
         /// The sum of their delays. It includes the time by which the supervisor was late.
         var nanoseconds: UInt64 = 0
         /// The most syncs that have waited at the same time.
-        package var mostAtOnce: Int = 0
+        package var concurrentMax: Int = 0
     }
 
     private final class Shared: Sendable {
@@ -93,7 +93,7 @@ package final class DiskSupervisor {
             guard poller.wait(nanoseconds: due - min(due, Clock.now())) > 0, receive_call(listener, &call) == 0 else { continue }
             if call.is_sync {
                 waiting.append((call, Clock.now()))
-                shared.totals.withLock { $0.mostAtOnce = max($0.mostAtOnce, waiting.count) }
+                shared.totals.withLock { $0.concurrentMax = max($0.concurrentMax, waiting.count) }
             } else {
                 shared.files.withLock { $0.file(at: call.link)?.keep(from: call.start, count: Int(call.length)) }
                 release_call(listener, call.id)

@@ -20,8 +20,8 @@ package struct ByteQueue: ~Copyable {
     package var bytes: UnsafeBufferPointer<UInt8> { UnsafeBufferPointer(start: base + head, count: tail - head) }
 
     /// Free space for at least `size` bytes at the end. After writing to it, call `commit` with the number of bytes written.
-    mutating func room(_ size: Int) -> UnsafeMutableBufferPointer<UInt8> {
-        if capacity - tail < size { makeRoom(size) }
+    mutating func freeSpace(_ size: Int) -> UnsafeMutableBufferPointer<UInt8> {
+        if capacity - tail < size { makeSpace(size) }
         return UnsafeMutableBufferPointer(start: base + tail, count: capacity - tail)
     }
 
@@ -35,12 +35,12 @@ package struct ByteQueue: ~Copyable {
 
     mutating func append(decimal number: Int) {
         let digits = Decimal.digitCount(number)
-        Decimal.put(number, endingAt: digits, in: room(digits))
+        Decimal.put(number, endingAt: digits, in: freeSpace(digits))
         commit(digits)
     }
 
     mutating func append(_ bytes: UnsafeBufferPointer<UInt8>) {
-        guard let source = bytes.baseAddress, let target = room(bytes.count).baseAddress else { return }
+        guard let source = bytes.baseAddress, let target = freeSpace(bytes.count).baseAddress else { return }
         memcpy(target, source, bytes.count)
         tail += bytes.count
     }
@@ -55,7 +55,7 @@ package struct ByteQueue: ~Copyable {
         tail = 0
     }
 
-    private mutating func makeRoom(_ size: Int) {
+    private mutating func makeSpace(_ size: Int) {
         let count = count
         if capacity - count >= size, head > 0 {
             memmove(base, base + head, count)

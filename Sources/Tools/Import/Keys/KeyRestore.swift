@@ -12,7 +12,7 @@ package struct KeyRestore {
 
     private static let waitSeconds = 60
     /// Bounds the values that are fetched together.
-    private static let comparedAtOnce = (keys: 250, bytes: 4 << 20)
+    private static let comparedPerBatch = (keys: 250, bytes: 4 << 20)
 
     private let filter: KeyFilter
     private let isOnlyMissing: Bool
@@ -38,7 +38,7 @@ package struct KeyRestore {
             else { return plan.expiredCount += 1 }
             batch.append((key, digest, value.expiresAt))
             byteCount += digest.byteCount
-            guard batch.count >= Self.comparedAtOnce.keys || byteCount >= Self.comparedAtOnce.bytes else { return }
+            guard batch.count >= Self.comparedPerBatch.keys || byteCount >= Self.comparedPerBatch.bytes else { return }
             try compare(exchange(&batch, with: []), &plan)
             byteCount = 0
             progress.print("has compared \(counted(plan.actions.count, "key"))")
@@ -69,7 +69,7 @@ package struct KeyRestore {
         var digest = ValueDigest()
         do {
             try limits.check(stored: value.key)
-            try value.forEachPiece {
+            try value.forEachChunk {
                 try limits.check($0)
                 digest.add($0)
             }

@@ -122,7 +122,7 @@ struct KeyWriter {
     {
         try withoutActuallyEscaping(body) { body in
             let requests = ValueRequests(key: name, expiresAt: expiresAt, times: HeldTimes(isHolding: false), send: body)
-            try requests.write(replaces: true, read: value.forEachPiece)
+            try requests.write(replaces: true, read: value.forEachChunk)
         }
     }
 

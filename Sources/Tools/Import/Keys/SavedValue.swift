@@ -27,13 +27,13 @@ struct SavedValue {
         var value = self
         value.now = time ?? now
         var digest = ValueDigest()
-        try value.forEachPiece { digest.add($0) }
+        try value.forEachChunk { digest.add($0) }
         return digest
     }
 
-    func forEachPiece(_ body: (RDBPiece) throws -> Void) throws {
-        try export.forEachPiece(of: content) { piece in
-            guard case .hash(let fields) = piece else { return try body(piece) }
+    func forEachChunk(_ body: (RDBChunk) throws -> Void) throws {
+        try export.forEachChunk(of: content) { chunk in
+            guard case .hash(let fields) = chunk else { return try body(chunk) }
             let alive = fields.filter { $0.expiresAt ?? .max > now }
             if !alive.isEmpty { try body(.hash(alive)) }
         }
@@ -47,9 +47,9 @@ struct ValueDigest: Equatable {
     private(set) var byteCount = 0
     private(set) var isEmpty = true
 
-    mutating func add(_ piece: RDBPiece) {
+    mutating func add(_ chunk: RDBChunk) {
         isEmpty = false
-        switch piece {
+        switch chunk {
         case .string(let value): add(.string, [value])
         case .set(let members): for member in members { add(.set, [member]) }
         case .list(let items): for item in items { add(.list, [item], number: Int64(elementCount)) }

@@ -102,12 +102,12 @@ package struct KeyHistory {
     /// A running node compacts its log meanwhile. If that overtakes the copy, the copy begins again.
     private func copyLog(of replica: StoredReplica, through end: Slot) throws -> (BackupLog, firstStamp: Stamp?) {
         let path = try scratch.path()
-        var log = BackupLog(path: path, after: end, medium: ScratchReplay.medium)
+        var log = BackupLog(path: path, after: end, environment: ScratchReplay.environment)
         var firstStamp: Stamp?
         try replica.log.forEachPage { (page) throws(StorageError) in
             let entries = page.filter { $0.slot <= end }
             if let first = entries.first, first.slot != log.last.next {
-                log = BackupLog(path: path, after: first.slot.previous, medium: ScratchReplay.medium)
+                log = BackupLog(path: path, after: first.slot.previous, environment: ScratchReplay.environment)
                 firstStamp = first.entry.stamp
             }
             try log.append(entries)

@@ -110,10 +110,10 @@ package struct BalanceRun {
         var rows: ClusterRows = file.rows
         drain.edit(&rows)
         let isOfFile: Bool = status.newestMap?.epoch ?? 0 <= ClusterMap.firstEpoch
-        if let obstacle = ReleaseCheck(from: running, rows: file.rows, isOfFile: isOfFile, to: try file.with(rows, name: path)).obstacle(
+        if let blocker = ReleaseCheck(from: running, rows: file.rows, isOfFile: isOfFile, to: try file.with(rows, name: path)).blocker(
             status)
         {
-            printNow("warning: a later decree balance may fill \(NameList.text(draining)) again, since \(obstacle)")
+            printNow("warning: a later decree balance may fill \(NameList.text(draining)) again, since \(blocker)")
             rows = file.rows
             drain.edit(&rows, marksNodes: false)
         }

@@ -40,7 +40,7 @@ package struct ClusterChange {
         let status: ClusterStatus = try statusAfterElections()
         try check(status)
         // New nodes can join only once the map has them.
-        if let obstacle = missingMajority(status, among: map.running) { throw .unavailable(obstacle) }
+        if let blocker = missingMajority(status, among: map.running) { throw .unavailable(blocker) }
         // A new shard is created on its target nodes, and needs no move.
         let known = Set(map.running.shards.map(\.name))
         let moves = changes.moves(status).filter { known.contains($0.shard) || !$0.present.isEmpty }
@@ -129,7 +129,7 @@ package struct ClusterChange {
 
     private func check(_ status: ClusterStatus) throws(ExitFailure) {
         if !removed.isEmpty { try checkRemovals(ClusterStatus.gather(map.running, access)) }
-        if let obstacle = removals.obstacle(status) { throw .configuration(obstacle) }
+        if let blocker = removals.blocker(status) { throw .configuration(blocker) }
         for shard in cluster.shards {
             try check(shard, status)
             guard let move = awaitedSplit(before: shard, status) else { continue }

@@ -62,7 +62,7 @@ struct MapChange {
         reads = ReadsChange(from: running, to: file.cluster)
         let releases = ReleaseCheck(
             from: running, rows: former.rows, isOfFile: former.epoch <= ClusterMap.firstEpoch, to: file)
-        if let obstacle = releases.obstacle(status) { throw .configuration(obstacle) }
+        if let blocker = releases.blocker(status) { throw .configuration(blocker) }
         // An earlier release would refuse the further lines. A map that has them keeps them, or its shards would move.
         if !status.showsEarlierRelease || ClusterRows.remembered.contains(where: { former.rows.values[$0] != nil }) {
             file = try FileMemory.add(of: running, to: given, name: path)
@@ -110,7 +110,7 @@ struct MapChange {
     func run() throws(ExitFailure) {
         guard next.change != nil else { return }
         // The map is written only if every restart is possible now.
-        for name in names(.restart) { try wait { status().obstacle(toRestartOf: name) } }
+        for name in names(.restart) { try wait { status().blocker(toRestartOf: name) } }
         let json = JSONText.of(next)
         if next != former { _ = try Self.askMap(["SET", "\(former.epoch)", json], access, seconds: waitSeconds, status: status) }
         // The nodes poll the map every second, but its new addresses could disconnect them before that.
@@ -131,7 +131,7 @@ struct MapChange {
     /// Gives a node the file, and waits for its restart if it needs one. Returns false if the node does not answer.
     private func deliver(_ json: String, to name: String, _ current: inout ClusterStatus) throws(ExitFailure) -> Bool {
         guard current.answers(name), let effect = try Self.effect(of: file, path, on: name, current, access) else { return false }
-        if effect == .restart { try wait { status().obstacle(toRestartOf: name) } }
+        if effect == .restart { try wait { status().blocker(toRestartOf: name) } }
         guard let reply = try sendTake(name, [json, file.text], current) else { return false }
         if case .simple(let text) = reply, reply != .ok { printNow("\(name): \(text)") }
         if effect == .restart {
@@ -155,8 +155,8 @@ struct MapChange {
         for node in status.nodes { _ = try sendTake(node.name, [json], status) }
     }
 
-    func wait(while obstacle: () throws(ExitFailure) -> String?) throws(ExitFailure) {
-        try Deadline(Double(waitSeconds)).require(no: obstacle)
+    func wait(while blocker: () throws(ExitFailure) -> String?) throws(ExitFailure) {
+        try Deadline(Double(waitSeconds)).require(no: blocker)
     }
 
     private func names(_ effect: FileEffect) -> [String] { file.cluster.nodes.map(\.name).filter { effects[$0] == effect } }
@@ -251,7 +251,7 @@ struct MapChange {
 
 extension ClusterStatus {
     /// Why a shard would stop serving while this node starts again. Nil if none would, or if that can't be avoided: with fewer than three voters.
-    fileprivate func obstacle(toRestartOf node: String) -> String? {
+    fileprivate func blocker(toRestartOf node: String) -> String? {
         guard let shards = nodes.first(where: { $0.name == node })?.status?.shards else { return "\(node) does not answer" }
         for shard in shards where shard.voters.contains(node) {
             let away = shard.voters.filter { $0 != node && replica(of: shard.name, on: $0)?.leader == nil }

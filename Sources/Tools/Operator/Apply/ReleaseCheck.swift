@@ -19,7 +19,7 @@ package struct ReleaseCheck {
     }
 
     /// Why the file must not become the map yet: a node of an earlier release could not parse it. Nil if all nodes can.
-    package func obstacle(_ status: ClusterStatus) -> String? {
+    package func blocker(_ status: ClusterStatus) -> String? {
         guard let field = Self.fieldOfLevel4(in: next.cluster, next.rows) else { return nil }
         let level: UInt16 = FeatureLevel.v4.rawValue
         let need: String = "\(field) needs decree \(FeatureLevel.v4.release) on every node"

@@ -19,7 +19,7 @@ package struct ShardChanges {
     private let cluster: ClusterDescription
     private var progress: ProgressLines
     /// Why each shard was blocked in the last round. Most causes pass at once, so only one that repeats is printed.
-    private var obstacles: [String: String] = [:]
+    private var blockers: [String: String] = [:]
     /// When each shard's count of copied keys was last printed.
     private var countedAt: [String: Int] = [:]
     /// The pairs of a removed shard and a node that has no replica of it.
@@ -141,8 +141,8 @@ package struct ShardChanges {
         }
         if !awaited.isEmpty, status.leader(of: move.receiver) == nil {
             line = "waits for \(awaited.sorted().joined(separator: ", ")): a new shard begins once all nodes answer"
-        } else if move.isMerge, !move.isReported, let obstacle = status.clockObstacle(toMerging: move.source, into: move.receiver) {
-            line = obstacle
+        } else if move.isMerge, !move.isReported, let blocker = status.clockObjection(toMerging: move.source, into: move.receiver) {
+            line = blocker
         } else if let leader = move.leader {
             switch ask(leader, [move.isMerge ? "MERGE" : "SPLIT", move.shard], Self.timeoutSeconds) {
             case .success(let reply):
@@ -160,7 +160,7 @@ package struct ShardChanges {
 
     private mutating func perform(_ move: ReplicaMove, _ status: ClusterStatus, _ ask: Ask) {
         var line = ""
-        var obstacle = String?.none
+        var blocker = String?.none
         var failure: (node: String, error: QueryError)?
         func send(_ arguments: [String], to node: String, seconds: Int = Self.timeoutSeconds, _ text: String) {
             line = text
@@ -173,14 +173,14 @@ package struct ShardChanges {
             case .removeReplica(let node):
                 send(["REPLICA", "REMOVE", move.shard], to: node, seconds: Self.removingSeconds, "\(node) removes its replica")
             case .setMembers(let leader): send(["MEMBERS", move.shard] + move.next, to: leader, progressText(of: move, status))
-            case .wait(let text): obstacle = text
+            case .wait(let text): blocker = text
             }
         }
-        defer { obstacles[move.shard] = obstacle }
+        defer { blockers[move.shard] = blocker }
         if let failure { return progress.report(failure.error, from: failure.node, of: move.shard) }
-        if let obstacle, line.isEmpty {
-            guard obstacles[move.shard] == obstacle else { return }
-            line = obstacle
+        if let blocker, line.isEmpty {
+            guard blockers[move.shard] == blocker else { return }
+            line = blocker
         }
         progress.report(line, of: move.shard)
     }

@@ -26,7 +26,7 @@ package struct ShardRemovals {
     }
 
     /// Why a merged shard can't be removed yet. Nil if all can.
-    package func obstacle(_ status: ClusterStatus) -> String? {
+    package func blocker(_ status: ClusterStatus) -> String? {
         // `running` may be the edited file of a node that has no replica of the shard.
         for shard in earlier {
             guard let move = KeyMove(merging: shard, of: running, status) else { continue }

@@ -37,10 +37,10 @@ extension AcceptorCheck {
 
     private mutating func check(_ message: Prepare, _ votes: inout Votes) -> String? {
         if message.ballot > promise { return "promises: \(message.ballot) is proposed before it is synced" }
-        if let candidacy, candidacy.ballot == message.ballot, candidacy.life != life {
+        if let candidacy, candidacy.ballot == message.ballot, candidacy.process != process {
             return "promises: \(message.ballot) is used in two lives"
         }
-        candidacy = (message.ballot, life)
+        candidacy = (message.ballot, process)
         votes.prepares(message.ballot, from: message.from, by: voter)
         return nil
     }

@@ -12,7 +12,7 @@ struct AcceptorCheck {
     private var chosenUpTo = Slot.none
     /// The entries that are synced in the ledger; the first is for slot 1.
     private var rows: [Entry?] = []
-    private(set) var life: UInt64 = 0
+    private(set) var process: UInt64 = 0
     /// The table came with a snapshot that covers all slots up to here, so the ledger may lack their rows.
     private(set) var installedUpTo = Slot.none
     /// The size of everything that was ever written to the ledger.
@@ -23,7 +23,7 @@ struct AcceptorCheck {
     /// The highest ballot for which a candidate has asked for a promise, and the highest slot from which it asked.
     var asked: (ballot: Ballot, from: Slot)?
     /// The highest ballot under which this acceptor was a candidate, and in which process.
-    var candidacy: (ballot: Ballot, life: UInt64)?
+    var candidacy: (ballot: Ballot, process: UInt64)?
     /// The promise whose parts are being sent, and the slots that each part has reported. Each part may be sent more than once.
     var promising: (ballot: Ballot, chosenUpTo: Slot, parts: UInt16)?
     var reported: [UInt16: [Slot]] = [:]
@@ -83,9 +83,9 @@ struct AcceptorCheck {
     /// A damaged ledger may lack rows that the table holds. It may also lack rows that the program knows to be missing, so that a snapshot
     /// has to bring them. Everything that the acceptor votes with has to be there.
     mutating func recovered(
-        _ state: LedgerState, appliedUpTo: Slot, _ ledger: LedgerContents, isDamaged: Bool, life: UInt64, _ votes: inout Votes
+        _ state: LedgerState, appliedUpTo: Slot, _ ledger: LedgerContents, isDamaged: Bool, process: UInt64, _ votes: inout Votes
     ) -> String? {
-        self.life = life
+        self.process = process
         incarnation = state.identity.incarnation
         found = .none
         promising = nil

@@ -38,17 +38,17 @@ struct BackupCheck {
     /// A backup may get an entry before any table has applied it.
     var hasLogs: Bool { copies.allSatisfy { simulation.chosen[ordinal($0.name)].lastSlot >= $0.cut } }
 
-    func problem(_ medium: StorageMedium, path: (_ shard: String) -> String) throws -> String? {
+    func problem(_ environment: StorageEnvironment, path: (_ shard: String) -> String) throws -> String? {
         var histories: [String: History] = [:]
         for copy in copies {
             let name: String = copy.name
             let history: History = try history(of: copy.name, through: copy.cut, copy.added)
-            let contents = try TableContents(path: path(name), vfs: medium.vfs ?? "")
+            let contents = try TableContents(path: path(name), vfs: environment.vfs ?? "")
             guard contents.appliedUpTo == copy.slot else { return "backups: \(name) is at slot \(contents.appliedUpTo), not \(copy.slot)" }
             if let problem = contents.problems(history.table).first { return "backups: \(name): \(problem)" }
             // The only shard of a cluster is copied as it is.
             guard copies.count > 1 else { return nil }
-            let parts: [OpenTransaction] = try BackupTable(path: path(name), medium: medium).parts()
+            let parts: [OpenTransaction] = try BackupTable(path: path(name), environment: environment).parts()
             guard parts.isEmpty, history.table.machine.deferred.isIdle else { return "backups: \(name) has locks or unfinished commands" }
             guard copy.cut >= chosenBefore[ordinal(name)] else {
                 return "backups: \(name) ends at slot \(copy.cut), and \(chosenBefore[ordinal(name)]) were applied before the backup"

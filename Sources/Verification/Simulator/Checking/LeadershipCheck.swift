@@ -14,9 +14,9 @@ struct LeadershipCheck {
             let seconds = Int((simulation.now - start).milliseconds / 1000)
             return "leadership: all is well, and group \(ordinal + 1) has held \(recent.count { $0 == ordinal }) elections in \(seconds) s"
         }
-        let barred: NodeLife? = simulation.nodes.compactMap(\.life).first { life in
-            let hasNoCandidate: Bool = life.replicas.allSatisfy { $0.server.report.leader != nil }
-            return hasNoCandidate && !life.elections.mayStand(for: nil, since: .zero, at: .zero)
+        let barred: NodeProcess? = simulation.nodes.compactMap(\.process).first { process in
+            let hasNoCandidate: Bool = process.replicas.allSatisfy { $0.server.report.leader != nil }
+            return hasNoCandidate && !process.elections.mayStand(for: nil, since: .zero, at: .zero)
         }
         return barred.map { "leadership: \($0.node.id) has no candidate, and would not let any replica stand for election" }
     }

@@ -16,7 +16,7 @@ extension Simulation {
             prepare(ordinal)
             let shard = cluster.shards[ordinal].name
             let calls = CallChecks(calls(ofShard: ordinal), clocksAreRightUntil: clocksAreRightUntil)
-            var problems = calls.answers { node($0).life?.number == $1 }
+            var problems = calls.answers { node($0).process?.number == $1 }
             if let problem = chosen[ordinal].problem { problems.append(problem) }
             if let problem = chosen[ordinal].copyProblem() { problems.append(problem) }
             for copy in chosen[ordinal].movedKeys() where copy.transfer.receiver == nil {
@@ -86,7 +86,7 @@ extension Simulation {
     private func checkLevels() {
         guard !nodes.contains(where: \.isOut) else { return }
         for node in nodes {
-            for shard in node.life?.replicas ?? [] {
+            for shard in node.process?.replicas ?? [] {
                 let report = shard.server.report
                 guard isMember(node, shard: shard.ordinal), report.level != .newest || report.alpha != limits.group.alpha else { continue }
                 fail("levels: every node is upgraded, and \(shard.label) stays at level \(report.level), α \(report.alpha)")

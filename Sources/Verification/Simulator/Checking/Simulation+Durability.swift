@@ -31,7 +31,7 @@ extension Simulation {
 
     /// When the ledger reports a write as synced, every commit in its write-ahead log has to be on stable storage.
     func checkIsSynced(_ ordinal: Int, _ node: SimulatedNode) {
-        guard node.life?.shards[ordinal].areCommitsSynced != true else { return }
+        guard node.process?.shards[ordinal].areCommitsSynced != true else { return }
         fail("durability: \(node.id)/\(cluster.shards[ordinal].name) says that a write is synced, and a loss of power would take it")
     }
 

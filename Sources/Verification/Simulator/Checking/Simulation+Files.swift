@@ -19,19 +19,19 @@ extension Simulation {
     }
 
     /// Checks what a new process finds: everything that its acceptor made durable, and the table that results from the log up to its slot.
-    func checkRecovered(_ state: LedgerState, appliedUpTo: Slot, of shard: ShardLife) -> [String] {
-        let life = shard.life
+    func checkRecovered(_ state: LedgerState, appliedUpTo: Slot, of shard: ShardProcess) -> [String] {
+        let process = shard.process
         let ordinal = shard.ordinal
         let isDamaged = shard.node.damage?.isOfLedger ?? false
         do {
-            let ledger = try LedgerContents(path: shard.ledgerPath, vfs: life.vfs.name)
+            let ledger = try LedgerContents(path: shard.ledgerPath, vfs: process.vfs.name)
             shard.tableGeneration = ledger.points.tableGeneration
-            let lost = life.node.acceptors[ordinal].recovered(
-                state, appliedUpTo: appliedUpTo, ledger, isDamaged: isDamaged, life: life.number, &votes[ordinal])
+            let lost = process.node.acceptors[ordinal].recovered(
+                state, appliedUpTo: appliedUpTo, ledger, isDamaged: isDamaged, process: process.number, &votes[ordinal])
             if let lost { return [lost] }
-            let problems = ledger.problems(&chosen[ordinal], of: life.node.id, mayHaveGaps: isDamaged)
+            let problems = ledger.problems(&chosen[ordinal], of: process.node.id, mayHaveGaps: isDamaged)
             return try problems + (shard.node.damage?.hasBadPages == true ? [] : fileProblems(of: shard))
-        } catch  where life.node.damage != nil {
+        } catch  where process.node.damage != nil {
             return []
         } catch {
             return ["tables: the files can't be read, or the log not be replayed: \(error)"]
@@ -42,14 +42,14 @@ extension Simulation {
     func watchTables() {
         after(Self.tableCheckInterval) { [unowned self] in
             // This check reads without sums. A table with bad pages has to be right again at the end.
-            for life in nodes.compactMap(\.life) where !life.node.disk.isHalted && life.node.damage?.hasBadPages != true {
-                life.replicas.forEach(checkFiles)
+            for process in nodes.compactMap(\.process) where !process.node.disk.isHalted && process.node.damage?.hasBadPages != true {
+                process.replicas.forEach(checkFiles)
             }
             watchTables()
         }
     }
 
-    private func checkFiles(of shard: ShardLife) {
+    private func checkFiles(of shard: ShardProcess) {
         if shard.isInstalling { return }
         do {
             try peek(at: shard.node) { try fileProblems(of: shard) }.forEach(shard.check)
@@ -60,10 +60,10 @@ extension Simulation {
         }
     }
 
-    private func fileProblems(of shard: ShardLife) throws -> [String] {
+    private func fileProblems(of shard: ShardProcess) throws -> [String] {
         let node = shard.node
         let path = shard.tablePath
-        let table = try TableContents(path: path, vfs: shard.life.vfs.name)
+        let table = try TableContents(path: path, vfs: shard.process.vfs.name)
         // A witness may skip a slot that a quorum has accepted before any table has applied it.
         let hasSkipped = shard.isWitness && table.appliedUpTo <= votes[shard.ordinal].chosenUpTo
         guard let reference = try hasSkipped ? ReferenceTable() : chosen[shard.ordinal].reference(through: table.appliedUpTo) else {
@@ -78,7 +78,7 @@ extension Simulation {
     }
 
     /// A wrong row in a table has to be repaired at some point: either the table is rebuilt, or a later write replaces the row.
-    private func problems(of table: TableContents, _ reference: ReferenceTable, _ shard: ShardLife) -> [String] {
+    private func problems(of table: TableContents, _ reference: ReferenceTable, _ shard: ShardProcess) -> [String] {
         let problems = table.problems(reference)
         if !problems.isEmpty, let slot = shard.node.damage?.repairedAt[shard.ordinal], table.appliedUpTo < slot {
             shard.node.damage?.wrongRows[shard.ordinal] = chosen[shard.ordinal].entries.count
@@ -96,15 +96,15 @@ extension Simulation {
     /// Rows that a table's last commit has made unnecessary are gone after a few checks. A file that can't be read counts as tidy here; the
     /// other checks report it.
     var areLogsTidy: Bool {
-        nodes.filter { !$0.isOut }.flatMap { $0.life?.replicas ?? [] }.allSatisfy { shard in
-            peek(at: shard.node) { try? LedgerContents(path: shard.ledgerPath, vfs: shard.life.vfs.name) }?.staleRowsProblem == nil
+        nodes.filter { !$0.isOut }.flatMap { $0.process?.replicas ?? [] }.allSatisfy { shard in
+            peek(at: shard.node) { try? LedgerContents(path: shard.ledgerPath, vfs: shard.process.vfs.name) }?.staleRowsProblem == nil
         }
     }
 
     func areTablesWritten(ofShard ordinal: Int) -> Bool {
-        nodes.filter { !$0.isOut && isMember($0, shard: ordinal) }.compactMap { $0.life?.shards[ordinal] }.allSatisfy { shard in
+        nodes.filter { !$0.isOut && isMember($0, shard: ordinal) }.compactMap { $0.process?.shards[ordinal] }.allSatisfy { shard in
             if shard.node.damage?.hasBadPages == true, peek(at: shard.node, { try? fileProblems(of: shard) }) != [] { return false }
-            return peek(at: shard.node) { try? TableContents(path: shard.tablePath, vfs: shard.life.vfs.name) }?.appliedUpTo
+            return peek(at: shard.node) { try? TableContents(path: shard.tablePath, vfs: shard.process.vfs.name) }?.appliedUpTo
                 == chosen[ordinal].lastSlot
         }
     }
@@ -118,13 +118,13 @@ extension Simulation {
 
     private func checkFilesAtEnd(ofShard ordinal: Int, of node: SimulatedNode) {
         let end = chosen[ordinal].lastSlot
-        guard let shard = node.life?.shards[ordinal], shard.openServer != nil else {
+        guard let shard = node.process?.shards[ordinal], shard.openServer != nil else {
             return fail("liveness: \(node.id) is down, and nothing holds it down")
         }
         do {
-            let ledger = try LedgerContents(path: ledgerPath(ofShard: ordinal), vfs: shard.life.vfs.name)
+            let ledger = try LedgerContents(path: ledgerPath(ofShard: ordinal), vfs: shard.process.vfs.name)
             let table = try TableContents(
-                path: tablePath(ofShard: ordinal, generation: ledger.points.tableGeneration), vfs: shard.life.vfs.name)
+                path: tablePath(ofShard: ordinal, generation: ledger.points.tableGeneration), vfs: shard.process.vfs.name)
             if table.appliedUpTo != end { shard.check("tables: it stands at slot \(table.appliedUpTo), and \(end) was applied somewhere") }
             ledger.problems(&chosen[ordinal], of: node.id, mayHaveGaps: node.damage?.isOfLedger ?? false).forEach(shard.check)
             shard.check(ledger.staleRowsProblem)

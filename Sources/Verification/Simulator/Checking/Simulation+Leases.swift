@@ -21,7 +21,7 @@ extension Simulation {
 
     func checkLeases(_ ordinal: Int, besides own: NodeID) {
         for node in nodes where node.id != own {
-            if let server = node.life?.shards[ordinal].openServer { checkLease(ordinal, of: server) }
+            if let server = node.process?.shards[ordinal].openServer { checkLease(ordinal, of: server) }
         }
     }
 
@@ -32,7 +32,7 @@ extension Simulation {
     /// Call this when `first` has applied the slots after `former`, before any other replica.
     func checkHorizons(_ ordinal: Int, appliedBy first: NodeID, after former: Slot) {
         let others: [(server: ShardServer, report: ShardReport)] = nodes.filter { $0.id != first }.compactMap { node in
-            node.life?.shards[ordinal].openServer.map { ($0, $0.report) }
+            node.process?.shards[ordinal].openServer.map { ($0, $0.report) }
         }
         let applied: Slot = chosen[ordinal].lastSlot
         freshness[ordinal].shows(former.next...applied, at: now)
@@ -89,7 +89,7 @@ extension Simulation {
         if hasOpenConfiguration(ordinal, at: settings.node, report, through: report.horizon) || report.isConfigurationPending {
             return "read leases: \(settings.node) holds one while members change"
         }
-        if let leader = node(report.promised.node).life?.shards[ordinal].openServer?.report, leader.role == .leader,
+        if let leader = node(report.promised.node).process?.shards[ordinal].openServer?.report, leader.role == .leader,
             !leader.holders.contains(settings.node)
         {
             return "read leases: \(settings.node) holds one, and its leader does not wait for it"

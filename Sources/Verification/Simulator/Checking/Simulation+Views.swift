@@ -9,12 +9,12 @@ extension Simulation {
         for ordinal in cluster.shards.indices {
             for node in nodes {
                 let label = "\(node.id)/\(cluster.shards[ordinal].name)"
-                guard let life = node.life else {
+                guard let process = node.process else {
                     lines.append("\(label) is down")
                     continue
                 }
-                guard let server = life.shards[ordinal].openServer else { continue }
-                lines.append("\(label)\(life.isPaused ? " (paused)" : "") \(server.report.text); \(server.load.text)")
+                guard let server = process.shards[ordinal].openServer else { continue }
+                lines.append("\(label)\(process.isPaused ? " (paused)" : "") \(server.report.text); \(server.load.text)")
             }
         }
         return lines.map { "\n    " + $0 }.joined()

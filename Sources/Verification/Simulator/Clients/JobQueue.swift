@@ -57,8 +57,8 @@ final class JobQueue {
     }
 
     private func send(_ command: Command, at node: SimulatedNode, then: @escaping (ServiceReply) -> Void) -> Bool {
-        guard let life = node.activeLife, let router = life.router else { return false }
-        life.perform { router.execute(.command(command)) { then($0) } }
+        guard let process = node.activeProcess, let router = process.router else { return false }
+        process.perform { router.execute(.command(command)) { then($0) } }
         return true
     }
 

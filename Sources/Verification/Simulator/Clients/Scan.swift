@@ -11,7 +11,7 @@ import DecreeSharding
 final class Scan {
     private unowned let simulation: Simulation
     private let node: SimulatedNode
-    private let life: UInt64
+    private let process: UInt64
     private let pageSize: Int
     private let startedAt: Instant
     /// Keys that have to appear: they were written and acknowledged before the scan, and no client deletes them.
@@ -20,10 +20,10 @@ final class Scan {
     private var ordinal = 0
 
     init?(_ simulation: Simulation, pageSize: Int, at node: SimulatedNode) {
-        guard let life = node.life else { return nil }
+        guard let process = node.process else { return nil }
         self.simulation = simulation
         self.node = node
-        self.life = life.number
+        self.process = process.number
         self.pageSize = pageSize
         startedAt = simulation.now
         var due: Set<String> = []
@@ -37,10 +37,10 @@ final class Scan {
     }
 
     func next(from cursor: UInt64 = 0) {
-        guard let life = node.activeLife, life.number == self.life, let router = life.router else { return }
-        life.perform { [self, unowned life] in
+        guard let process = node.activeProcess, process.number == self.process, let router = process.router else { return }
+        process.perform { [self, unowned process] in
             router.execute(.scan(cursor: cursor, count: pageSize, pattern: nil, isLocal: false)) { [self] reply in
-                if life.isOver { return simulation.fail("answers: a page of SCAN is answered by a process that has ended") }
+                if process.isOver { return simulation.fail("answers: a page of SCAN is answered by a process that has ended") }
                 simulation.tally(reply, "SCAN", isLocal: false)
                 // Ask for the next page, or try again, at a later moment than the answer.
                 if case .outcome(.page(let next, let keys)) = reply { simulation.after(.milliseconds(1)) { [self] in take(keys, next) } }

@@ -94,22 +94,22 @@ extension Simulation {
     /// Sends a request to a node, through its router. Returns the number of the call, or nil if the node's process can't take commands now.
     @discardableResult
     func ask(_ request: ClientRequest, at node: SimulatedNode, then: ((ServiceReply) -> Void)? = nil) -> Int? {
-        guard let life = node.activeLife, let router = life.anyRouter else { return nil }
-        let isStale = life.router == nil
+        guard let process = node.activeProcess, let router = process.anyRouter else { return nil }
+        let isStale = process.router == nil
         let number = calls.count
-        append(request.input, request.key, isLocal: request.isLocal, at: node, life)
+        append(request.input, request.key, isLocal: request.isLocal, at: node, process)
         // Wall clocks differ by up to a tenth of a second, and by some hundredths of the time since they were set. Another leader may take another one's
         // time, and be a round trip ahead.
         calls[number].lifetime = request.timeToLive.map { .milliseconds(max(0, $0 * 95 / 100 - 300)) }
         note("\(node.id) ← #\(number) \(request.input) \(request.key)\(request.isLocal ? " locally" : "")")
-        life.perform { [unowned life, unowned self] in
+        process.perform { [unowned process, unowned self] in
             router.execute(request.serviceRequest) { answer in
                 // A replica that lags at the first feature level knows of no transfers, so its node can't find the keys either.
-                let isBehind = isStale || life.shards.contains { $0.openServer?.featureLevel == FeatureLevel.v1.rawValue }
+                let isBehind = isStale || process.shards.contains { $0.openServer?.featureLevel == FeatureLevel.v1.rawValue }
                 let isElsewhere = isBehind && answer == .outcome(.failed(.keysElsewhere))
                 if isElsewhere { self.count("refused for a stale map") }
                 let reply = isElsewhere ? ServiceReply.failed(.unavailable("the keys have moved")) : request.reply(answer)
-                if life.isOver { return self.fail("answers: #\(number) is answered by a process that has ended") }
+                if process.isOver { return self.fail("answers: #\(number) is answered by a process that has ended") }
                 self.answered(number, reply)
                 self.tally(reply, request.name, isLocal: request.isLocal)
                 then?(reply)
@@ -120,10 +120,10 @@ extension Simulation {
 
     /// Reads a key's value, and which command wrote it. Calls `then` only if there is an answer. Returns false if nothing could be asked.
     func watch(_ key: String, at node: SimulatedNode, then: @escaping (WatchedKey, String?) -> Void) -> Bool {
-        guard let life = node.activeLife, let router = life.router else { return false }
+        guard let process = node.activeProcess, let router = process.router else { return false }
         let name = [UInt8](key.utf8)
         let reads = Transaction(conditions: [], commands: [.query(.modifiedSlots(keys: [name])), .query(.get(key: name))])
-        life.perform { [unowned self] in
+        process.perform { [unowned self] in
             router.execute(.command(.query(.transaction(reads)))) { reply in
                 guard case .outcome(.transaction(let outcomes?)) = reply, outcomes.count == 2, case .integers(let slots) = outcomes[0],
                     case .value(let value) = outcomes[1], let slot = slots.first
@@ -138,15 +138,15 @@ extension Simulation {
     }
 
     func change(_ libraries: LibraryChange, at node: SimulatedNode) {
-        guard let life = node.activeLife, let router = life.router else { return }
-        life.perform { router.execute(.command(.mutation(.changeLibraries(libraries)))) { _ in } }
+        guard let process = node.activeProcess, let router = process.router else { return }
+        process.perform { router.execute(.command(.mutation(.changeLibraries(libraries)))) { _ in } }
     }
 
-    func append(_ input: KeyCommand, _ key: String, isLocal: Bool, at node: SimulatedNode, _ life: NodeLife) {
+    func append(_ input: KeyCommand, _ key: String, isLocal: Bool, at node: SimulatedNode, _ process: NodeProcess) {
         calls.append(
-            ClientCall(number: calls.count, node: node.id, boot: life.number, key: key, input: input, isLocal: isLocal, invokedAt: now))
+            ClientCall(number: calls.count, node: node.id, boot: process.number, key: key, input: input, isLocal: isLocal, invokedAt: now))
         if isLocal, let ordinal = cluster.ordinal(owning: Array(key.utf8)) {
-            calls[calls.count - 1].isForwarded = life.shards[ordinal].server.forwardsLocalReads
+            calls[calls.count - 1].isForwarded = process.shards[ordinal].server.forwardsLocalReads
         }
         if let tag = input.tag { attempts[tag, default: 0] += 1 }
     }

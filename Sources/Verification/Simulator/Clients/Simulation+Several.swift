@@ -55,16 +55,16 @@ struct SeveralRequest {
 extension Simulation {
     /// Sends a request for several shards. Each part is atomic only by itself, so it is recorded as a call of its own.
     func ask(_ request: SeveralRequest, at node: SimulatedNode, then: @escaping (ServiceReply) -> Void) -> Int? {
-        guard let life = node.activeLife, let router = life.router else { return nil }
+        guard let process = node.activeProcess, let router = process.router else { return nil }
         let first = calls.count
         for (index, key) in request.keys.enumerated() {
-            append(request.input(at: index), key, isLocal: request.isLocal, at: node, life)
+            append(request.input(at: index), key, isLocal: request.isLocal, at: node, process)
             calls[calls.count - 1].isPart = true
         }
         note("\(node.id) ← #\(first) \(request.kind.rawValue) \(request.keys)\(request.isLocal ? " locally" : "")")
-        life.perform { [unowned life, unowned self] in
+        process.perform { [unowned process, unowned self] in
             router.execute(request.input) { reply in
-                if life.isOver { return self.fail("answers: #\(first) is answered by a process that has ended") }
+                if process.isOver { return self.fail("answers: #\(first) is answered by a process that has ended") }
                 for index in request.keys.indices {
                     guard let part = request.reply(reply, at: index) else {
                         return self.fail("answers: #\(first), \(request.kind.rawValue) of several shards, is answered \(reply)")

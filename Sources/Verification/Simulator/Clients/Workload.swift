@@ -193,10 +193,10 @@ final class Workload {
 
     /// Once the node's process has ended, the client continues at another node.
     private func watch(_ number: Int, at node: SimulatedNode, _ then: @escaping () -> Void) {
-        let life = node.life?.number
+        let process = node.process?.number
         simulation.after(.milliseconds(300)) { [self] in
             guard simulation.calls[number].reply == nil else { return }
-            if node.life?.number == life { watch(number, at: node, then) } else { then() }
+            if node.process?.number == process { watch(number, at: node, then) } else { then() }
         }
     }
 

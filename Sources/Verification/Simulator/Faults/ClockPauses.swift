@@ -21,24 +21,24 @@ struct ClockPauses {
         simulation.after(Self.interval) { [self] in
             guard isActive else { return }
             let leader: SimulatedNode? = simulation.leader(ofShard: 0)
-            let holder: SimulatedNode? = leader?.life?.shards[0].server.report.holders.first.map(simulation.node)
-            if let node = holder ?? leader, let life = node.life { pause(node, life) }
+            let holder: SimulatedNode? = leader?.process?.shards[0].server.report.holders.first.map(simulation.node)
+            if let node = holder ?? leader, let process = node.process { pause(node, process) }
             begin()
         }
     }
 
-    private func pause(_ node: SimulatedNode, _ life: NodeLife) {
+    private func pause(_ node: SimulatedNode, _ process: NodeProcess) {
         let links = Link.between(node.id, simulation.nodes.map(\.id))
         let begun = simulation.now
         simulation.network.cut(links, .everything)
-        life.pause()
+        process.pause()
         simulation.after(Self.length) { [self] in
             guard isActive else { return }
             simulation.network.join(links, .everything)
             node.clock.forget(since: begun, at: simulation.now)
             if areCorrected { node.stampSkew += Int64(Self.length.milliseconds) }
-            life.clockHasChanged()
-            life.resume()
+            process.clockHasChanged()
+            process.resume()
             // These reads reach the node before any message of its peers.
             for key in ["r0", "r1", "r2", "c0"] {
                 simulation.ask(ClientRequest(input: .get, key: simulation.letter(ofShard: 0) + ":" + key), at: node)

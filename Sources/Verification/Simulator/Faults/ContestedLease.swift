@@ -52,9 +52,9 @@ extension FaultSchedule {
 
     /// Stops the node within a millisecond, and starts it again up to 60 ms later.
     func restart(_ node: SimulatedNode) {
-        let life = node.life?.number
+        let process = node.process?.number
         simulation.after(simulation.faultRandom.span(0...1_000)) { [self] in
-            guard !isOver, node.life?.number == life else { return }
+            guard !isOver, node.process?.number == process else { return }
             stop(node, for: 1...60)
         }
     }

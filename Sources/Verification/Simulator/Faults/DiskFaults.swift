@@ -70,7 +70,7 @@ final class DiskFaults: Sendable {
         }
     }
 
-    func beginLife() { state.withLock { $0.hasStruck = false } }
+    func beginProcess() { state.withLock { $0.hasStruck = false } }
 
     func fault(for operation: Operation) -> Fault? {
         state.withLock { state in

@@ -95,7 +95,7 @@ extension FaultSchedule {
     /// Whether some replica is bootstrapped. Then every replica had stored who the others are, so one that loses its directory now is not a
     /// member, and prevents no other replica from being bootstrapped.
     private func isBootstrapped(_ ordinal: Int) -> Bool {
-        simulation.nodes.compactMap { $0.life?.shards[ordinal].openServer?.report.role }.contains { $0 == .leader || $0 == .follower }
+        simulation.nodes.compactMap { $0.process?.shards[ordinal].openServer?.report.role }.contains { $0 == .leader || $0 == .follower }
     }
 }
 

@@ -13,11 +13,11 @@ extension FaultSchedule {
     }
 
     func strikeHolder(_ kind: FaultKind, shard ordinal: Int) {
-        guard let leader = simulation.leader(ofShard: ordinal), let life = leader.activeLife,
-            let holder = life.shards[ordinal].server.report.holders.randomElement(using: &simulation.faultRandom)
+        guard let leader = simulation.leader(ofShard: ordinal), let process = leader.activeProcess,
+            let holder = process.shards[ordinal].server.report.holders.randomElement(using: &simulation.faultRandom)
         else { return }
         simulation.count(kind.rawValue)
-        simulation.note("the fault strikes \(holder), a holder of \(life.shards[ordinal].label)")
+        simulation.note("the fault strikes \(holder), a holder of \(process.shards[ordinal].label)")
         let others: [NodeID] = simulation.nodes.map(\.id).filter { $0 != holder && $0 != leader.id }
         let links: [Link] = Link.between(holder, others + [leader.id])
         switch kind {
@@ -25,7 +25,7 @@ extension FaultSchedule {
         case .holderCutWithLeader: cut(Link.between(holder, others) + Link.between(leader.id, others), for: 400...1_500)
         case .holderCutAtHandover:
             cut(links, for: 200...1_000)
-            later(0...60) { [weak life] in life?.perform { life?.shards[ordinal].openServer?.handOver {} } }
+            later(0...60) { [weak process] in process?.perform { process?.shards[ordinal].openServer?.handOver {} } }
         case .holderCutAtRestart:
             // The others lose the leader first, so they are ready for an election while the holder's lease is new.
             let early: [Link] = Link.between(leader.id, others)

@@ -15,7 +15,7 @@ extension FaultSchedule {
     }
 
     func takeCopy(of node: SimulatedNode, shard ordinal: Int) {
-        guard let boot = node.life?.shards[ordinal].server.report.boot.count else { return }
+        guard let boot = node.process?.shards[ordinal].server.report.boot.count else { return }
         node.stop(power: false)
         let directory = simulation.directory(ofShard: ordinal)
         let copy = Copy(images: [directory, directory + "/snapshots"].map { node.disk.image(of: $0) }, boot: boot)
@@ -50,9 +50,9 @@ extension FaultSchedule {
 extension Simulation {
     /// The last start of `node` that another node's ledger records. Nil if it records none, or can't be read now.
     fileprivate func boot(of node: NodeID, rememberedBy other: SimulatedNode, shard ordinal: Int) -> UInt64? {
-        guard let life = other.life, !other.disk.isHalted else { return nil }
+        guard let process = other.process, !other.disk.isHalted else { return nil }
         let boot = peek(at: other) { () -> Int64? in
-            let ledger = try? Connection(path: ledgerPath(ofShard: ordinal), access: .readOnly, busyTimeout: 0, vfs: life.vfs.name)
+            let ledger = try? Connection(path: ledgerPath(ofShard: ordinal), access: .readOnly, busyTimeout: 0, vfs: process.vfs.name)
             return try? ledger?.integer("SELECT boot FROM peer_starts WHERE node_id = \(node.rawValue)")
         }
         return boot.map { UInt64($0) }
@@ -62,7 +62,7 @@ extension Simulation {
     /// the group to replace it.
     func replaceOlderCopy(_ node: SimulatedNode, shard ordinal: Int) {
         after(.milliseconds(400)) { [self] in
-            guard let report = node.life?.shards[ordinal].server.report, report.olderCopy != nil else {
+            guard let report = node.process?.shards[ordinal].server.report, report.olderCopy != nil else {
                 return replaceOlderCopy(node, shard: ordinal)
             }
             count("older copy noticed")

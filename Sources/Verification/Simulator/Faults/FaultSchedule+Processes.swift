@@ -9,7 +9,7 @@ enum FatalMessage: String, CaseIterable {
     /// A ballot is refused only because of a lease.
     case refusalForLease = "refusal for a lease"
     /// Messages of a snapshot transfer: one from the node that reads the snapshot, one from the node that stores it.
-    case snapshotPiece = "piece of a snapshot"
+    case snapshotChunk = "piece of a snapshot"
     case snapshotWanted = "request for a snapshot"
 
     init?(_ message: Message) {
@@ -28,7 +28,7 @@ enum FatalMessage: String, CaseIterable {
 
     init?(_ message: ServiceMessage) {
         switch message {
-        case .snapshotChunk: self = .snapshotPiece
+        case .snapshotChunk: self = .snapshotChunk
         case .snapshotWanted: self = .snapshotWanted
         case .propose, .outcome, .refused, .query, .answer, .queryRefused, .answerTooLarge, .tableHash, .rowsHashWanted, .rowsHash,
             .snapshotUnavailable, .noReplica, .leads, .waiting, .level, .changesWanted, .changes:
@@ -42,8 +42,8 @@ extension FaultSchedule {
         switch kind {
         case .powerLossEverywhere: for node in simulation.nodes { stop(node, power: true, for: 1...500) }
         case .pause:
-            node.life?.pause()
-            later(5...900) { node.life?.resume() }
+            node.process?.pause()
+            later(5...900) { node.process?.resume() }
         case .killAtMessage:
             for _ in 0..<3 { fatalMessages.append(simulation.faultRandom.pick(FatalMessage.allCases)) }
         default: stop(node, power: kind == .powerLoss, for: 1...1_500)

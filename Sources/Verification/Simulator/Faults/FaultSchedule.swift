@@ -99,8 +99,8 @@ final class FaultSchedule: FaultSource {
             setFull(false, node)
             node.ledgerDelay = SimulatedNode.usualLedgerDelay
             node.tableDelay = SimulatedNode.usualTableDelay
-            node.life?.resume()
-            node.life?.endReading()
+            node.process?.resume()
+            node.process?.endReading()
             if down.contains(where: { $0 === node }) {
                 node.stop(power: true)
             } else {
@@ -160,8 +160,8 @@ final class FaultSchedule: FaultSource {
         case .leadership where kind == .contestedLease:
             if let leader = simulation.leader(ofShard: shard) { contest(leader, shard: shard) }
         case .leadership:
-            guard let life = node.activeLife else { return }
-            life.perform { life.shards[shard].openServer?.handOver {} }
+            guard let process = node.activeProcess else { return }
+            process.perform { process.shards[shard].openServer?.handOver {} }
         }
     }
 
@@ -196,8 +196,8 @@ final class FaultSchedule: FaultSource {
             setFull(true, node)
             later(50...1_500) { [self] in setFull(false, node) }
         case .longReader:
-            node.life?.beginReading(ofTable: simulation.faultRandom.isTrue(perMille: 500))
-            later(100...3_000) { node.life?.endReading() }
+            node.process?.beginReading(ofTable: simulation.faultRandom.isTrue(perMille: 500))
+            later(100...3_000) { node.process?.endReading() }
         case .slowLedger:
             node.ledgerDelay = simulation.faultRandom.pick([5_000...40_000, 50_000...400_000, 900_000...1_400_000])
             // Leadership leaves a disk that does not stall only after some seconds.

@@ -19,7 +19,7 @@ struct LostGroup {
     private var map: ClusterDescription { plan.maps[director.run.epoch] }
 
     func run() throws {
-        let isHealthy = simulation.nodes.allSatisfy { $0.isUpgraded && $0.damage == nil && $0.life != nil }
+        let isHealthy = simulation.nodes.allSatisfy { $0.isUpgraded && $0.damage == nil && $0.process != nil }
         let givers = map.shards.filter { !laterOwners(of: $0).isEmpty }
         guard isHealthy, let lost = givers.randomElement(using: &director.random) else { return }
         // A shard that has passed some of the keys on may be lost with it.

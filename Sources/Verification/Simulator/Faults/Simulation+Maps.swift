@@ -22,26 +22,26 @@ extension Simulation {
             let span = TimeSpan(nanoseconds: Int64(random.below(Int(load.nanoseconds) + 1)))
             let last = random.pick([span / 10, span / 10, span, load])
             let leader = random.pick(nodes).id
-            after(last / 2) { node.life?.adoptMap(preferring: leader) }
+            after(last / 2) { node.process?.adoptMap(preferring: leader) }
             after(last) { [self] in
                 staleNodes.remove(node.id)
-                node.life?.adoptMap(preferring: nil)
+                node.process?.adoptMap(preferring: nil)
             }
         }
     }
 }
 
-extension NodeLife {
+extension NodeProcess {
     fileprivate func adoptMap(preferring leader: NodeID?) {
         perform { [unowned self] in
             let map = simulation.map(at: node.id)
-            for life in shards {
-                let shard = life.description
-                let former = life.server.settings
+            for process in shards {
+                let shard = process.description
+                let former = process.server.settings
                 let next = ShardDescription(
                     id: shard.id, name: shard.name, keys: shard.keys, preferredLeader: leader ?? shard.preferredLeader, nodes: shard.nodes,
                     source: shard.source, witnesses: shard.witnesses)
-                life.server.use(
+                process.server.use(
                     ShardServer.Settings(
                         shard: next, node: former.node, nodes: former.nodes, cluster: former.cluster, group: former.group,
                         limits: former.limits, receivers: map.history.receivers(of: shard)))

@@ -34,8 +34,8 @@ extension SimulatedNode {
 
     fileprivate func use(_ mode: ReadMode, inShard ordinal: Int) {
         reads[ordinal] = mode
-        life?.perform { [unowned self] in
-            guard let shard = life?.shards[ordinal], shard.server.settings.cluster != settings(ofShard: ordinal) else { return }
+        process?.perform { [unowned self] in
+            guard let shard = process?.shards[ordinal], shard.server.settings.cluster != settings(ofShard: ordinal) else { return }
             let former: ShardServer.Settings = shard.server.settings
             simulation.note("\(shard.label) switches to reads: \(settings(ofShard: ordinal).reads)")
             simulation.count("reads switched")

@@ -64,11 +64,11 @@ extension Simulation {
         after(Self.attemptInterval) { [self] in
             guard node.damage?.wrongRows[ordinal] != nil else { return }
             defer { trustOthers(than: node, shard: ordinal) }
-            for life in nodes.compactMap(\.life) where life.canTakeCommands {
-                let table = life.shards[ordinal].server.report.dispute?.tables.first { $0.node != node.id }
+            for process in nodes.compactMap(\.process) where process.canTakeCommands {
+                let table = process.shards[ordinal].server.report.dispute?.tables.first { $0.node != node.id }
                 guard let right = table?.node else { continue }
                 count("tables disputed")
-                return life.perform { life.shards[ordinal].server.administer(.trust(right)) { _ in } }
+                return process.perform { process.shards[ordinal].server.administer(.trust(right)) { _ in } }
             }
         }
     }

@@ -24,14 +24,14 @@ extension Simulation {
     }
 
     private func haveKeysMoved(toShard ordinal: Int) -> Bool {
-        let moves = leader(ofShard: 0)?.life?.shards[0].server.report.keyMoves ?? []
+        let moves = leader(ofShard: 0)?.process?.shards[0].server.report.keyMoves ?? []
         return moves.contains { $0.receiver == cluster.shards[ordinal].id && $0.stage == .finished }
     }
 
     /// A group raises its feature level only once all members answer, and no keys move before.
     var isSplitHeldUpByMember: Bool {
         options.movesKeys && nodes.contains(where: \.isOut)
-            && cluster.shards.indices.contains { leader(ofShard: $0)?.life?.shards[$0].server.report.level ?? .v3 < .v3 }
+            && cluster.shards.indices.contains { leader(ofShard: $0)?.process?.shards[$0].server.report.level ?? .v3 < .v3 }
     }
 
     /// Whether every shard has its keys.

@@ -24,7 +24,7 @@ extension Simulation {
 
     /// See `Scenario.witness`.
     func playWitness() {
-        guard let leader = leader(ofShard: 0), nodes.allSatisfy({ $0.life?.shards[0].server.report.leader != nil }) else {
+        guard let leader = leader(ofShard: 0), nodes.allSatisfy({ $0.process?.shards[0].server.report.leader != nil }) else {
             return after(.milliseconds(50)) { [self] in playWitness() }
         }
         let other = nodes[leader === nodes[0] ? 1 : 0]

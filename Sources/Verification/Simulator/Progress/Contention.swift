@@ -21,11 +21,11 @@ final class Contention {
         let director: Program = check.director
         let end: Instant = director.now + .milliseconds(Int64(milliseconds))
         for node in check.nodes { startClients(at: node, until: end) }
-        try director.sleep { director.now >= end + .milliseconds(100) && director.run.requestsUnderWay == 0 }
+        try director.sleep { director.now >= end + .milliseconds(100) && director.run.requestsInFlight == 0 }
         let connection = ClientConnection(director)
         for round in 1...2 {
-            let sums: [Int?] = try connection.demand(Request(script: Self.walk, keys: ["b:queue"]), by: director)
-            try director.expect(sums == [150 * round], "progress: the script's sum is \(sums) in round \(round)")
+            let checksums: [Int?] = try connection.demand(Request(script: Self.walk, keys: ["b:queue"]), by: director)
+            try director.expect(checksums == [150 * round], "progress: the script's sum is \(checksums) in round \(round)")
         }
         try pollAndProduce(connection)
         let counts: [Int?] = try connection.demand(Request(["GET", "a:hot"]), by: director)

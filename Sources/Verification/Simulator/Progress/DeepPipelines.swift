@@ -23,7 +23,7 @@ struct DeepPipelines {
                 try program.expect(zip(counts, counts.dropFirst(2)).allSatisfy { $0 ?? 0 < $1 ?? 0 }, "order: scripts count \(counts)")
             }
         }
-        try check.director.sleep { check.director.now >= end + .milliseconds(1100) && check.director.run.requestsUnderWay == 0 }
+        try check.director.sleep { check.director.now >= end + .milliseconds(1100) && check.director.run.requestsInFlight == 0 }
     }
 
     private func sendMixed(at node: SimulatedNode) throws {

@@ -17,12 +17,12 @@ struct RemovedCandidates {
         }
         simulation.transport.lostShard = simulation.cluster.shards[Self.ordinal].id
         // The heartbeats between nodes would keep a quiescent group as it is.
-        let leader: NodeLife? = simulation.leader(ofShard: Self.ordinal)?.life
+        let leader: NodeProcess? = simulation.leader(ofShard: Self.ordinal)?.process
         leader?.pause()
         try director.sleep(.milliseconds(700))
         leader?.resume()
         try director.sleep(.milliseconds(800))
-        let hasCandidate: Bool = simulation.nodes.contains { $0.life?.elections.mayStand(for: nil, since: .zero, at: .zero) == false }
+        let hasCandidate: Bool = simulation.nodes.contains { $0.process?.elections.mayStand(for: nil, since: .zero, at: .zero) == false }
         try director.expect(hasCandidate, "scenario: no replica of the removed shard is a candidate")
     }
 }

@@ -34,8 +34,8 @@ final class SettlingRun {
         for node in simulation.nodes { node.start() }
         simulation.run(for: .milliseconds(8_000))
         beginHandicap()
-        simulation.nodes[0].life?.pause()
-        simulation.after(.milliseconds(2_000)) { [unowned simulation] in simulation.nodes[0].life?.resume() }
+        simulation.nodes[0].process?.pause()
+        simulation.after(.milliseconds(2_000)) { [unowned simulation] in simulation.nodes[0].process?.resume() }
         _ = write(for: Self.settlingTime)
         let start: Instant = simulation.now
         let calls: [Int] = write(for: Self.watchedTime)

@@ -63,7 +63,7 @@ final class ClientConnection {
         }
         let sentAt = program.now
         let surroundings = requests.map(surroundings)
-        let epoch: Int? = node?.life?.host?.mapDriver.routedEpoch
+        let epoch: Int? = node?.process?.host?.mapDriver.routedEpoch
         let sent = requests.map { $0.sent(hash: program.run.scriptHash ?? "") }
         let written = zip(requests, sent).map { request, commands in commands.flatMap(request.bytes) }
         for bytes in spacing == nil ? [Array(written.joined())] : written {
@@ -101,8 +101,8 @@ final class ClientConnection {
         let next = pinned ?? program.random.pick(simulation.nodes)
         node = next
         number += 1
-        guard let life = next.life else { return nil }
-        let socket = ClientSocket(to: life) { [weak program] in program?.wake() }
+        guard let process = next.process else { return nil }
+        let socket = ClientSocket(to: process) { [weak program] in program?.wake() }
         self.socket = socket
         socket.send(preamble.flatMap(Reply.request), &program.random)
         guard let replies = try read(preamble.count, socket, { "\(preamble)" }) else { return nil }
@@ -151,12 +151,12 @@ final class ClientConnection {
 
     /// The features of this connection's node, for the shard of the request.
     private func surroundings(of request: Request) -> [Feature] {
-        guard let node, let life = node.life else { return [] }
+        guard let node, let process = node.process else { return [] }
         var features: [Feature] = program.run.isRestored ? [.restored] : []
         if node.epoch < program.run.epoch { features.append(.staleMap) }
         let map = simulation.map(at: node.id)
         guard let key = request.keys.first, let index = map.ordinal(owning: Array(key.utf8)) else { return features }
-        let shard = life.shards[simulation.ordinal(of: map.shards[index].id)]
+        let shard = process.shards[simulation.ordinal(of: map.shards[index].id)]
         if shard.openServer == nil { features.append(.noReplica) } else if shard.isWitness { features.append(.witness) }
         if simulation.nodes.contains(where: { !$0.isUpgraded }) { features.append(.olderLevel) }
         return features

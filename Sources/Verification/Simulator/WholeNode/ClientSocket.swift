@@ -8,7 +8,7 @@ import NIOEmbedded
 /// The bytes between a client and the gateway of one process. The client is in the node's datacenter.
 final class ClientSocket {
     private unowned let simulation: Simulation
-    private weak var life: NodeLife?
+    private weak var process: NodeProcess?
     private weak var channel: EmbeddedChannel?
     private let onEvent: () -> Void
     private var reader = ReplyReader()
@@ -20,16 +20,16 @@ final class ClientSocket {
 
     private static let delay = TimeSpan(nanoseconds: 60_000)
     /// As many bytes as the production server reads at a time.
-    private static let pieceBytesMax = 4096
+    private static let chunkBytesMax = 4096
 
     /// `onEvent` is called after bytes have come, and once the connection has ended.
-    init(to life: NodeLife, onEvent: @escaping () -> Void) {
-        simulation = life.simulation
-        self.life = life
+    init(to process: NodeProcess, onEvent: @escaping () -> Void) {
+        simulation = process.simulation
+        self.process = process
         self.onEvent = onEvent
         simulation.after(Self.delay) { [self] in
-            guard let life = self.life, !life.isOver else { return nodeClosed() }
-            life.perform { [self, unowned life] in channel = life.host?.front.accept(self) }
+            guard let process = self.process, !process.isOver else { return nodeClosed() }
+            process.perform { [self, unowned process] in channel = process.host?.front.accept(self) }
         }
     }
 
@@ -37,9 +37,9 @@ final class ClientSocket {
     func send(_ bytes: [UInt8], _ random: inout SeededRandom) {
         var start = 0
         while start < bytes.count {
-            let count = random.isTrue(perMille: 100) ? 1 + random.below(min(bytes.count, Self.pieceBytesMax)) : Self.pieceBytesMax
-            let piece = ByteBuffer(bytes: bytes[start..<min(start + count, bytes.count)])
-            atNode { _ = try? $0.writeInbound(piece) }
+            let count = random.isTrue(perMille: 100) ? 1 + random.below(min(bytes.count, Self.chunkBytesMax)) : Self.chunkBytesMax
+            let chunk = ByteBuffer(bytes: bytes[start..<min(start + count, bytes.count)])
+            atNode { _ = try? $0.writeInbound(chunk) }
             start += count
         }
     }
@@ -50,7 +50,7 @@ final class ClientSocket {
     }
 
     /// Whether the process has ended. It may have done so before it accepted the connection.
-    var isOrphaned: Bool { life?.isOver ?? true }
+    var isOrphaned: Bool { process?.isOver ?? true }
 
     func nodeWrote(_ bytes: ByteBuffer) {
         guard !isOrphaned else { return }
@@ -76,7 +76,7 @@ final class ClientSocket {
 
     private func atNode(_ body: @escaping (EmbeddedChannel) -> Void) {
         simulation.after(Self.delay) { [self] in
-            life?.perform { [self] in if let channel, channel.isActive { body(channel) } }
+            process?.perform { [self] in if let channel, channel.isActive { body(channel) } }
         }
     }
 }

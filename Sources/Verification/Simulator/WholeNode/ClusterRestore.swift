@@ -21,7 +21,7 @@ struct ClusterRestore {
         try program.sleep { simulation.nodes.allSatisfy(\.isUpgraded) }
         try admin.insist("not every node has the map") { simulation.nodes.allSatisfy { $0.epoch == whole.epoch } }
         whole.holdsClients = true
-        try program.sleep { whole.requestsUnderWay == 0 }
+        try program.sleep { whole.requestsInFlight == 0 }
         let files: [SimulatedBackup.File] = try backUp(map)
         for node in simulation.nodes {
             node.isAway = true
@@ -73,8 +73,8 @@ struct ClusterRestore {
         try files.write(backup, to: path, at: 0)
         let owner = ReplicaOwner(simulation.cluster, node.description, shard)
         let replica = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, makesWitness: shard.witnesses.contains(node.id))
-        let medium = StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage, cacheBudget: nil)
-        let origin = try ReplicaRestore.restore(path, to: replica, medium: medium) { node.random.next() }
+        let environment = StorageEnvironment(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage, cacheBudget: nil)
+        let origin = try ReplicaRestore.restore(path, to: replica, environment: environment) { node.random.next() }
         // The table is a copy of the backup, whose sessions the restore has deleted.
         let table: String = simulation.tablePath(ofShard: simulation.ordinal(of: shard.id), generation: 1)
         node.fileCheck(table).hasHeld(try TableContents(path: path, vfs: vfs.name).content)

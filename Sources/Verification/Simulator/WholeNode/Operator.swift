@@ -34,7 +34,7 @@ final class Operator {
         try program.sleep(milliseconds: 500...1_500)
         for step in whole.plan.steps {
             if case .removal = step {
-                try insist("merged shards can't be removed") { try removals.obstacle(status()) == nil && removals.delay(status()) == nil }
+                try insist("merged shards can't be removed") { try removals.blocker(status()) == nil && removals.delay(status()) == nil }
             }
             if case .change(_, .some) = step, whole.isRestored {
                 let members = FirstMembers(from: map, to: whole.plan.maps[whole.epoch + 1])
@@ -84,17 +84,17 @@ final class Operator {
             node.missesMapUntil = program.now + program.random.milliseconds(500...4_000)
         }
         try insist("the map's group takes no write") {
-            guard let life = program.random.pick(simulation.nodes).life else { return false }
+            guard let process = program.random.pick(simulation.nodes).process else { return false }
             var reply: ServiceReply?
-            simulation.after(.zero) { [weak life] in
-                life?.perform { life?.anyRouter?.map?.execute(.mutation(write), isLocal: false) { reply = $0 } }
+            simulation.after(.zero) { [weak process] in
+                process?.perform { process?.anyRouter?.map?.execute(.mutation(write), isLocal: false) { reply = $0 } }
             }
-            try program.sleep { reply != nil || life.isOver }
+            try program.sleep { reply != nil || process.isOver }
             return if case .outcome? = reply { true } else { false }
         }
         whole.epoch = epoch
         for node in simulation.nodes where program.now >= node.missesMapUntil && program.random.isTrue(perMille: 800) {
-            simulation.after(program.random.span(0...20_000)) { node.life?.perform { node.life?.host?.mapDriver.found(stored) } }
+            simulation.after(program.random.span(0...20_000)) { node.process?.perform { node.process?.host?.mapDriver.found(stored) } }
         }
     }
 
@@ -125,7 +125,7 @@ final class Operator {
         if end == .distantFuture, program.random.isTrue(perMille: 500) { try program.sleep(milliseconds: 300...2_000) }
         let leaving = move.map(leavingNodes) ?? []
         // A script may still be running on a former leader when its replica is removed.
-        let stalled = program.random.isTrue(perMille: 700) ? leaving.compactMap { $0.life?.host?.front.scriptThread } : []
+        let stalled = program.random.isTrue(perMille: 700) ? leaving.compactMap { $0.process?.host?.front.scriptThread } : []
         for thread in stalled { thread.isStalled = true }
         simulation.after(.milliseconds(3_000)) { for thread in stalled { thread.isStalled = false } }
         var lastLine = ""
@@ -138,7 +138,7 @@ final class Operator {
         try insist("decree apply does not end (\(lastLine))", allowing: splits.isEmpty && merge == nil ? .zero : whole.furtherSplitTime) {
             let isDone = try program.now >= end || advance(&changes, try status(), record)
             // It does not wait for a node that is away. An operator runs it again, so that the node removes its replica.
-            return isDone && move.map { ordinal in leaving.allSatisfy { $0.life?.opensAtStart(ordinal) == false } } ?? true
+            return isDone && move.map { ordinal in leaving.allSatisfy { $0.process?.opensAtStart(ordinal) == false } } ?? true
         }
         for thread in stalled { thread.isStalled = false }
         record.finish()
@@ -182,7 +182,7 @@ final class Operator {
     /// The nodes answer one after the other, so their statuses are of different moments.
     private func status(of node: SimulatedNode) throws -> Result<StatusDocument, QueryError> {
         try program.sleep(milliseconds: 0...30)
-        guard let life = node.activeLife, let host = life.host else { return .failure(QueryError("no answer")) }
+        guard let process = node.activeProcess, let host = process.host else { return .failure(QueryError("no answer")) }
         return .success(host.status)
     }
 }

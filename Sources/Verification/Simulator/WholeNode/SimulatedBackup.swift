@@ -38,14 +38,16 @@ struct SimulatedBackup: BackupSource {
             try vfs.register()
             let files = SimulatedFiles(process: vfs.process)
             try files.makeDirectory("/backup")
-            let medium = StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage)
+            let environment = StorageEnvironment(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage)
             let endpoint: String = program.random.pick(map.nodes).client.description
-            let copies: [ShardCopies.Copy] = try ShardCopies(self, try status(), endpoint: endpoint, medium: medium, path: Self.path).take()
+            let copies: [ShardCopies.Copy] = try ShardCopies(
+                self, try status(), endpoint: endpoint, environment: environment, path: Self.path
+            ).take()
             let check = BackupCheck(
                 simulation, copies.map { BackupCheck.Copy(name: $0.shard.name, cut: $0.cut, added: $0.added) }, chosenBefore: chosenBefore)
             try program.sleep { check.hasLogs || program.run.isRestored != wasRestored }
             guard program.run.isRestored == wasRestored, !copies.isEmpty else { return nil }
-            if let problem = try check.problem(medium, path: Self.path) { try program.fail(problem) }
+            if let problem = try check.problem(environment, path: Self.path) { try program.fail(problem) }
             return try copies.map { copy in
                 let path: String = Self.path(copy.shard.name)
                 return File(copy: copy, bytes: try files.read(path, at: 0, count: Int(try files.byteCount(of: path) ?? 0)))
@@ -70,17 +72,17 @@ struct SimulatedBackup: BackupSource {
     func status() throws -> ClusterStatus {
         try ClusterStatus.gather(map) { node, _ in
             try program.sleep(milliseconds: 0...10)
-            return simulation.node(node.id).activeLife?.host.map { .success($0.status) } ?? .failure(QueryError("no answer"))
+            return simulation.node(node.id).activeProcess?.host.map { .success($0.status) } ?? .failure(QueryError("no answer"))
         }
     }
 
     func ask(_ client: String, _ words: [String], seconds: Int, meanwhile: () throws -> Void) throws -> Result<Reply, QueryError> {
         // Transactions begin and end between two requests, so that the shards' snapshots and ends are of different moments.
         if words[1] != "READ", !isHurried || words[1] != "END" { try program.sleep(milliseconds: 0...program.random.pick([0, 30, 400])) }
-        guard let node = map.nodes.first(where: { $0.client.description == client }), let life = simulation.node(node.id).life else {
+        guard let node = map.nodes.first(where: { $0.client.description == client }), let process = simulation.node(node.id).process else {
             return .failure(QueryError("no connection"))
         }
-        let socket = ClientSocket(to: life) { [weak program] in program?.wake() }
+        let socket = ClientSocket(to: process) { [weak program] in program?.wake() }
         defer { socket.close() }
         socket.awaitsReplies = true
         socket.send(Reply.request(["DECREE"] + words), &program.random)

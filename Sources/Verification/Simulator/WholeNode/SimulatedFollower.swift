@@ -31,7 +31,7 @@ struct SimulatedFollower {
                 try vfs.register()
                 let files = SimulatedFiles(process: vfs.process)
                 try files.makeDirectory(Self.directory)
-                try follow(StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage), while: applying)
+                try follow(StorageEnvironment(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage), while: applying)
             } catch let ended as Program.Ended {
                 throw ended
             } catch {
@@ -42,11 +42,11 @@ struct SimulatedFollower {
     }
 
     /// One generation.
-    private func follow(_ medium: StorageMedium, while applying: Program) throws {
+    private func follow(_ environment: StorageEnvironment, while applying: Program) throws {
         let source = SimulatedBackup(program: program, isHurried: true)
         var known: ClusterDescription = map
         func make(_ manifest: FollowManifest?) throws -> LogFollower {
-            LogFollower(manifest, in: Self.directory, source, try source.status(), medium: medium) { status, _ in
+            LogFollower(manifest, in: Self.directory, source, try source.status(), environment: environment) { status, _ in
                 // A real node gives its file only if that has the shards of the status.
                 guard let found = program.run.plan.maps[...program.run.epoch].last(where: { $0.shards.map(\.name) == status.shardNames })
                 else { return nil }
@@ -78,27 +78,27 @@ struct SimulatedFollower {
         // The last entries of a removed shard change no key.
         let removed: [Int] = known.removedShards.map { simulation.ordinal(of: $0.id) }
         func needed(_ applied: [Slot]) -> [Slot] { applied.enumerated().map { removed.contains($0) ? .none : $1 } }
-        try check(follower.manifest, of: known, at: .end, chosenBefore: needed(complete), medium)
+        try check(follower.manifest, of: known, at: .end, chosenBefore: needed(complete), environment)
         let survivors = SurvivorCheck(
-            simulation: simulation, manifest: follower.manifest, directory: Self.directory, cluster: known, medium: medium)
+            simulation: simulation, manifest: follower.manifest, directory: Self.directory, cluster: known, environment: environment)
         if !program.run.isRestored, let problem = try survivors.problem() { try program.fail(problem) }
         for (time, applied) in rounds.suffix(1) + rounds.prefix(1) {
             let point: RestorePoint = .until(time + EntryTimes.skewMillisecondsMax)
-            for (name, end) in try check(follower.manifest, of: known, at: point, chosenBefore: complete.map { _ in .none }, medium) {
+            for (name, end) in try check(follower.manifest, of: known, at: point, chosenBefore: complete.map { _ in .none }, environment) {
                 let least: Slot = needed(applied)[simulation.ordinal(of: ShardID(name: name))]
                 try program.expect(end >= least, "instants: \(point) ends \(name) at \(end), and \(least) was applied before")
             }
         }
         for point in instants(of: follower.manifest) {
-            try check(follower.manifest, of: known, at: point, chosenBefore: complete.map { _ in .none }, medium)
+            try check(follower.manifest, of: known, at: point, chosenBefore: complete.map { _ in .none }, environment)
         }
         guard let written = follower.written else { return }
-        try shortenLogs(medium.fileSystem)
-        guard let held = try GenerationCopy(written, in: Self.directory, medium: medium).manifest else { return }
+        try shortenLogs(environment.fileSystem)
+        guard let held = try GenerationCopy(written, in: Self.directory, environment: environment).manifest else { return }
         guard let applied = appliedBy[held.until] else {
             try program.fail("instants: a copy reaches \(held.until), and no round did")
         }
-        try check(held, of: known, at: .end, chosenBefore: needed(applied), medium)
+        try check(held, of: known, at: .end, chosenBefore: needed(applied), environment)
         if held.until < written.until { simulation.count("copy of a follower restored") }
     }
 
@@ -158,13 +158,14 @@ struct SimulatedFollower {
 
     /// Returns the last slot that the point allows in each shard.
     @discardableResult private func check(
-        _ manifest: FollowManifest, of cluster: ClusterDescription, at point: RestorePoint, chosenBefore: [Slot], _ medium: StorageMedium
+        _ manifest: FollowManifest, of cluster: ClusterDescription, at point: RestorePoint, chosenBefore: [Slot],
+        _ environment: StorageEnvironment
     ) throws -> [(key: String, value: Slot)] {
         func path(_ shard: String) -> String { "\(Self.directory)/\(shard).instant" }
         let rewind: Rewind
         do {
             rewind = try Rewind(
-                try FollowedGeneration(manifest, in: Self.directory).shards(medium: medium, path: path), of: cluster, to: point)
+                try FollowedGeneration(manifest, in: Self.directory).shards(environment: environment, path: path), of: cluster, to: point)
         } catch let error as ExitFailure where point != .end && error.description.contains(/reaches back only|name a later instant/) {
             // The instant lies among the snapshots.
             return []
@@ -177,7 +178,7 @@ struct SimulatedFollower {
         guard !program.run.isRestored else { return [] }
         try checkEnds(rewind, of: manifest, at: point)
         try program.expect(rewind.isWhole, "instants: \(point) has half a transaction")
-        if let problem = try check.problem(medium, path: path) ?? check.problem(ofKeys: rewind.keys.ranges, of: cluster) {
+        if let problem = try check.problem(environment, path: path) ?? check.problem(ofKeys: rewind.keys.ranges, of: cluster) {
             try program.fail("instants: \(point): \(problem)")
         }
         simulation.count("instant restored")

@@ -10,7 +10,7 @@ import NIOEmbedded
 
 /// The production gateway and script engine of one process, on an embedded event loop that follows the node's clock.
 final class SimulatedGateway {
-    private unowned let life: NodeLife
+    private unowned let process: NodeProcess
     let loop = EmbeddedEventLoop()
     let scriptThread: VirtualScriptThread
     let engine: ScriptEngine
@@ -25,21 +25,22 @@ final class SimulatedGateway {
     /// The embedded loop does not say when its next timer is due.
     private static let tick = TimeSpan.milliseconds(4)
 
-    init(_ life: NodeLife) {
-        self.life = life
-        let node = NIOLoopBound(life.node, eventLoop: loop)
+    init(_ process: NodeProcess) {
+        self.process = process
+        let node = NIOLoopBound(process.node, eventLoop: loop)
         wallClock = { node.value.wallClockMicroseconds }
         random = { node.value.random.next() }
-        scriptThread = VirtualScriptThread(life)
+        scriptThread = VirtualScriptThread(process)
         engine = ScriptEngine(
-            cluster: life.simulation.map(at: life.node.id), limits: life.simulation.limits.gateway, wallClockMicroseconds: wallClock,
+            cluster: process.simulation.map(at: process.node.id), limits: process.simulation.limits.gateway,
+            wallClockMicroseconds: wallClock,
             thread: ScriptThreadPort(scriptThread, on: loop), random: random)
-        loop.advanceTime(to: life.node.uptime)
+        loop.advanceTime(to: process.node.uptime)
     }
 
     func start(_ router: Router) {
-        let simulation = life.simulation
-        let node = life.node
+        let simulation = process.simulation
+        let node = process.node
         let loops = LoopSet([loop])
         let worker = GatewayWorker { [random] loop, work in
             loop.scheduleTask(in: .microseconds(Int64(random() % 8000)), work)
@@ -60,17 +61,17 @@ final class SimulatedGateway {
 
     /// Reads the node's users again.
     func useUsers() {
-        do { gateway?.use(try Users(text: life.node.usersText)) } catch { life.simulation.fail("users: \(error)") }
+        do { gateway?.use(try Users(text: process.node.usersText)) } catch { process.simulation.fail("users: \(error)") }
     }
 
     /// Runs the tasks and timers that are due.
     func runLoop() {
-        loop.advanceTime(to: life.node.uptime)
+        loop.advanceTime(to: process.node.uptime)
         guard !isTicking, sockets.contains(where: \.awaitsReplies) else { return }
         isTicking = true
-        life.simulation.after(Self.tick) { [weak self] in
+        process.simulation.after(Self.tick) { [weak self] in
             self?.isTicking = false
-            self?.life.perform {}
+            self?.process.perform {}
         }
     }
 

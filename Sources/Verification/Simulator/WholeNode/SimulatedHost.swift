@@ -10,7 +10,7 @@ import DecreeStatus
 
 /// Assembles one process of a whole node around the production `ShardHost`, as `NodeRuntime` does for a real one.
 final class SimulatedHost {
-    private unowned let life: NodeLife
+    private unowned let process: NodeProcess
     private unowned let simulation: Simulation
     let front: SimulatedGateway
     let shards: ShardHost
@@ -19,26 +19,26 @@ final class SimulatedHost {
     let mapDriver: SimulatedMapDriver
 
     /// The process has opened the files of its replicas.
-    init(_ life: NodeLife, plan: ClusterPlan) {
-        self.life = life
-        simulation = life.simulation
-        front = SimulatedGateway(life)
-        let node: NodeID = life.node.id
-        let map: ClusterDescription = life.simulation.map(at: node)
+    init(_ process: NodeProcess, plan: ClusterPlan) {
+        self.process = process
+        simulation = process.simulation
+        front = SimulatedGateway(process)
+        let node: NodeID = process.node.id
+        let map: ClusterDescription = process.simulation.map(at: node)
         table = GroupTable(NodeGroups(map, LoopPlacement(count: 1, map, node: node)), loopIndex: 0)
-        replicas = SimulatedReplicas(life, table: table, front: front)
+        replicas = SimulatedReplicas(process, table: table, front: front)
         shards = ShardHost(
-            node: node, table: table, groupSettings: life.groupSettings, limits: life.simulation.limits.shard, port: replicas,
+            node: node, table: table, groupSettings: process.groupSettings, limits: process.simulation.limits.shard, port: replicas,
             otherLoops: nil)
-        mapDriver = SimulatedMapDriver(life, plan: plan, shards: shards, table: table)
+        mapDriver = SimulatedMapDriver(process, plan: plan, shards: shards, table: table)
     }
 
-    private var node: SimulatedNode { life.node }
+    private var node: SimulatedNode { process.node }
 
     /// The answer to `DECREE STATUS`.
     var status: StatusDocument {
         StatusComposer(table.groups.cluster).document(of: node.description) { group in
-            StatusComposer.Group(report: life.shards[simulation.ordinal(of: group.id)].openServer?.report)
+            StatusComposer.Group(report: process.shards[simulation.ordinal(of: group.id)].openServer?.report)
         }
     }
 
@@ -59,12 +59,12 @@ final class SimulatedHost {
 
     func received(_ envelope: Envelope, _ shard: ShardID) {
         guard let ordinal = table.groups.ordinals[shard] else { return }
-        table.dispatch(envelope, ordinal) { life.shards[simulation.ordinal(of: shard)].received(envelope) }
+        table.dispatch(envelope, ordinal) { process.shards[simulation.ordinal(of: shard)].received(envelope) }
     }
 
     func received(_ message: ServiceMessage, from sender: NodeID, _ shard: ShardID) {
         guard let ordinal = table.groups.ordinals[shard] else { return }
-        table.dispatch(message, from: sender, ordinal) { life.shards[simulation.ordinal(of: shard)].received(message, from: sender) }
+        table.dispatch(message, from: sender, ordinal) { process.shards[simulation.ordinal(of: shard)].received(message, from: sender) }
     }
 
     func streamsChanged(with nodes: [NodeID]) {

@@ -8,7 +8,7 @@ import DecreeVirtualWorld
 
 /// Carries out the steps of the production `MapPoller` and `MapAdoption` on virtual time, as `MapFollower` does for a real node.
 final class SimulatedMapDriver {
-    private unowned let life: NodeLife
+    private unowned let process: NodeProcess
     private unowned let simulation: Simulation
     private let plan: ClusterPlan
     private let shards: ShardHost
@@ -21,17 +21,17 @@ final class SimulatedMapDriver {
 
     private static let missedPollInterval: TimeSpan = .milliseconds(200)
 
-    init(_ life: NodeLife, plan: ClusterPlan, shards: ShardHost, table: GroupTable) {
-        self.life = life
+    init(_ process: NodeProcess, plan: ClusterPlan, shards: ShardHost, table: GroupTable) {
+        self.process = process
         self.plan = plan
         self.shards = shards
         self.table = table
-        simulation = life.simulation
-        poller = MapPoller(beginningWith: plan.storedMap(life.node.epoch))
-        routedEpoch = life.node.epoch
+        simulation = process.simulation
+        poller = MapPoller(beginningWith: plan.storedMap(process.node.epoch))
+        routedEpoch = process.node.epoch
     }
 
-    private var node: SimulatedNode { life.node }
+    private var node: SimulatedNode { process.node }
 
     /// A node that has the plan's last map stops polling, so that the map's group comes to rest.
     func poll(after span: TimeSpan) {
@@ -51,7 +51,7 @@ final class SimulatedMapDriver {
     private func carryOut(_ step: MapPoller.Step) {
         switch step {
         case .execute(let command, let isLocal):
-            life.anyRouter?.map?.execute(command, isLocal: isLocal) { [weak self] reply in
+            process.anyRouter?.map?.execute(command, isLocal: isLocal) { [weak self] reply in
                 self?.after(.zero) { driver in driver.carryOut(driver.poller.received(reply, peerEpoch: 0, noteBackup: { _ in })) }
             }
         case .pause(let span, let map):
@@ -99,7 +99,7 @@ final class SimulatedMapDriver {
     }
 
     private func after(_ span: TimeSpan, _ body: @escaping (SimulatedMapDriver) -> Void) {
-        simulation.after(span) { [weak self] in self?.life.perform { [weak self] in self.map(body) } }
+        simulation.after(span) { [weak self] in self?.process.perform { [weak self] in self.map(body) } }
     }
 }
 

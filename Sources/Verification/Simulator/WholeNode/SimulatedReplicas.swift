@@ -12,26 +12,26 @@ import DecreeVirtualWorld
 
 /// Connects the production `ShardHost` to one simulated process: its disk, its timers and its network.
 final class SimulatedReplicas {
-    private unowned let life: NodeLife
+    private unowned let process: NodeProcess
     private unowned let simulation: Simulation
     private let table: GroupTable
     private let front: SimulatedGateway
-    private var accesses: [AccessLife] = []
+    private var accesses: [AccessProcess] = []
 
-    init(_ life: NodeLife, table: GroupTable, front: SimulatedGateway) {
-        self.life = life
+    init(_ process: NodeProcess, table: GroupTable, front: SimulatedGateway) {
+        self.process = process
         self.table = table
         self.front = front
-        simulation = life.simulation
+        simulation = process.simulation
     }
 
     /// The process has ended.
     func release() { for access in accesses { access.shard = nil } }
 
-    private var node: SimulatedNode { life.node }
+    private var node: SimulatedNode { process.node }
 
     /// The host numbers the groups as it learns of them. The simulation has one numbering for all nodes.
-    private func shardLife(of shard: ShardDescription) -> ShardLife { life.shards[simulation.ordinal(of: shard.id)] }
+    private func shardProcess(of shard: ShardDescription) -> ShardProcess { process.shards[simulation.ordinal(of: shard.id)] }
 
     /// A real node opens and deletes files on another thread, while its event loop goes on.
     private func afterDiskDelay(_ body: @escaping () -> Void) { after(node.random.span(node.ledgerDelay) * 4, body) }
@@ -40,15 +40,15 @@ final class SimulatedReplicas {
 extension SimulatedReplicas: HostPort {
     var now: Instant { simulation.now }
 
-    func after(_ span: TimeSpan, _ body: @escaping () -> Void) { simulation.after(span) { [weak life] in life?.perform(body) } }
+    func after(_ span: TimeSpan, _ body: @escaping () -> Void) { simulation.after(span) { [weak process] in process?.perform(body) } }
 
     func makeServer(_ ordinal: Int, settings: ShardServer.Settings, client: ClientPort.Factory) -> ShardServer? {
-        shardLife(of: settings.shard).startServer(
+        shardProcess(of: settings.shard).startServer(
             settings, procedures: front.engine.port(for: settings.possibleKeys, on: front.loop), client: client)
     }
 
     func makeAccess(settings: ShardServer.Settings) -> ShardAccess {
-        let access = AccessLife(life)
+        let access = AccessProcess(process)
         let shard = ShardAccess(settings: settings, network: access, timing: access)
         access.shard = shard
         accesses.append(access)
@@ -56,33 +56,33 @@ extension SimulatedReplicas: HostPort {
     }
 
     func executor(for shard: ShardAccess) -> any CommandExecutor {
-        WeakExecutor(shard) { [weak self, group = shard.settings.shard] in self?.shardLife(of: group).tookCommand() }
+        WeakExecutor(shard) { [weak self, group = shard.settings.shard] in self?.shardProcess(of: group).tookCommand() }
     }
 
     func withServer(_ ordinal: Int, _ work: (ShardServer) -> Void) {
-        if let server = shardLife(of: table.groups.all[ordinal]).openServer { work(server) }
+        if let server = shardProcess(of: table.groups.all[ordinal]).openServer { work(server) }
     }
 
     /// A failure of the disk ends the process, so the host never learns of one.
     func addReplica(_ ordinal: Int, of groups: NodeGroups, isWitness: Bool, completion: @escaping (Result<Void, StorageError>) -> Void) {
         afterDiskDelay { [weak self] in
             guard let self else { return }
-            let shard: ShardLife = shardLife(of: groups.all[ordinal])
+            let shard: ShardProcess = shardProcess(of: groups.all[ordinal])
             if isWitness != shard.isWitness { shard.check("witnesses: a new replica gets the wrong role") }
-            if node.createReplica({ () throws(StorageError) in try life.open(shard.ordinal) }) { completion(.success(())) }
+            if node.createReplica({ () throws(StorageError) in try process.open(shard.ordinal) }) { completion(.success(())) }
         }
     }
 
     func closeReplica(_ ordinal: Int, of groups: NodeGroups, because reason: String, completion: @escaping () -> Void) {
         node.tableFailed(reason)
-        life.close(simulation.ordinal(of: groups.all[ordinal].id))
+        process.close(simulation.ordinal(of: groups.all[ordinal].id))
         afterDiskDelay(completion)
     }
 
     func reopenReplica(_ ordinal: Int, of groups: NodeGroups, completion: @escaping (Bool) -> Void) {
-        let shard: ShardLife = shardLife(of: groups.all[ordinal])
+        let shard: ShardProcess = shardProcess(of: groups.all[ordinal])
         simulation.count("replica reopened")
-        if node.createReplica({ () throws(StorageError) in try life.open(shard.ordinal) }) { completion(true) }
+        if node.createReplica({ () throws(StorageError) in try process.open(shard.ordinal) }) { completion(true) }
     }
 
     func canSetAside(_ shard: ShardDescription) -> Bool { true }
@@ -90,7 +90,7 @@ extension SimulatedReplicas: HostPort {
     /// No simulated operator looks at files that were set aside.
     func removeReplica(_ ordinal: Int, of groups: NodeGroups, keepsFiles: Bool, completion: @escaping (Result<Void, StorageError>) -> Void)
     {
-        life.remove(simulation.ordinal(of: groups.all[ordinal].id))
+        process.remove(simulation.ordinal(of: groups.all[ordinal].id))
         simulation.count("replica removed")
         afterDiskDelay { completion(.success(())) }
     }

@@ -11,7 +11,7 @@ struct SurvivorCheck {
     let manifest: FollowManifest
     let directory: String
     let cluster: ClusterDescription
-    let medium: StorageMedium
+    let environment: StorageEnvironment
 
     func problem() throws -> String? {
         for (index, shard) in manifest.shards.enumerated() where cluster.history[ShardID(name: shard.name)]?.target != nil {
@@ -35,7 +35,7 @@ struct SurvivorCheck {
     }
 
     private func shards(of manifest: FollowManifest) throws -> [LoggedShard] {
-        try FollowedGeneration(manifest, in: directory).shards(medium: medium) { "\(directory)/\($0).instant" }
+        try FollowedGeneration(manifest, in: directory).shards(environment: environment) { "\(directory)/\($0).instant" }
     }
 
     /// Nil if some keys were only in the part of the log that is left out.

@@ -12,7 +12,7 @@ final class VirtualScriptThread {
         let cancel: () -> Void
     }
 
-    private unowned let life: NodeLife
+    private unowned let process: NodeProcess
     private var jobs: [Job] = []
     private var fiber: Fiber?
     private var isOver = false
@@ -21,9 +21,9 @@ final class VirtualScriptThread {
     /// How often a step takes longer than a commit.
     private let slowPerMille: Int
 
-    init(_ life: NodeLife) {
-        self.life = life
-        slowPerMille = life.node.random.pick([20, 100, 300])
+    init(_ process: NodeProcess) {
+        self.process = process
+        slowPerMille = process.node.random.pick([20, 100, 300])
     }
 
     var isBusy: Bool { fiber != nil }
@@ -37,7 +37,7 @@ final class VirtualScriptThread {
         jobs = []
     }
 
-    fileprivate var now: NIODeadline { life.node.uptime }
+    fileprivate var now: NIODeadline { process.node.uptime }
 
     fileprivate func submit<Value: Sendable>(_ promise: EventLoopPromise<Value>, _ work: @escaping () -> Value) {
         let run = { () -> () -> Void in
@@ -76,18 +76,18 @@ final class VirtualScriptThread {
         resumeSoon()
     }
 
-    private func resumeSoon() { after(life.node.random.span(5...50)) { [unowned self] in fiber?.resume() } }
+    private func resumeSoon() { after(process.node.random.span(5...50)) { [unowned self] in fiber?.resume() } }
 
     private func afterStep(_ body: @escaping () -> Void) {
-        let isSlow = life.node.random.isTrue(perMille: slowPerMille)
-        after(life.node.random.span(isSlow ? 1_000...20_000 : 10...300), body)
+        let isSlow = process.node.random.isTrue(perMille: slowPerMille)
+        after(process.node.random.span(isSlow ? 1_000...20_000 : 10...300), body)
     }
 
     private func after(_ span: TimeSpan, _ body: @escaping () -> Void) {
         guard !isOver else { return }
-        life.simulation.after(span) { [weak self] in
+        process.simulation.after(span) { [weak self] in
             guard let self, !isOver else { return }
-            if isStalled { after(.milliseconds(20), body) } else { life.perform(body) }
+            if isStalled { after(.milliseconds(20), body) } else { process.perform(body) }
         }
     }
 }

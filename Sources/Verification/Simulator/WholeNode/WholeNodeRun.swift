@@ -29,7 +29,7 @@ final class WholeNodeRun {
     private var isLevelRaised = false
     private var programs: [Program] = []
     private var clients: [Program] = []
-    private(set) var requestsUnderWay = 0
+    private(set) var requestsInFlight = 0
     private var random: SeededRandom
     private var faultsEndedAt = Instant.distantFuture
     private var tagCount = 0
@@ -177,13 +177,13 @@ final class WholeNodeRun {
         isLevelRaised =
             simulation.cluster.shards.indices.allSatisfy { ordinal in
                 simulation.votes[ordinal].configurations.isEmpty || simulation.isRemoved(ordinal)
-                    || simulation.leader(ofShard: ordinal)?.life?.shards[ordinal].server.report.level == .newest
+                    || simulation.leader(ofShard: ordinal)?.process?.shards[ordinal].server.report.level == .newest
             } && simulation.nodes.allSatisfy(knowsNewestLevel)
         return isLevelRaised
     }
 
     private func knowsNewestLevel(_ node: SimulatedNode) -> Bool {
-        let members: [ShardLife] = (node.life?.replicas ?? []).filter { simulation.isMember(node, shard: $0.ordinal) }
+        let members: [ShardProcess] = (node.process?.replicas ?? []).filter { simulation.isMember(node, shard: $0.ordinal) }
         return node.isUpgraded && members.allSatisfy { $0.server.report.level == .newest }
     }
 
@@ -205,10 +205,10 @@ final class WholeNodeRun {
     func admit(_ program: Program) throws {
         guard isClient(program) else { return }
         try program.sleep { !holdsClients }
-        requestsUnderWay += 1
+        requestsInFlight += 1
     }
 
-    func release(_ program: Program) { if isClient(program) { requestsUnderWay -= 1 } }
+    func release(_ program: Program) { if isClient(program) { requestsInFlight -= 1 } }
 
     private func isClient(_ program: Program) -> Bool { clients.contains { $0 === program } }
 

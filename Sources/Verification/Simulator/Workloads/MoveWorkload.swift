@@ -28,7 +28,7 @@ final class MoveWorkload: NodeWorkload {
 
     private func breakStreams(of node: SimulatedNode, whenMoving shard: ShardID, in epoch: Int, _ program: Program) throws {
         let simulation = program.simulation
-        var hasReplica: Bool { node.life?.shards[simulation.ordinal(of: shard)].openServer != nil }
+        var hasReplica: Bool { node.process?.shards[simulation.ordinal(of: shard)].openServer != nil }
         try program.sleep { space.run.epoch >= epoch || !simulation.isUnderLoad }
         let hadReplica = hasReplica
         while hasReplica == hadReplica, simulation.isUnderLoad { try program.sleep(.milliseconds(2)) }

@@ -4,7 +4,7 @@ import DecreeSharding
 import DecreeVirtualWorld
 
 /// Sends keys, values, commands, transactions and libraries near their limits, which the run has scaled down. A request within a limit
-/// succeeds, and a request beyond it is refused whole. `ShardLife` checks that no accepted request becomes an entry that a message can't
+/// succeeds, and a request beyond it is refused whole. `ShardProcess` checks that no accepted request becomes an entry that a message can't
 /// carry. The other workloads find a shard that has stopped.
 final class SizeWorkload: NodeWorkload {
     private var settings: ClusterSettings { space.run.simulation.cluster.settings }

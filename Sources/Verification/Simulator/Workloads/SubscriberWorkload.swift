@@ -10,7 +10,7 @@ final class SubscriberWorkload: NodeWorkload {
 
     private struct Message {
         /// The process of the publisher's node.
-        let life: UInt64?
+        let process: UInt64?
         let sentAt: Instant
         var isAcknowledged: Bool = false
     }
@@ -59,7 +59,7 @@ final class SubscriberWorkload: NodeWorkload {
         while try program.think() {
             guard try connection.send(Request(keyless: ["PING"])).isDone else { continue }
             let number: Int = messages.count
-            messages.append(Message(life: origin.life?.number, sentAt: program.now))
+            messages.append(Message(process: origin.process?.number, sentAt: program.now))
             let response: Response = try connection.send(Request(keyless: ["PUBLISH", space.name, "\(number)"]), mayConnect: false)
             messages[number].isAcknowledged = response.isDone
         }
@@ -76,22 +76,25 @@ final class SubscriberWorkload: NodeWorkload {
     private func follow(_ program: Program, _ connection: ClientConnection) throws {
         let since: Instant = program.now
         var highest: [UInt64?: Int] = [:]
-        func firstMissing(of life: UInt64?, below end: Int) -> Int? {
-            (highest[life, default: -1] + 1..<end).first { messages[$0].life == life && isOwed(messages[$0], since: since, program) }
+        func firstMissing(of process: UInt64?, below end: Int) -> Int? {
+            (highest[process, default: -1] + 1..<end).first {
+                messages[$0].process == process && isOwed(messages[$0], since: since, program)
+            }
         }
         while connection.isConnected {
             if !program.simulation.isUnderLoad {
-                guard let missing = firstMissing(of: origin.life?.number, below: messages.count) else { return }
+                guard let missing = firstMissing(of: origin.process?.number, below: messages.count) else { return }
                 try program.expect(!space.run.isOverdue(since: messages[missing].sentAt), "subscribers: message \(missing) never comes")
             }
             guard let reply = try connection.message(within: .milliseconds(300)) else { continue }
             guard reply.errorText == nil, let number = reply.items.last?.number else {
                 return program.simulation.count("subscriber told of a loss")
             }
-            let life: UInt64? = messages[number].life
-            try program.expect(number > highest[life, default: -1], "subscribers: message \(number) comes twice, or is overtaken")
-            try program.expect(firstMissing(of: life, below: number) == nil, "subscribers: a message before \(number) is dropped silently")
-            highest[life] = number
+            let process: UInt64? = messages[number].process
+            try program.expect(number > highest[process, default: -1], "subscribers: message \(number) comes twice, or is overtaken")
+            try program.expect(
+                firstMissing(of: process, below: number) == nil, "subscribers: a message before \(number) is dropped silently")
+            highest[process] = number
             if program.now > messages[number].sentAt + .milliseconds(1_000) { program.simulation.count("message after an outage") }
         }
     }

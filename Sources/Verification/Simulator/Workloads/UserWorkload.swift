@@ -18,7 +18,7 @@ final class UserWorkload: NodeWorkload {
     private func grant(_ patterns: [String], at node: SimulatedNode) {
         let keys = patterns.map { "~" + space.key($0) }.joined(separator: " ")
         node.usersText = "\(Self.defaultUser)\nuser \(login[0]) on >\(login[1]) \(keys) +@all"
-        space.run.simulation.after(.zero) { node.life?.perform { node.life?.host?.front.useUsers() } }
+        space.run.simulation.after(.zero) { node.process?.perform { node.process?.host?.front.useUsers() } }
     }
 
     private func reach(_ program: Program, _ connection: ClientConnection) throws {
@@ -42,7 +42,7 @@ final class UserWorkload: NodeWorkload {
             grant(["open*"], at: node)
             // A process that is paused reads its users once it goes on.
             try revoker.sleep(.milliseconds(1))
-            try revoker.sleep { node.life?.isPaused != true }
+            try revoker.sleep { node.process?.isPaused != true }
             _ = try space.connection(revoker).send(
                 Request(.transaction, keys: [key], [["RPUSH", key, "hidden"], ["PEXPIRE", key, "1000"]]))
             isOver = true

@@ -13,7 +13,7 @@ final class SimulatedLinks {
     /// The health of each link, from the node that judges to its peer.
     private var health: [Link: LinkHealth] = [:]
     /// The peers that each node's shards were last told about, and the process that was told.
-    private var told: [NodeID: (life: UInt64, nodes: [NodeID])] = [:]
+    private var told: [NodeID: (process: UInt64, nodes: [NodeID])] = [:]
     /// The processes at the two ends of each link, when a probe on its stream was last answered.
     private var ends: [Link: [UInt64?]] = [:]
     private var probes: [Link: StreamProbes] = [:]
@@ -38,32 +38,32 @@ final class SimulatedLinks {
     /// Tells each peer, a little later, that its stream to this node has closed.
     func closeStreams(to node: SimulatedNode) {
         for peer in simulation.nodes where peer !== node {
-            simulation.after(random.milliseconds(0...30)) { [weak life = peer.life, id = node.id] in
-                life?.perform { [weak life] in for shard in life?.replicas ?? [] { shard.server.streamClosed(to: id) } }
+            simulation.after(random.milliseconds(0...30)) { [weak process = peer.process, id = node.id] in
+                process?.perform { [weak process] in for shard in process?.replicas ?? [] { shard.server.streamClosed(to: id) } }
             }
         }
     }
 
     private func tick(_ node: SimulatedNode) {
         simulation.after(TimeSpan(nanoseconds: Self.limits.probeInterval.nanoseconds)) { [unowned self] in tick(node) }
-        guard let life = node.activeLife else { return }
+        guard let process = node.activeProcess else { return }
         let peers = simulation.nodes.filter { $0 !== node }
-        if told[node.id]?.life != life.number {
+        if told[node.id]?.process != process.number {
             for peer in peers { health[link(node, peer)] = LinkHealth(since: now) }
         }
-        for peer in peers where peer.activeLife != nil { probe(from: node, to: peer) }
+        for peer in peers where peer.activeProcess != nil { probe(from: node, to: peer) }
         // A proxy may reset the streams of a live leader. That matters where its heartbeats are lost as well.
         let isCut: Bool = peers.contains { simulation.network.isCut(link(node, $0), .datagrams) }
         if isCut, random.isTrue(perMille: 500) { closeStreams(to: node) }
         let nodes = peers.filter { health[link(node, $0)]?.hasStreams(at: now, within: Self.limits.reachableFor) ?? false }.map(\.id)
         // Each probe has a hello. A link with few messages would otherwise stay at the first version for many seconds.
         for peer in peers where nodes.contains(peer.id) { simulation.transport.sayHello(node, peer, perMille: 1000) }
-        guard told[node.id]?.life != life.number || told[node.id]?.nodes ?? [] != nodes else { return }
-        told[node.id] = (life.number, nodes)
+        guard told[node.id]?.process != process.number || told[node.id]?.nodes ?? [] != nodes else { return }
+        told[node.id] = (process.number, nodes)
         simulation.note("\(node.id) has streams with \(nodes)")
-        life.perform {
-            life.host?.streamsChanged(with: nodes)
-            for shard in life.replicas { shard.server.streamsChanged(with: nodes) }
+        process.perform {
+            process.host?.streamsChanged(with: nodes)
+            for shard in process.replicas { shard.server.streamsChanged(with: nodes) }
         }
     }
 
@@ -79,9 +79,9 @@ final class SimulatedLinks {
         if !network.isCut(there, .connections) {
             sign(.streamIn, back)
             if probeStream(there) { sign(.streamOut, there) }
-            let lives = [node.life?.number, peer.life?.number]
-            if ends.updateValue(lives, forKey: there) != lives, let gateway = node.life?.host?.front.gateway {
-                node.life?.perform {
+            let lives = [node.process?.number, peer.process?.number]
+            if ends.updateValue(lives, forKey: there) != lives, let gateway = node.process?.host?.front.gateway {
+                node.process?.perform {
                     gateway.scripts.share()
                     gateway.pubSub?.connected()
                 }

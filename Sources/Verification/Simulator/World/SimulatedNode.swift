@@ -21,7 +21,7 @@ final class SimulatedNode {
     private(set) var codec: FrameCodec
     /// Whether the node runs the newest release, and not a former one.
     private(set) var isUpgraded: Bool
-    private(set) var life: NodeLife?
+    private(set) var process: NodeProcess?
     /// Indexed by shard.
     var acceptors: [AcceptorCheck]
     /// Keyed by the file's path.
@@ -38,7 +38,7 @@ final class SimulatedNode {
     var reads: [Int: ReadMode] = [:]
     var usersText = UserWorkload.defaultUser
     /// Measured on the node's own clock.
-    private(set) var lastLifeEndedAt: Instant?
+    private(set) var lastProcessEndedAt: Instant?
     /// Whether the node is kept down for now.
     var isAway = false
     /// Nil while the node's files are undamaged.
@@ -76,7 +76,7 @@ final class SimulatedNode {
 
     var id: NodeID { description.id }
     /// The process, if it is running and not paused.
-    var activeLife: NodeLife? { life?.canTakeCommands == true ? life : nil }
+    var activeProcess: NodeProcess? { process?.canTakeCommands == true ? process : nil }
 
     var uptime: NIODeadline { .uptimeNanoseconds(UInt64(clock.local(simulation.now).nanoseconds)) }
 
@@ -103,7 +103,7 @@ final class SimulatedNode {
 
     func setClockRate(_ rate: Int64) {
         clock.setRate(rate, at: simulation.now)
-        life?.clockHasChanged()
+        process?.clockHasChanged()
     }
 
     /// Whether nothing is expected of the node any more.
@@ -114,19 +114,19 @@ final class SimulatedNode {
 
     /// Starts a process, which opens the replicas. A node that has found damage stays down, because an operator would have to attend to it.
     func start() {
-        guard life == nil, !isAway, damage?.isKnown != true else { return }
+        guard process == nil, !isAway, damage?.isKnown != true else { return }
         lives += 1
         startedAt = simulation.now
         simulation.statistics.starts += 1
         chooseRelease()
-        diskFaults.beginLife()
+        diskFaults.beginProcess()
         do throws(StorageError) {
-            let life = try NodeLife(node: self, number: lives)
-            simulation.note("\(id) starts: \(life.shards.map { "\($0.recovered)" }.joined(separator: ", "))")
+            let process = try NodeProcess(node: self, number: lives)
+            simulation.note("\(id) starts: \(process.shards.map { "\($0.recovered)" }.joined(separator: ", "))")
             simulation.mix(lives)
-            self.life = life
+            self.process = process
             hasAllFiles = true
-            life.goOnline()
+            process.goOnline()
         } catch {
             stoppedByStorage(error)
         }
@@ -149,11 +149,11 @@ final class SimulatedNode {
 
     /// Opens a replica while the process runs. Returns false if the disk has failed, which ends the process.
     func createReplica(_ open: () throws(StorageError) -> Void) -> Bool {
-        let reports = life?.reports
+        let reports = process?.reports
         let result = Result { () throws(StorageError) in try open() }
         for notice in reports?.takeNotices() ?? [] { notices(notice) }
         if case .failure(let error) = result { stoppedByStorage(error) } else { hasAllFiles = true }
-        return life != nil
+        return process != nil
     }
 
     /// Runs a tool on the disk of a node that is down. No fault strikes its calls.
@@ -177,10 +177,10 @@ final class SimulatedNode {
 
     /// Ends the process. With `power` the machine stops too, and each write that was not synced is kept, dropped or torn.
     func stop(power: Bool) {
-        if power || life != nil { simulation.note("\(id) \(power ? "loses power" : "is killed")") }
-        if !power, life != nil { simulation.links?.closeStreams(to: self) }
-        life?.end()
-        life = nil
+        if power || process != nil { simulation.note("\(id) \(power ? "loses power" : "is killed")") }
+        if !power, process != nil { simulation.links?.closeStreams(to: self) }
+        process?.end()
+        process = nil
         simulation.network.breakConnections(of: id, drained: !power)
         if power {
             disk.crash(using: &random)
@@ -188,7 +188,7 @@ final class SimulatedNode {
         } else {
             disk.kill()
         }
-        lastLifeEndedAt = clock.local(simulation.now)
+        lastProcessEndedAt = clock.local(simulation.now)
     }
 
     /// Ends the process after a store has failed or could not be opened, and starts it again a little later.
@@ -236,9 +236,9 @@ final class SimulatedNode {
     }
 
     func end() {
-        life?.end()
-        life?.release()
-        life = nil
+        process?.end()
+        process?.release()
+        process = nil
         disk.watch(nil)
     }
 }

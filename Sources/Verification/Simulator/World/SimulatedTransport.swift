@@ -101,7 +101,7 @@ final class SimulatedTransport {
     }
 
     func send(_ message: Broadcast, from sender: SimulatedNode, to receiver: SimulatedNode) {
-        guard receiver.life != nil else { return }
+        guard receiver.process != nil else { return }
         sayHello(sender, receiver, perMille: 1000)
         guard sender.codec.supportedLevel(of: receiver.id) >= .v2 else { return }
         if case .pubSub = message {
@@ -140,10 +140,10 @@ final class SimulatedTransport {
     /// Exchanges hello messages at random moments, as probes do, in both directions.
     func sayHello(_ one: SimulatedNode, _ other: SimulatedNode, perMille: Int = 100) {
         guard one.codec.version(for: other.id) == WireVersion.first, min(one.supportedLevel, other.supportedLevel) > .v1,
-            simulation.releaseRandom.isTrue(perMille: perMille), let life = one.life, let otherLife = other.life
+            simulation.releaseRandom.isTrue(perMille: perMille), let process = one.process, let otherProcess = other.process
         else { return }
-        one.codec.clusterIdentity = life.clusterIdentity
-        other.codec.clusterIdentity = otherLife.clusterIdentity
+        one.codec.clusterIdentity = process.clusterIdentity
+        other.codec.clusterIdentity = otherProcess.clusterIdentity
         do throws(WireError) {
             try one.codec.heard(other.codec.hello, from: other.id)
             try other.codec.heard(one.codec.hello, from: one.id)
@@ -153,7 +153,7 @@ final class SimulatedTransport {
     }
 
     private func arrive(_ bytes: ByteBuffer, _ sent: Section, _ link: Link) {
-        guard let life = simulation.node(link.to).life else { return }
+        guard let process = simulation.node(link.to).process else { return }
         do {
             var frame = try simulation.node(link.to).codec.frame(datagram: bytes)
             try simulation.node(link.to).codec.checkHello(before: frame)
@@ -162,7 +162,7 @@ final class SimulatedTransport {
                     simulation.fail("wire: \(sent) is decoded as \(section)")
                 }
                 simulation.note("\(link.from) to \(link.to): \(section.transcriptText)")
-                life.perform { life.received(section, from: link.from) }
+                process.perform { process.received(section, from: link.from) }
             }
         } catch WireError.noHello {
             // The frame was meant for an earlier process of this node.
@@ -173,7 +173,7 @@ final class SimulatedTransport {
     }
 }
 
-extension NodeLife {
+extension NodeProcess {
     fileprivate func received(_ section: Section, from sender: NodeID) {
         switch section {
         case .envelope(let envelope, let id):

@@ -49,7 +49,7 @@ extension Simulation {
         workload.stop()
         // Once every replica is bootstrapped, a majority is enough to serve.
         let isBootstrapped = cluster.shards.indices.allSatisfy { ordinal in
-            nodes.allSatisfy { node in node.life.map { $0.shards[ordinal].server.report.role != .bootstrapping } ?? false }
+            nodes.allSatisfy { node in node.process.map { $0.shards[ordinal].server.report.role != .bootstrapping } ?? false }
         }
         let first = random.below(nodes.count)
         let minority = (first..<first + (nodes.count - 1) / 2).map { nodes[$0 % nodes.count] }
@@ -124,7 +124,7 @@ extension Simulation {
             nodes.allSatisfy { node in
                 if replacesLostNodes, let lost = node.damage?.lost, !lost.allSatisfy({ isReplaced(node, shard: $0) }) { return false }
                 return node.isOut || cutOff.contains { $0 === node }
-                    || node.life?.shards.allSatisfy { shard in
+                    || node.process?.shards.allSatisfy { shard in
                         let report = shard.server.report
                         return !isMember(node, shard: shard.ordinal)
                             || report.fetching == nil && report.appliedUpTo >= targets[shard.ordinal]
@@ -157,7 +157,7 @@ extension Simulation {
             // A leader keeps what it sent to a node that does not come back, so its queues need not be empty.
             let isQuiet = nodes.allSatisfy { node in
                 nodes.contains(where: \.isOut)
-                    || node.life?.replicas.allSatisfy { shard in
+                    || node.process?.replicas.allSatisfy { shard in
                         !ordinals.contains(shard.ordinal) || !isMember(node, shard: shard.ordinal)
                             || loadCheck.remainder(shard.server.load) == nil
                     } ?? true
@@ -186,7 +186,7 @@ extension Simulation {
     private func areTablesEqual(ofShard ordinal: Int) -> Bool {
         nodes.allSatisfy {
             $0.isOut || !isMember($0, shard: ordinal)
-                || $0.life?.shards[ordinal].openServer?.report.appliedUpTo == chosen[ordinal].lastSlot
+                || $0.process?.shards[ordinal].openServer?.report.appliedUpTo == chosen[ordinal].lastSlot
         }
     }
 

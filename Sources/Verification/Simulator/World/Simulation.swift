@@ -131,13 +131,13 @@ package final class Simulation {
 
     /// The node whose replica of the shard believes that it leads.
     func leader(ofShard ordinal: Int) -> SimulatedNode? {
-        nodes.first { $0.life?.shards[ordinal].openServer?.report.role == .leader }
+        nodes.first { $0.process?.shards[ordinal].openServer?.report.role == .leader }
     }
 
     /// Hands an operator's task to the shard's leader. Does nothing if there is none, or if it is paused.
     func administer(_ task: ShardTask, ofShard ordinal: Int, then: @escaping (AdministrationReply) -> Void = { _ in }) {
-        guard let life = leader(ofShard: ordinal)?.activeLife else { return }
-        life.perform { life.shards[ordinal].server.administer(task, completion: then) }
+        guard let process = leader(ofShard: ordinal)?.activeProcess else { return }
+        process.perform { process.shards[ordinal].server.administer(task, completion: then) }
     }
 
     /// Reads a node's disk for a check: no fault strikes such calls, and they are not counted.

@@ -57,7 +57,7 @@ struct SimulationLimits {
         }
         // With few steps, the longer scripts or all of them run on their own thread.
         shard.procedureStepsMax = random.pick([1_000_000, 1_000_000, 1_000_000, 1_500, 1_500, 1])
-        shard.tripsBeforeView = [1, 2, 3, 5, 24][Int(seed % 5)]
+        shard.threadSwitchesBeforeView = [1, 2, 3, 5, 24][Int(seed % 5)]
     }
 
     /// Production allows a message twice the bytes of a command.

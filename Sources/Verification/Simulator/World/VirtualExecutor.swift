@@ -17,7 +17,7 @@ final class VirtualExecutor: StorageExecutor {
     let isIdle = Atomic(false)
     let allowsInlineWork = Atomic(false)
     /// Work has been done on the event loop, and its thread has not looked at the results yet.
-    let hasRunAtOnce = Atomic(false)
+    let hasRunInline = Atomic(false)
     /// The virtual time that the current piece of work takes.
     let latency = Mutex<TimeSpan>(.zero)
 
@@ -29,13 +29,13 @@ final class VirtualExecutor: StorageExecutor {
 
     func runIfIdle(_ body: () -> Bool) -> Bool {
         guard isIdle.load(ordering: .relaxed), work.withLock({ $0.allSatisfy { $0.delay != nil } }), body() else { return false }
-        hasRunAtOnce.store(true, ordering: .relaxed)
+        hasRunInline.store(true, ordering: .relaxed)
         return true
     }
 
     func readBeside(_ body: () -> Bool) -> Bool {
         guard allowsInlineWork.load(ordering: .relaxed), body() else { return false }
-        hasRunAtOnce.store(true, ordering: .relaxed)
+        hasRunInline.store(true, ordering: .relaxed)
         return true
     }
 
@@ -62,15 +62,15 @@ final class VirtualThread {
     var inspect: (() -> Void)?
     /// Called when the thread gets work.
     var willWork: (() -> Void)?
-    private unowned let life: NodeLife
+    private unowned let process: NodeProcess
     private let latency: () -> TimeSpan
     private var queue: ArraySlice<@Sendable () -> Void> = []
     private var isBusy = false
-    /// Set at the end of the process. `life` may be gone from then on.
+    /// Set at the end of the process. `process` may be gone from then on.
     private var isOver = false
 
-    init(life: NodeLife, latency: @escaping () -> TimeSpan) {
-        self.life = life
+    init(process: NodeProcess, latency: @escaping () -> TimeSpan) {
+        self.process = process
         self.latency = latency
     }
 
@@ -82,14 +82,14 @@ final class VirtualThread {
                 queue.append(work.body)
                 continue
             }
-            life.simulation.after(delay) { [weak self] in
+            process.simulation.after(delay) { [weak self] in
                 guard let self, !isOver else { return }
                 queue.append(work.body)
                 startNext()
             }
         }
         startNext()
-        if executor.hasRunAtOnce.exchange(false, ordering: .relaxed), !isOver { life.storageHasWorked() }
+        if executor.hasRunInline.exchange(false, ordering: .relaxed), !isOver { process.storageHasWorked() }
     }
 
     func drop() {
@@ -99,25 +99,25 @@ final class VirtualThread {
     }
 
     private func startNext() {
-        executor.isIdle.store(!isOver && queue.isEmpty && life.simulation.limits.runsInlineWork, ordering: .relaxed)
-        executor.allowsInlineWork.store(!isOver && life.simulation.limits.runsInlineWork, ordering: .relaxed)
+        executor.isIdle.store(!isOver && queue.isEmpty && process.simulation.limits.runsInlineWork, ordering: .relaxed)
+        executor.allowsInlineWork.store(!isOver && process.simulation.limits.runsInlineWork, ordering: .relaxed)
         guard !isBusy, !queue.isEmpty, !isOver else { return }
         isBusy = true
         let time: TimeSpan = latency()
         executor.latency.withLock { $0 = time }
-        life.simulation.after(time) { [weak self] in
+        process.simulation.after(time) { [weak self] in
             guard let self, !isOver else { return }
             let body = queue.removeFirst()
             // A slice keeps the work that it has dropped alive.
             if queue.isEmpty { queue = [] }
             isBusy = false
-            let bytesBefore = life.node.bytesWrittenToLogs
+            let bytesBefore = process.node.bytesWrittenToLogs
             body()
-            if !life.node.disk.isHalted { inspect?() }
-            if let problem = file?.logProblem(since: bytesBefore) { life.simulation.fail("\(problem) (\(life.node.id))") }
-            life.storageHasWorked()
+            if !process.node.disk.isHalted { inspect?() }
+            if let problem = file?.logProblem(since: bytesBefore) { process.simulation.fail("\(problem) (\(process.node.id))") }
+            process.storageHasWorked()
             // The work may have handed more to this thread, and to others.
-            if !isOver { life.fetchStorageWork() }
+            if !isOver { process.fetchStorageWork() }
         }
     }
 }

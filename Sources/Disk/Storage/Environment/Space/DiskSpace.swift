@@ -8,15 +8,15 @@ struct DiskSpace {
     private let reserve: DiskReserve
     private let fileSystem: any StorageFileSystem
     let snapshots: SnapshotSpace
-    private(set) var hasRoom = true
+    private(set) var hasFreeSpace = true
 
     /// `directory` is the node's.
-    init(directory: String, _ medium: StorageMedium) {
+    init(directory: String, _ environment: StorageEnvironment) {
         self.directory = directory
         reservePath = DiskReserve.path(in: directory)
-        reserve = medium.limits.reserve
-        fileSystem = medium.fileSystem
-        snapshots = SnapshotSpace(directory: directory, medium)
+        reserve = environment.limits.reserve
+        fileSystem = environment.fileSystem
+        snapshots = SnapshotSpace(directory: directory, environment)
     }
 
     var isShort: Bool { fileSystem.freeBytes(in: directory).map { $0 < reserve.freeBytesToWrite } ?? false }
@@ -30,7 +30,7 @@ struct DiskSpace {
     /// Returns the free bytes for `check`, or nil if they are unknown. Snapshots give way before they cost a write, and deleting them may take a while.
     func measure() -> UInt64? {
         guard let free = fileSystem.freeBytes(in: directory) else { return nil }
-        return hasRoom && free >= reserve.freeBytesToWrite ? free : snapshots.yieldToWrites() ?? free
+        return hasFreeSpace && free >= reserve.freeBytesToWrite ? free : snapshots.yieldToWrites() ?? free
     }
 
     /// Call it periodically. Returns whether there is free space if that has changed, else nil.
@@ -42,19 +42,19 @@ struct DiskSpace {
             isKept = true
             left -= reserve.byteCount
         }
-        if hasRoom, left < reserve.freeBytesToWrite { return change(to: false) }
-        if !hasRoom, isKept, left >= reserve.freeBytesToResumeWrites { return change(to: true) }
+        if hasFreeSpace, left < reserve.freeBytesToWrite { return change(to: false) }
+        if !hasFreeSpace, isKept, left >= reserve.freeBytesToResumeWrites { return change(to: true) }
         return nil
     }
 
     /// Call it when SQLite has found the disk full. Returns false if it was not full before, else nil.
     mutating func noteDiskFull() -> Bool? {
         _ = fileSystem.releaseSpace(reservePath)
-        return hasRoom ? change(to: false) : nil
+        return hasFreeSpace ? change(to: false) : nil
     }
 
-    private mutating func change(to hasRoom: Bool) -> Bool {
-        self.hasRoom = hasRoom
-        return hasRoom
+    private mutating func change(to hasFreeSpace: Bool) -> Bool {
+        self.hasFreeSpace = hasFreeSpace
+        return hasFreeSpace
     }
 }

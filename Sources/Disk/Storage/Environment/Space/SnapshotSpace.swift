@@ -37,11 +37,11 @@ struct SnapshotSpace: Sendable {
     private let registry: SnapshotRegistry
 
     /// `directory` is the node's.
-    init(directory: String, _ medium: StorageMedium) {
+    init(directory: String, _ environment: StorageEnvironment) {
         self.directory = directory
-        reserve = medium.limits.reserve
-        fileSystem = medium.fileSystem
-        registry = medium.snapshotRegistry
+        reserve = environment.limits.reserve
+        fileSystem = environment.fileSystem
+        registry = environment.snapshotRegistry
     }
 
     /// Snapshots give way when less than this is free. It includes the space to make the reserve's file again, if that is missing.

@@ -9,11 +9,11 @@ struct WALLimit {
     private let freeBytesMin: UInt64
     private let fileSystem: any StorageFileSystem
 
-    init(framesMax: Int, _ medium: StorageMedium) {
+    init(framesMax: Int, _ environment: StorageEnvironment) {
         self.framesMax = framesMax
-        framesAlwaysAllowed = min(framesMax, max(Int(medium.limits.reserve.walBytesAlwaysAllowed) / DatabaseKind.pageBytes, 256))
-        freeBytesMin = medium.limits.readerFreeBytesMin ?? medium.limits.reserve.ampleFreeBytes
-        fileSystem = medium.fileSystem
+        framesAlwaysAllowed = min(framesMax, max(Int(environment.limits.reserve.walBytesAlwaysAllowed) / DatabaseKind.pageBytes, 256))
+        freeBytesMin = environment.limits.readerFreeBytesMin ?? environment.limits.reserve.ampleFreeBytes
+        fileSystem = environment.fileSystem
     }
 
     /// Whether a transaction may begin. Before it says no, it waits for the reader for the connection's busy timeout.
@@ -26,7 +26,7 @@ struct WALLimit {
     func isSpaceShort(_ connection: borrowing Connection) -> Bool { freeBytes(connection) ?? 0 < freeBytesMin }
 
     /// Whether the log may grow by so many frames, and leave as much free.
-    func hasRoom(forFrames count: Int64, _ connection: borrowing Connection) -> Bool {
+    func hasFreeSpace(forFrames count: Int64, _ connection: borrowing Connection) -> Bool {
         freeBytes(connection) ?? .max >= 2 * UInt64(count) * UInt64(DatabaseKind.pageBytes)
     }
 

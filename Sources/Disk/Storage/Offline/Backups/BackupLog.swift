@@ -9,7 +9,7 @@ package import DecreeSQLite
 /// Its owner knows up to which slot it counts. Rows behind that are written over.
 package final class BackupLog {
     private let path: String
-    private let medium: StorageMedium
+    private let environment: StorageEnvironment
     private let isDurable: Bool
     private var segments: LogSegments?
     /// The slot that the entries follow.
@@ -29,17 +29,18 @@ package final class BackupLog {
         """
 
     /// The file has the entries up to `last` already.
-    package init(path: String, after start: Slot, through last: Slot? = nil, isDurable: Bool = false, medium: StorageMedium) {
-        (self.path, self.medium, self.isDurable, self.start, self.last) = (path, medium, isDurable, start, last ?? start)
+    package init(path: String, after start: Slot, through last: Slot? = nil, isDurable: Bool = false, environment: StorageEnvironment) {
+        (self.path, self.environment, self.isDurable, self.start, self.last) = (path, environment, isDurable, start, last ?? start)
     }
 
     /// A durable log that may be copied while it grows. A copy of a SQLite file could have pages of different transactions.
     /// When `copyCount` has changed, further entries go into a new file.
     package convenience init(
-        segments prefix: String, after start: Slot, through last: Slot, medium: StorageMedium, copyCount: @escaping () -> Int = { 0 }
+        segments prefix: String, after start: Slot, through last: Slot, environment: StorageEnvironment,
+        copyCount: @escaping () -> Int = { 0 }
     ) {
-        self.init(path: "\(prefix).*.log", after: start, through: last, medium: medium)
-        segments = LogSegments(prefix, medium.fileSystem, copyCount: copyCount)
+        self.init(path: "\(prefix).*.log", after: start, through: last, environment: environment)
+        segments = LogSegments(prefix, environment.fileSystem, copyCount: copyCount)
     }
 
     /// Adds an answer of `DECREE LOG READ`, and returns up to which slot that node has entries. Nil if the bytes are no page that follows `last`.
@@ -86,7 +87,7 @@ package final class BackupLog {
 
     package func times() throws(StorageError) -> EntryTimes {
         if let segments { return EntryTimes(corrections: try segments.corrections(through: last)) }
-        guard try medium.fileSystem.byteCount(of: path) != nil else { return EntryTimes(corrections: []) }
+        guard try environment.fileSystem.byteCount(of: path) != nil else { return EntryTimes(corrections: []) }
         let connection: Connection = try connect()
         guard try connection.hasTable("corrected_times") else { return EntryTimes(corrections: []) }
         return EntryTimes(
@@ -128,7 +129,7 @@ package final class BackupLog {
 
     private func page(after first: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry] {
         if let segments { return try segments.page(after: first, through: end) }
-        guard try medium.fileSystem.byteCount(of: path) != nil else { return [] }
+        guard try environment.fileSystem.byteCount(of: path) != nil else { return [] }
         let connection: Connection = try connect()
         let statement: Statement = try connection.prepare(LogRow.read)
         try statement.bind(first.next.rawValue, at: 1)
@@ -145,6 +146,6 @@ package final class BackupLog {
 
     /// A reader too has to roll back what a killed follower has left. SQLite opens a protected file for reading only.
     private func connect() throws(StorageError) -> Connection {
-        try Database.connect(path, .readWrite, busyTimeout: Self.busyMilliseconds, vfs: medium.vfs)
+        try Database.connect(path, .readWrite, busyTimeout: Self.busyMilliseconds, vfs: environment.vfs)
     }
 }

@@ -10,7 +10,7 @@ package final class BackupRows {
     private var rows: OverlaidRows
 
     /// Each may have megabytes.
-    private static let elementsAtOnce: Int = 64
+    private static let elementsPerBatch: Int = 64
 
     package var transfers: KeyTransfers { machine.transfers }
     package var libraries: [FunctionLibrary] { machine.libraries.all }
@@ -31,7 +31,7 @@ package final class BackupRows {
         defer { if !isCurrent { try? fileSystem.delete(scratchPath) } }
         self.path = path
         machine = try TableFile.machine(Database.connect(current, .immutable, vfs: nil))
-        let stored = FileReader(path: current, vfs: nil, sums: nil)
+        let stored = FileReader(path: current, vfs: nil, checksums: nil)
         rows = OverlaidRows(OverlaidRows.Memory(state, machine), over: stored, cachedBytesMax: 8 << 20)
         do {
             try stored.holdPresentState()
@@ -62,7 +62,7 @@ package final class BackupRows {
             case .collection(let collection):
                 try body(key, .collection(key: key, collection, expiresAt: state.expiresAt, isNew: true))
                 var range: ElementRange = .all
-                while case let page = try rows.elements(in: range, of: collection.id, limit: Self.elementsAtOnce), let last = page.last {
+                while case let page = try rows.elements(in: range, of: collection.id, limit: Self.elementsPerBatch), let last = page.last {
                     try body(key, .elements(key: key, page.map { TransferredRow.ChangedElement(subkey: $0.subkey, value: $0.value) }))
                     range = range.following(last.subkey)
                 }

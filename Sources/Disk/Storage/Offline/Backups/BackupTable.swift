@@ -16,31 +16,33 @@ package struct BackupTable: Sendable {
     }
 
     package let path: String
-    private let medium: StorageMedium
+    private let environment: StorageEnvironment
 
-    package init(path: String, medium: StorageMedium) {
+    package init(path: String, environment: StorageEnvironment) {
         self.path = path
-        self.medium = medium
+        self.environment = environment
     }
 
     /// Makes the file of a shard that has applied nothing.
-    package func makeEmpty(for owner: ReplicaOwner) throws(StorageError) { try SnapshotFile.replaceWithEmpty(path, for: owner, medium) }
+    package func makeEmpty(for owner: ReplicaOwner) throws(StorageError) {
+        try SnapshotFile.replaceWithEmpty(path, for: owner, environment)
+    }
 
     /// Makes the file a copy of a snapshot, or of a replica's table with its write-ahead log. The copy has this release's schema.
     package func copy(from source: String) throws(StorageError) {
-        try medium.fileSystem.delete(path)
+        try environment.fileSystem.delete(path)
         let group: GroupRecord? = try Reading.file(source, .table) { (connection) throws(StorageError) in
-            let backup = try TableBackup(of: connection, to: path, vfs: medium.vfs)
+            let backup = try TableBackup(of: connection, to: path, vfs: environment.vfs)
             while try !backup.step() {}
             return try GroupRecord.read(connection)
         }
         guard let group else { throw .damaged(source, "it is missing or empty") }
-        try SnapshotFile.upgrade(path, medium.vfs)
-        try SnapshotFile.finish(path, group, vfs: medium.vfs)
+        try SnapshotFile.upgrade(path, environment.vfs)
+        try SnapshotFile.finish(path, group, vfs: environment.vfs)
     }
 
     /// Reads all pages and rows, as a restore does. Throws `damaged` if that would refuse the file.
-    package func check() throws(StorageError) { _ = try SnapshotContents(path: path, vfs: medium.vfs) }
+    package func check() throws(StorageError) { _ = try SnapshotContents(path: path, vfs: environment.vfs) }
 
     /// The last entry that it has applied, and how many keys it has.
     package func position() throws(StorageError) -> (slot: Slot, stamp: Stamp, keyCount: UInt64) {
@@ -50,7 +52,7 @@ package struct BackupTable: Sendable {
 
     /// Replaces the record of which keys the shard serves.
     package func record(_ transfers: KeyTransfers) throws(StorageError) {
-        let connection: Connection = try Database.connect(path, .readWrite, vfs: medium.vfs)
+        let connection: Connection = try Database.connect(path, .readWrite, vfs: environment.vfs)
         try TransferTable.write(transfers.all, connection)
         try MachineTables.writeHash(connection)
     }
@@ -135,7 +137,7 @@ package struct BackupTable: Sendable {
     package func seal() throws(StorageError) -> TableSeal { try TableSeal(reader()) }
 
     private func reader() throws(StorageError) -> Connection {
-        let connection: Connection = try Database.connect(path, .immutable, vfs: medium.vfs)
+        let connection: Connection = try Database.connect(path, .immutable, vfs: environment.vfs)
         try Schema.check(connection, .table)
         return connection
     }
@@ -148,14 +150,14 @@ package struct BackupTable: Sendable {
         var group = try GroupRecord.read(reader())
         // The table has to be closed before its write-ahead log can go.
         func apply() throws(StorageError) {
-            let sums = PageSums(PageMap(unknownBytes: try medium.fileSystem.byteCount(of: path) ?? 0))
-            var table = try OpenTable(path: path, sums: sums, medium: medium, expected: state, hashEvery: .max)
+            let checksums = PageChecksums(PageMap(unknownBytes: try environment.fileSystem.byteCount(of: path) ?? 0))
+            var table = try OpenTable(path: path, checksums: checksums, environment: environment, expected: state, hashEvery: .max)
             table.applied.recorder.onRefusal = observer.onRefusal
             if let watch = observer.watch { try table.applied.use(watch) }
             try body(&table, &group)
             if table.applied.isDirty { try table.writeBatch() }
         }
         try apply()
-        try SnapshotFile.finish(path, group, vfs: medium.vfs)
+        try SnapshotFile.finish(path, group, vfs: environment.vfs)
     }
 }

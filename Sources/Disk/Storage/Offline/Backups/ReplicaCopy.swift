@@ -56,7 +56,7 @@ package struct ReplicaCopy {
         }
         // `meetsEveryQuorum` does not count another replica whose rows are damaged.
         for other in others { _ = try other.log.scan(after: known, take) }
-        let log = BackupLog(path: logPath, after: start, medium: .operatingSystem())
+        let log = BackupLog(path: logPath, after: start, environment: .operatingSystem())
         try replica.log.forEachPage(after: start) { (rows) throws(StorageError) in
             take(rows)
             try log.append(rows.filter { $0.slot <= known })

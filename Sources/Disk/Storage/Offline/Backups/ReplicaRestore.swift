@@ -10,16 +10,16 @@ package enum ReplicaRestore {
     /// `backup` is a snapshot's file, which stays unchanged. The directory of `replica` is still empty. On return everything is durable. A failed
     /// attempt leaves files that are not a replica: the node's `RestoreMark` is still there.
     package static func restore(
-        _ backup: String, to replica: ReplicaDirectory, medium: StorageMedium = .operatingSystem(), random: () -> UInt64
+        _ backup: String, to replica: ReplicaDirectory, environment: StorageEnvironment = .operatingSystem(), random: () -> UInt64
     ) throws(StorageError) -> Origin {
-        let fileSystem = medium.fileSystem
+        let fileSystem = environment.fileSystem
         try fileSystem.makeDirectory(replica.path)
         guard try fileSystem.entries(of: replica.path).isEmpty else {
             throw StorageError(.other, "\(replica.path) is not empty: a backup is restored into a new directory, never over anything")
         }
         let copy = replica.path + "/restoring.sqlite"
         if !replica.makesWitness { try fileSystem.copy(backup, to: copy) }
-        let contents = try SnapshotContents(path: replica.makesWitness ? backup : copy, vfs: medium.vfs)
+        let contents = try SnapshotContents(path: replica.makesWitness ? backup : copy, vfs: environment.vfs)
         guard contents.state.owner.shardName == replica.owner.shardName else {
             throw StorageError(
                 .foreign, "\(backup) is a backup of shard \(contents.state.owner.shardName), not of \(replica.owner.shardName)")
@@ -29,17 +29,18 @@ package enum ReplicaRestore {
         guard origin.slot > .none else { throw StorageError(.other, "\(backup) holds nothing: an empty replica needs no backup") }
         let incarnation = Incarnation(random: random(), isWitness: replica.makesWitness)
         let expected = TableState(owner: replica.owner, incarnation: incarnation, generation: 0)
-        if replica.makesWitness { try SnapshotFile.makeWithoutRows(copy, of: expected, at: origin.slot, medium) }
-        try StoredUsers.remove(fromCopy: copy, vfs: medium.vfs)
-        let sums = try TableSums(path: copy, medium: medium).compute()
-        let table = try TableFiles(replica.path, fileSystem).adopt(copy, sums: sums, as: expected, forgetsSessions: true, medium)
+        if replica.makesWitness { try SnapshotFile.makeWithoutRows(copy, of: expected, at: origin.slot, environment) }
+        try StoredUsers.remove(fromCopy: copy, vfs: environment.vfs)
+        let checksums = try TableChecksums(path: copy, environment: environment).compute()
+        let table = try TableFiles(replica.path, fileSystem).adopt(
+            copy, checksums: checksums, as: expected, forgetsSessions: true, environment)
         // The first start reports a link that can't be made.
         TableFiles(replica.path, fileSystem).link(to: table.generation) { _ in }
         // The ledger comes last: without one, the directory is not a replica.
         let fresh = LedgerFile.Fresh(
             incarnation: incarnation, tableGeneration: table.generation, origin: origin, stamp: contents.state.stamp)
         _ = try LedgerFile(
-            path: ReplicaDirectory.ledgerPath(replica.path), medium: medium, owner: replica.owner, fresh: fresh,
+            path: ReplicaDirectory.ledgerPath(replica.path), environment: environment, owner: replica.owner, fresh: fresh,
             startNumber: ReplicaDirectory.startNumber(random()))
         try fileSystem.syncDirectory(replica.path)
         return origin
@@ -53,10 +54,10 @@ extension StorageFileSystem {
         guard let byteCount = try byteCount(of: path) else { throw StorageError(.other, "\(path) is missing") }
         var offset: UInt64 = 0
         while offset < byteCount {
-            let piece = try read(path, at: offset, count: SnapshotChunk.bytesMax)
-            guard !piece.isEmpty else { return false }
-            try write(piece, to: other, at: offset)
-            offset += UInt64(piece.count)
+            let chunk = try read(path, at: offset, count: SnapshotChunk.bytesMax)
+            guard !chunk.isEmpty else { return false }
+            try write(chunk, to: other, at: offset)
+            offset += UInt64(chunk.count)
         }
         return byteCount > 0
     }

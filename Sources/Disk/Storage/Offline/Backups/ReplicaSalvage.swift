@@ -78,7 +78,7 @@ package struct ReplicaSalvage {
 
     private func write(to table: BackupTable, logPath: String, as owner: ReplicaOwner) throws(StorageError) -> (BackupLog, TableLosses) {
         let losses = try copyTable(to: table, as: owner)
-        let log = BackupLog(path: logPath, after: try table.position().slot, medium: .operatingSystem())
+        let log = BackupLog(path: logPath, after: try table.position().slot, environment: .operatingSystem())
         try Self.forEachPage(of: logs, after: log.start) { (rows) throws(StorageError) in try log.append(rows) }
         return (log, losses)
     }

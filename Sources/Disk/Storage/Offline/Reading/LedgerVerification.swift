@@ -24,7 +24,7 @@ package enum LedgerVerification {
             return []
         }
         check { () throws(StorageError) in try rowFindings(path) }
-        return findings.isEmpty ? [Finding(.sound, path, "sound")] : findings
+        return findings.isEmpty ? [Finding(.intact, path, "sound")] : findings
     }
 
     private static let slotsNamedMax = 10

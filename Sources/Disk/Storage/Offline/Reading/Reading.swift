@@ -26,7 +26,7 @@ enum Reading {
     /// The write-ahead log of a database whose node is stopped. SQLite would not report what comes after a bad frame.
     static func writeAheadLog(of path: String) throws(StorageError) -> WriteAheadLog {
         var log = WriteAheadLog()
-        if hasLog(path) { try FileSystem.readPieces(of: path + "-wal") { log.read($0) } }
+        if hasLog(path) { try FileSystem.readChunks(of: path + "-wal") { log.read($0) } }
         return log
     }
 

@@ -16,7 +16,7 @@ package enum SnapshotVerification {
     package static func findings(inSnapshot path: String) -> [Finding] {
         do throws(StorageError) {
             let contents = try SnapshotContents(path: path, vfs: nil)
-            return [Finding(.sound, path, "sound, at slot \(contents.state.appliedUpTo)")]
+            return [Finding(.intact, path, "sound, at slot \(contents.state.appliedUpTo)")]
         } catch {
             return [Finding(.damaged, path, error.description)]
         }
@@ -25,7 +25,7 @@ package enum SnapshotVerification {
     /// Whether the snapshot is intact, and a quorum has agreed on it. A start deletes the others.
     static func canBecomeTable(at slot: Slot, inReplica directory: String) -> Bool {
         let folder = ReplicaDirectory.snapshotsPath(directory)
-        return (try? SnapshotLine(at: slot, in: folder, FileSystem()))?.isAgreed == true && finding(slot, folder).severity == .sound
+        return (try? SnapshotLine(at: slot, in: folder, FileSystem()))?.isAgreed == true && finding(slot, folder).severity == .intact
     }
 
     private static func finding(_ slot: Slot, _ folder: String) -> Finding {
@@ -38,7 +38,7 @@ package enum SnapshotVerification {
                 return Finding(.repairable, path, "is not what was written: the node deletes it instead of sending it")
             }
             _ = try SnapshotContents(path: path, vfs: nil)
-            return Finding(.sound, path, "sound")
+            return Finding(.intact, path, "sound")
         } catch {
             return Finding(.repairable, path, "\(error.description); a peer would refuse it", cause: error)
         }

@@ -57,11 +57,11 @@ package struct StoredReplica: Sendable {
     /// Identifies the group: a restore or a recovery makes another one. Empty if the replica has never been part of any.
     package var genesis: [Configuration.Member] { hasJoined ? firstMembers : [] }
     /// Whether the replica has bootstrapped its group, and still votes.
-    package var isFirstMember: Bool { genesis.contains { $0.life == voter } }
+    package var isFirstMember: Bool { genesis.contains { $0.memberID == voter } }
     var isAlone: Bool { header.group.isAlone }
     private var hasJoined: Bool { stage == .bootstrapped || chosenUpTo > .none }
     /// Nil if the replica does not vote. An older copy, for example, has forgotten what it accepted.
-    private var voter: Life? { stage == .bootstrapped ? identity.life : nil }
+    private var voter: MemberID? { stage == .bootstrapped ? identity.memberID : nil }
 
     /// Throws unless the table is this ledger's own, and the log continues it.
     package func table() throws(StorageError) -> StoredTable {
@@ -102,7 +102,7 @@ package struct StoredReplica: Sendable {
         let alpha = UInt64(header.group.settings.last?.settings.alpha ?? Settings().alpha)
         let governing = configurations.lastIndex { $0.slot.rawValue &+ alpha <= chosenUpTo.rawValue &+ 1 }
         var open = configurations.dropFirst(governing ?? 0).map(\.configuration)
-        var voters: Set<Life> = []
+        var voters: Set<MemberID> = []
         for replica in [self] + others {
             let damage = try replica.log.scan(after: chosenUpTo) { rows in
                 for case .configuration(let next) in rows.map(\.entry.content) { open.append(next) }

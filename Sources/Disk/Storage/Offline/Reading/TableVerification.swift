@@ -26,13 +26,13 @@ package enum TableVerification {
         try table.checkRows()
         if let finding = nonMemberFinding(replica) { return finding }
         guard table.appliedUpTo >= replica.compactedUpTo else { return Finding(.needsPeer, path, "waits for a peer's snapshot") }
-        return Finding(.sound, path, "sound: applied up to \(table.appliedUpTo)")
+        return Finding(.intact, path, "sound: applied up to \(table.appliedUpTo)")
     }
 
     private static func report(_ error: StorageError, to replica: StoredReplica) -> Finding {
         let path = replica.tablePath
         guard error.kind == .damaged else { return Finding(.damaged, path, error.description, cause: error) }
-        guard FileLookup.mayExist(path + TableFiles.sumsSuffix) else {
+        guard FileLookup.mayExist(path + TableFiles.checksumsSuffix) else {
             return Finding(.damaged, path, "\(error); a node before 0.6.0 can't be told: stop it, and run this again")
         }
         do throws(StorageError) { try SuspectMark(ofTable: path, FileSystem()).set("decree verify has found damage") } catch let failure {
@@ -67,7 +67,7 @@ package enum TableVerification {
         guard let replica = try? StoredReplica(directory: directory) else { return [] }
         let path = replica.tablePath
         if let finding = nonMemberFinding(replica) { return [finding] }
-        if replica.chosenUpTo == .none, !FileLookup.mayExist(path) { return [Finding(.sound, path, "nothing has been applied yet")] }
+        if replica.chosenUpTo == .none, !FileLookup.mayExist(path) { return [Finding(.intact, path, "nothing has been applied yet")] }
         var lines: [String] = []
         // Nil unless the table is intact.
         var appliedUpTo: Slot?
@@ -90,7 +90,7 @@ package enum TableVerification {
             return [Finding(.damaged, path, StorageError.onlyCopy(lines.joined(separator: ", and "), inReplica: directory).description)]
         }
         if let appliedUpTo, lines.isEmpty {
-            return [Finding(.sound, path, "sound: applied up to \(appliedUpTo), chosen up to \(replica.chosenUpTo)")]
+            return [Finding(.intact, path, "sound: applied up to \(appliedUpTo), chosen up to \(replica.chosenUpTo)")]
         }
         let remedy = "the node makes the table again once it meets that, or if you move its files away"
         return lines.map { Finding(.repairable, path, "\($0); \(remedy)") }

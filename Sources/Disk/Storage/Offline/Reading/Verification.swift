@@ -5,7 +5,7 @@ package struct Finding: Hashable, Sendable, CustomStringConvertible {
     /// Ascending.
     package enum Severity: Hashable, Sendable, Comparable {
         /// No problem.
-        case sound
+        case intact
         /// A problem that the node repairs by itself.
         case repairable
         /// A problem that only a peer with intact files can repair. One node's files do not show whether there is such a peer.

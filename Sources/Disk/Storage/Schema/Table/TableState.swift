@@ -33,14 +33,14 @@ struct TableState: Hashable {
     static func read(_ connection: borrowing Connection) throws(StorageError) -> TableState? {
         guard let found = try unchecked(connection) else { return nil }
         // No checksum covers the id, but with another one SQLite would refuse the next update.
-        guard found.isSound, try connection.integer("SELECT id FROM state") == 1 else {
+        guard found.isIntact, try connection.integer("SELECT id FROM state") == 1 else {
             throw .damaged(connection.path, "the state row is not what this program wrote")
         }
         return found.state
     }
 
     /// The row as stored, and whether it matches its checksum. Nil if there is no row.
-    static func unchecked(_ connection: borrowing Connection) throws(StorageError) -> (state: TableState, isSound: Bool)? {
+    static func unchecked(_ connection: borrowing Connection) throws(StorageError) -> (state: TableState, isIntact: Bool)? {
         // A snapshot of an older release lacks some columns, and is read without an upgrade.
         let present = try connection.rows("SELECT name FROM pragma_table_info('state')") { $0.text(0) }
         let newer = ["is_copy", "time", "other_databases", "ttl_counts", "state_checksum"].map { present.contains($0) ? $0 : "NULL" }

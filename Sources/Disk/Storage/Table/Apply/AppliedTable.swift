@@ -69,32 +69,37 @@ struct AppliedTable: ~Copyable {
 
     /// `state` is that of the file at `path`, which is open and stays so. With `isRollingForward`, a start has the table to itself and replays the log.
     init(
-        path: String, sums: PageSums, _ state: TableState, _ machine: StateMachine, isRollingForward: Bool = false, medium: StorageMedium,
+        path: String, checksums: PageChecksums, _ state: TableState, _ machine: StateMachine, isRollingForward: Bool = false,
+        environment: StorageEnvironment,
         hashEvery: UInt64
     ) {
         let memory = Memory(
             state: state, machine: machine, written: MachineTables(machine),
             rowsHashes: RowsHashes(
-                state.rowsHash, at: state.appliedUpTo, stringBytesMax: 2 * min(medium.limits.unwrittenBytesMax, medium.writeBudget.share)),
-            schedule: BatchSchedule(node: state.owner.node, medium.limits, medium.writeBudget))
+                state.rowsHash, at: state.appliedUpTo,
+                stringBytesMax: 2 * min(environment.limits.unwrittenBytesMax, environment.writeBudget.share)),
+            schedule: BatchSchedule(node: state.owner.node, environment.limits, environment.writeBudget))
         let replayed = Replayed(memory: memory, rows: OverlaidRows.Memory(state, machine))
-        self.init(path: path, sums: sums, replayed, rest: [], isRollingForward: isRollingForward, medium: medium, hashEvery: hashEvery)
+        self.init(
+            path: path, checksums: checksums, replayed, rest: [], isRollingForward: isRollingForward, environment: environment,
+            hashEvery: hashEvery)
     }
 
     /// Continues from what a start has applied over the same file. `rest` holds the remaining entries, which are applied first.
     init(
-        path: String, sums: PageSums, _ replayed: Replayed, rest: [SlottedEntry], isRollingForward: Bool = false, medium: StorageMedium,
+        path: String, checksums: PageChecksums, _ replayed: Replayed, rest: [SlottedEntry], isRollingForward: Bool = false,
+        environment: StorageEnvironment,
         hashEvery: UInt64
     ) {
         let isReplaying: Bool = isRollingForward || !rest.isEmpty
         self.path = path
         self.hashEvery = hashEvery
-        readWorkMax = medium.limits.readWorkMax
-        fileSystem = medium.fileSystem
+        readWorkMax = environment.limits.readWorkMax
+        fileSystem = environment.fileSystem
         memory = replayed.memory
-        let stored = FileReader(path: path, vfs: medium.vfs, sums: sums)
-        rows = OverlaidRows(replayed.rows, over: stored, cachedBytesMax: medium.limits.cachedBytesMax)
-        rows.inlinePagesMax = medium.limits.inlinePagesMax
+        let stored = FileReader(path: path, vfs: environment.vfs, checksums: checksums)
+        rows = OverlaidRows(replayed.rows, over: stored, cachedBytesMax: environment.limits.cachedBytesMax)
+        rows.inlinePagesMax = environment.limits.inlinePagesMax
         recorder = ApplyRecorder(node: replayed.memory.state.owner.node)
         recorder.refusals = replayed.refusals
         recorder.owesAllParts = !replayed.memory.machine.deferred.parts.all.isEmpty
@@ -174,7 +179,7 @@ struct AppliedTable: ~Copyable {
     mutating func takeWantsStep() -> Bool? {
         let wants =
             memory.machine.deferred.wantsStep
-            && (!isBatchInFlight || memory.schedule.hasRoomForSteps(valueBytes: rows.memory.changes.valueBytes))
+            && (!isBatchInFlight || memory.schedule.hasCapacityForSteps(valueBytes: rows.memory.changes.valueBytes))
         return exchange(&reportedWantsStep, with: wants) == wants ? nil : wants
     }
 
@@ -248,7 +253,7 @@ struct AppliedTable: ~Copyable {
     }
 
     private func fitsInline(_ write: AnyWrite) -> Bool {
-        guard let key = write.operation.briefKey else { return false }
+        guard let key = write.operation.inlineKey else { return false }
         return rows.holdsString(of: key)
     }
 
@@ -379,14 +384,14 @@ struct AppliedTable: ~Copyable {
     mutating func beginReadSlice() {
         rows.effort.count = -readWorkMax - (waitingReads.isPlanned ? rows.effort.count : 0)
         waitingReads.isPlanned = false
-        waitingReads.obstacle = nil
+        waitingReads.stallCause = nil
     }
 
     /// Returns how soon the reads need another time slice, or nil if they need none or wait for a long read.
     mutating func endReadSlice() -> TimeSpan? {
-        waitingReads.isPlanned = isReadBudgetSpent || waitingReads.obstacle != nil
+        waitingReads.isPlanned = isReadBudgetSpent || waitingReads.stallCause != nil
         rows.effort.count = 0
-        guard waitingReads.obstacle == .disk else { return waitingReads.isPlanned && waitingReads.obstacle == nil ? .zero : nil }
+        guard waitingReads.stallCause == .disk else { return waitingReads.isPlanned && waitingReads.stallCause == nil ? .zero : nil }
         // The attempts have the disk read the pages of the later reads meanwhile.
         if waitingReads.diskWait.isNew {
             let queries: [Query] = waitingReads.upcoming
@@ -435,7 +440,7 @@ struct AppliedTable: ~Copyable {
             case (nil, .success(let answer)): return answer
             case (nil, .failure(let error as TooMuchWork)): throw error
             case (.pending(let offset)?, _) where waitingReads.diskWait.extend(forPageAt: offset):
-                waitingReads.obstacle = .disk
+                waitingReads.stallCause = .disk
                 return nil
             default: break
             }
@@ -443,7 +448,7 @@ struct AppliedTable: ~Copyable {
         } catch is TooMuchWork {
             rows.effort.countMax = .max
             let isAdded = try recorder.longReads.add(query, at: time, memory.machine, over: rows, slot: appliedUpTo)
-            if !isAdded { waitingReads.obstacle = .longReads }
+            if !isAdded { waitingReads.stallCause = .longReads }
             return isAdded ? .failed(.takesLong) : nil
         }
     }

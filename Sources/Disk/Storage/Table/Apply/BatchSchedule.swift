@@ -33,9 +33,9 @@ struct BatchSchedule {
     /// The budget's count as of the last entry, for the same reason.
     private var busyCount = 1
     /// For how many commands, or changed keys and elements, the disk has room if all replicas write at once.
-    private var ownRoom = Self.diskRoomMin
+    private var ownCapacity = Self.diskCapacityMin
     /// The same for the space that is far from the reserve. The busy replicas share it.
-    private var spareRoom = 0
+    private var spareCapacity = 0
 
     static let intervalsMax = 50
     private static let startIntervalsMax = 20
@@ -52,7 +52,7 @@ struct BatchSchedule {
     private static let largeTableBatches = 6
     /// For a scattered delete SQLite may balance three pages of rows. It also changes a page in the indexes of keys and of TTLs.
     private static let diskBytesOfChange = UInt64(5 * DatabaseKind.pageBytes)
-    private static let diskRoomMin = 32
+    private static let diskCapacityMin = 32
     /// A smaller batch rewrites about as many pages as a full one. So only a load that has lasted for so many batches gets one.
     private static let batchesBeforeStagger = 4
 
@@ -88,18 +88,18 @@ struct BatchSchedule {
     mutating func fit(freeBytes: UInt64?) {
         let free = freeBytes ?? .max
         let usable = max(free / 2, limits.reserve.batchBytesOnFullDisk) / UInt64(budget.replicaCount)
-        ownRoom = max(Int(usable / Self.diskBytesOfChange), Self.diskRoomMin)
-        spareRoom = Int((free - min(free, limits.reserve.ampleFreeBytes)) / 2 / Self.diskBytesOfChange)
+        ownCapacity = max(Int(usable / Self.diskBytesOfChange), Self.diskCapacityMin)
+        spareCapacity = Int((free - min(free, limits.reserve.ampleFreeBytes)) / 2 / Self.diskBytesOfChange)
     }
 
-    private var diskRoom: Int { max(ownRoom, spareRoom / busyCount) }
+    private var diskCapacity: Int { max(ownCapacity, spareCapacity / busyCount) }
 
     /// Deleting the elements of removed collections may change so many pages, beside those of the batch's own changes.
-    var removalPagesMax: Int { 2 * diskRoom }
+    var removalPagesMax: Int { 2 * diskCapacity }
 
     /// Whether memory is full until the next batch is taken.
     func isFull(keyCount: UInt64, changedCount: Int, valueBytes: Int, pagedBytes: Int) -> Bool {
-        if max(commandCount, changedCount) >= diskRoom { return true }
+        if max(commandCount, changedCount) >= diskCapacity { return true }
         // Paged strings may exceed the budget, or each small change of one would fill a batch.
         if max(byteCount, valueBytes - pagedBytes) >= budgetBytes { return true }
         if commandCount >= staggered(entriesMax(keyCount: keyCount)) { return true }
@@ -107,7 +107,7 @@ struct BatchSchedule {
     }
 
     /// Half of the memory is kept for other commands while a batch is being written.
-    func hasRoomForSteps(valueBytes: Int) -> Bool { 2 * valueBytes < min(staggered(limits.unwrittenBytesMax), budgetBytes) }
+    func hasCapacityForSteps(valueBytes: Int) -> Bool { 2 * valueBytes < min(staggered(limits.unwrittenBytesMax), budgetBytes) }
 
     private func staggered(_ size: Int) -> Int { max(1, batchesOfLoad == Self.batchesBeforeStagger ? stagger.shorten(size) : size) }
 

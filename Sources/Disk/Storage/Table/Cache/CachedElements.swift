@@ -16,7 +16,7 @@ final class CachedElements {
     /// What the maps and the allocator take for a collection, and for each element or range.
     private static let emptyBytes: Int = 768
     private static let entryBytes: Int = 128
-    private static let evictedAtOnceMax: Int = 64
+    private static let evictedPerStepMax: Int = 64
 
     init(of collection: UInt64, index: Int) {
         self.collection = collection
@@ -64,11 +64,11 @@ final class CachedElements {
     /// Forgets the beginning of a range, or all of a short one.
     func evictSome() {
         guard let known = range(notBelow: hand) ?? range(notBelow: []) else { return }
-        let evicted = elements.elements(in: known, limit: Self.evictedAtOnceMax)
+        let evicted = elements.elements(in: known, limit: Self.evictedPerStepMax)
         for element in evicted { set(nil, at: element.subkey) }
         remove(known)
         hand = known.upper
-        guard evicted.count == Self.evictedAtOnceMax, let last = evicted.last else { return }
+        guard evicted.count == Self.evictedPerStepMax, let last = evicted.last else { return }
         let rest = known.following(last.subkey)
         if !rest.isEmpty { insert(rest) }
     }

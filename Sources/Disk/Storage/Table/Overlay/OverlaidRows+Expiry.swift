@@ -30,28 +30,28 @@ extension OverlaidRows {
         var keys: [Key] = []
         var fieldCounts: [Key: Int] = [:]
         var taken: ExpiringRow.Place?
-        var room: Int = max(queue.debt, 0) + extraWork
+        var workLeft: Int = max(queue.debt, 0) + extraWork
         while true {
             if queue.needsLoad { queue.loads(try expiring(after: queue.loadedUpTo)) }
             guard let next = queue.first else { break }
             // Each write of a key puts it into the queue again.
             if next.place != taken, isCurrent(next) {
-                guard next.place.expiresAt <= time, room > 0 else { break }
+                guard next.place.expiresAt <= time, workLeft > 0 else { break }
                 if next.isHash {
                     let count: Int = try dueFieldCount(
-                        of: next.key, at: time, limit: max(room / ExpiryWork.ofField, ExpiryWork.fieldsOfEntry))
+                        of: next.key, at: time, limit: max(workLeft / ExpiryWork.ofField, ExpiryWork.fieldsOfEntry))
                     if count > 0 { fieldCounts[next.key] = count }
-                    room -= count * ExpiryWork.ofField
+                    workLeft -= count * ExpiryWork.ofField
                 }
                 keys.append(next.key)
                 taken = next.place
-                room -= ExpiryWork.of(next.key)
+                workLeft -= ExpiryWork.of(next.key)
                 queue.takenUpTo = max(queue.takenUpTo, next.place.expiresAt)
             }
             _ = queue.popFirst()
         }
         // A small debt can take a whole entry of fields. The excess is a credit while the backlog lasts.
-        queue.debt = room > 0 ? 0 : min(queue.debt, extraWork == 0 ? room : 0)
+        queue.debt = workLeft > 0 ? 0 : min(queue.debt, extraWork == 0 ? workLeft : 0)
         memory.expiring = queue
         return (keys, fieldCounts)
     }

@@ -9,7 +9,7 @@ final class FileReader {
     let path: String
     let vfs: String?
     /// Nil for a backup's file, which was checked as a whole.
-    let sums: PageSums?
+    let checksums: PageChecksums?
     private var checksSinceUse = 0
     private var reader: ReadStatements?
     private var cacheBytes = 16 << 20
@@ -24,8 +24,8 @@ final class FileReader {
     private var isNonblocking = false
 
     /// The table's writer has opened the file before, so the file is complete.
-    init(path: String, vfs: String?, sums: PageSums?) {
-        self.sums = sums
+    init(path: String, vfs: String?, checksums: PageChecksums?) {
+        self.checksums = checksums
         self.path = path
         self.vfs = vfs
     }
@@ -93,7 +93,7 @@ final class FileReader {
 
     func open() throws(StorageError) -> ReadStatements {
         if let reader { return reader }
-        let reader = try ReadStatements(path: path, cacheBytes: cacheBytes, vfs: vfs, sums: sums)
+        let reader = try ReadStatements(path: path, cacheBytes: cacheBytes, vfs: vfs, checksums: checksums)
         if let closedAt { try reader.check(isAtLeast: closedAt) }
         self.reader = reader
         return reader

@@ -19,7 +19,7 @@ final class TableView: RowsView {
     init(_ memory: OverlaidRows.Memory, over file: FileReader) throws {
         path = file.path
         batchCount = memory.batchCount
-        let stored = FileReader(path: path, vfs: file.vfs, sums: file.sums)
+        let stored = FileReader(path: path, vfs: file.vfs, checksums: file.checksums)
         try stored.fitCache(byteCount: Self.pageCacheBytes)
         try stored.holdPresentState()
         rows = Mutex(OverlaidRows(memory, over: stored, cachedBytesMax: 0))

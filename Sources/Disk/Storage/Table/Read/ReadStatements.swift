@@ -16,9 +16,9 @@ final class ReadStatements {
     private let selectElements: Statement
     private let selectElementsReversed: Statement
 
-    init(path: String, cacheBytes: Int, vfs: String?, sums: PageSums?) throws(StorageError) {
+    init(path: String, cacheBytes: Int, vfs: String?, checksums: PageChecksums?) throws(StorageError) {
         connection = try Connection(
-            path: path, access: .readOnly, busyTimeout: Int32(Database.busyReadingMilliseconds), vfs: vfs, sums: sums)
+            path: path, access: .readOnly, busyTimeout: Int32(Database.busyReadingMilliseconds), vfs: vfs, checksums: checksums)
         try connection.limitCache(byteCount: cacheBytes)
         begin = try connection.prepare("BEGIN")
         end = try connection.prepare("COMMIT")

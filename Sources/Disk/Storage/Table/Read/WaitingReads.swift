@@ -6,7 +6,7 @@ import DecreeShardState
 
 /// The reads that wait behind a long one or for the disk, in their order. The table takes them in turns with its other work.
 struct WaitingReads {
-    enum Obstacle {
+    enum Blocker {
         case disk
         /// `LongReadViews` has no room. No time slice is planned until it has.
         case longReads
@@ -18,7 +18,7 @@ struct WaitingReads {
     /// A `TableWork.waitingReads` is under way.
     var isPlanned: Bool = false
     /// What the first read waits for.
-    var obstacle: Obstacle?
+    var blocker: Blocker?
     var diskWait = DiskWait()
 
     var upcoming: [Query] { reads[start...].prefix(64).map(\.query) }

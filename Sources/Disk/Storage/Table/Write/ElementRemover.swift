@@ -7,7 +7,7 @@ struct ElementRemover {
     private var freeHalfPages: Int64
 
     /// The elements of a larger collection are deleted in steps.
-    private static let deletedAtOnceMax: Int64 = 1000
+    private static let deletedPerStepMax: Int64 = 1000
     private static let elementsPerStep = 2000
     private static let collectionsPerStep = 64
     private static let bytesPerStep: Int64 = 16 << 20
@@ -47,7 +47,7 @@ struct ElementRemover {
         let count = try connection.prepare(
             """
             SELECT count(*), count(long_value)
-            FROM (SELECT long_value FROM element_rows WHERE collection = ?1 LIMIT \(Self.deletedAtOnceMax + 1))
+            FROM (SELECT long_value FROM element_rows WHERE collection = ?1 LIMIT \(Self.deletedPerStepMax + 1))
             """)
         let long = try connection.prepare("DELETE FROM long_values WHERE id IN (SELECT long_value FROM element_rows WHERE collection = ?1)")
         let rows = try connection.prepare("DELETE FROM element_rows WHERE collection = ?1")
@@ -58,7 +58,7 @@ struct ElementRemover {
             let (elements, longValues) = (count.integer(0), count.integer(1))
             count.reset()
             let cost = Self.halfPages(elements: elements, longValues: longValues)
-            guard elements <= Self.deletedAtOnceMax, cost <= freeHalfPages else {
+            guard elements <= Self.deletedPerStepMax, cost <= freeHalfPages else {
                 try later.run(with: collection)
                 continue
             }

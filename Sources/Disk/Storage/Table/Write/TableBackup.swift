@@ -5,12 +5,12 @@ import DecreeSQLite
 /// The file of a snapshot, right after its last page was copied.
 struct TableCopy: Sendable {
     let state: TableState
-    let sums: PageSums
+    let checksums: PageChecksums
 }
 
 /// Why no snapshot was made. The replica goes on.
 enum SnapshotFailure: Error {
-    case lacksRoom(DiskShortage)
+    case lacksSpace(DiskShortage)
     case other(StorageError)
 }
 
@@ -31,7 +31,7 @@ struct TableBackup: ~Copyable {
 
     let path: String
     /// The sums of the copy. They guard it until it has its hash.
-    let sums: PageSums
+    let checksums: PageChecksums
     private let backup: Backup
     private let destination: Connection
 
@@ -40,14 +40,14 @@ struct TableBackup: ~Copyable {
 
     /// `path` is free. The file there becomes a database only when the copy is complete.
     init(of table: borrowing Connection, to path: String, vfs: String?) throws(StorageError) {
-        let sums = PageSums(PageMap(sums: []))
-        let destination = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs, sums: sums)
+        let checksums = PageChecksums(PageMap(checksums: []))
+        let destination = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs, checksums: checksums)
         // No other connection sees the file before it is complete and synced.
         try destination.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -4096")
         backup = try Backup(from: table, to: destination)
         self.destination = destination
         self.path = path
-        self.sums = sums
+        self.checksums = checksums
     }
 
     var copiedPages: Int { backup.copiedPages }
@@ -62,13 +62,13 @@ extension TableFile {
     }
 
     /// Call it outside of any transaction: SQLite does not copy while its own connection writes.
-    mutating func stepBackup(_ step: TableBackup.Step, to path: String, _ medium: StorageMedium) throws(StorageError)
+    mutating func stepBackup(_ step: TableBackup.Step, to path: String, _ environment: StorageEnvironment) throws(StorageError)
         -> TableBackup.Progress
     {
         if case .first = step {
             // SQLite would not say why it can't make the file.
-            try medium.fileSystem.write([], to: path, at: 0)
-            backup = try TableBackup(of: connection, to: path, vfs: medium.vfs)
+            try environment.fileSystem.write([], to: path, at: 0)
+            backup = try TableBackup(of: connection, to: path, vfs: environment.vfs)
         }
         guard let copied = backup?.copiedPages else {
             throw StorageError(.busy, "\(path): the table was replaced meanwhile, or its writes needed the room")
@@ -81,8 +81,8 @@ extension TableFile {
             return .needsLastBatch
         }
         let isDone: Bool? = try backup?.step(pages: pages)
-        guard isDone == true, let copySums = backup?.sums else { return .hasMore }
+        guard isDone == true, let copyChecksums = backup?.checksums else { return .hasMore }
         backup = nil
-        return .ended(.success(TableCopy(state: state, sums: copySums)))
+        return .ended(.success(TableCopy(state: state, checksums: copyChecksums)))
     }
 }

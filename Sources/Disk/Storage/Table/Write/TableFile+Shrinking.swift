@@ -5,7 +5,7 @@ extension TableFile {
     /// A batch waits no longer for such a step than for a step of a snapshot.
     private static let pagesPerStep = 256
     /// A file with no more pages in use returns all free ones in one step.
-    private static let movedAtOnceMax: Int64 = 16_384
+    private static let movedPerStepMax: Int64 = 16_384
 
     private static let fullMode: Int64 = 1
     private static let usualMode: String = "PRAGMA auto_vacuum = INCREMENTAL"
@@ -16,19 +16,19 @@ extension TableFile {
     mutating func shrink(isLowOnSpace: Bool) throws(StorageError) -> ShrinkingStep {
         guard waiting.isEmpty else { return .notNeeded }
         if try hasElementsToRemove() {
-            if let step = obstacleToSteps { return step }
+            if let step = stepBlocker { return step }
             return try removeSomeElements()
         }
         // A process may have ended in the middle of `returnAllFreePages`.
         if try connection.integer("PRAGMA auto_vacuum") == Self.fullMode { try connection.execute(Self.usualMode) }
         guard try hasManyFreePages(isLowOnSpace: isLowOnSpace) else { return .notNeeded }
-        if let step = obstacleToSteps { return step }
-        try canMoveAllAtOnce() && !isLowOnSpace
+        if let step = stepBlocker { return step }
+        try canMoveAllInOneStep() && !isLowOnSpace
             ? returnAllFreePages() : connection.execute("PRAGMA incremental_vacuum(\(Self.pagesPerStep))")
         return try hasManyFreePages(isLowOnSpace: isLowOnSpace) ? .hasMore : .last
     }
 
-    private var obstacleToSteps: ShrinkingStep? {
+    private var stepBlocker: ShrinkingStep? {
         // A copy that is under way would have to follow each page that moves.
         if backup != nil { return .hasMore }
         // Beside a reader a step frees nothing. It lengthens the write-ahead log, and takes the room that all shards need for their deletes.
@@ -48,10 +48,10 @@ extension TableFile {
         return .hasMore
     }
 
-    private borrowing func canMoveAllAtOnce() throws(StorageError) -> Bool {
+    private borrowing func canMoveAllInOneStep() throws(StorageError) -> Bool {
         let free = try connection.integer("PRAGMA freelist_count") ?? 0
         let used = try (connection.integer("PRAGMA page_count") ?? 0) - free
-        return used <= min(Self.movedAtOnceMax, free) && gate.hasRoom(forFrames: used, connection)
+        return used <= min(Self.movedPerStepMax, free) && gate.hasFreeSpace(forFrames: used, connection)
     }
 
     /// An incremental step searches the list of free pages for each page that it returns, which takes quadratic time in all. A commit
@@ -61,7 +61,7 @@ extension TableFile {
             try connection.execute("PRAGMA auto_vacuum = FULL")
         } catch {
             // The connection keeps the mode although the file has not taken it. Any other error ends the replica.
-            if StorageObstacle(error) != nil { try connection.execute(Self.usualMode) }
+            if StallCause(error) != nil { try connection.execute(Self.usualMode) }
             throw error
         }
         try connection.execute(Self.usualMode)

@@ -8,7 +8,7 @@ import DecreeShardState
 struct TableFile: ~Copyable {
     let path: String
     let connection: Connection
-    let sums: PageSums
+    let checksums: PageChecksums
     /// The table's state, as of the last commit.
     private(set) var state: TableState
     private let rows: RowWriter
@@ -17,7 +17,7 @@ struct TableFile: ~Copyable {
     /// A checkpoint has made the file durable up to this slot.
     private(set) var durableUpTo = Slot.none
     /// The last checkpoint could not copy everything, because the disk is full.
-    private(set) var lacksRoom = false
+    private(set) var lacksSpace = false
     /// The last checkpoint could not copy everything, because a reader needs the former pages.
     private(set) var isLogPinned = false
     private var checkpoints: CheckpointSchedule
@@ -42,33 +42,35 @@ struct TableFile: ~Copyable {
 
     /// Opens the table. Throws `foreign` if it belongs to another replica. Throws `damaged` if it is not what the
     /// ledger's own table has to be; it can be made again then.
-    init(path: String, sums: PageSums, medium: StorageMedium, expected: TableState) throws(StorageError) {
-        let connection = try Database.open(path, .table, vfs: medium.pacedVFS, sums: sums)
+    init(path: String, checksums: PageChecksums, environment: StorageEnvironment, expected: TableState) throws(StorageError) {
+        let connection = try Database.open(path, .table, vfs: environment.pacedVFS, checksums: checksums)
         let state = try Self.state(connection, expected)
-        try self.init(connection, state, sums, medium: medium)
+        try self.init(connection, state, checksums, environment: environment)
     }
 
     /// What is kept of a table whose file is closed until its next use.
     struct Closed: Sendable {
         let path: String
         let state: TableState
-        let sums: PageSums
+        let checksums: PageChecksums
     }
 
     /// Throws `damaged` unless the file is as it was left.
-    init(_ closed: Closed, medium: StorageMedium) throws(StorageError) {
+    init(_ closed: Closed, environment: StorageEnvironment) throws(StorageError) {
         let changed = StorageError(.damaged, "\(closed.path) was deleted or replaced while its replica was idle")
-        guard medium.fileSystem.fileNumber(of: closed.path) != nil else { throw changed }
-        let connection = try Database.open(closed.path, .table, vfs: medium.pacedVFS, sums: closed.sums)
+        guard environment.fileSystem.fileNumber(of: closed.path) != nil else { throw changed }
+        let connection = try Database.open(closed.path, .table, vfs: environment.pacedVFS, checksums: closed.checksums)
         guard try TableState.read(connection) == closed.state else { throw changed }
         connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
-        try self.init(connection, closed.state, closed.sums, medium: medium)
+        try self.init(connection, closed.state, closed.checksums, environment: environment)
         durableUpTo = closed.state.appliedUpTo
         scrubbedUpTo = closed.state.appliedUpTo
-        idlePasses = medium.limits.idlePassesMax ?? 0
+        idlePasses = environment.limits.idlePassesMax ?? 0
     }
 
-    private init(_ connection: consuming Connection, _ state: TableState, _ sums: PageSums, medium: StorageMedium) throws(StorageError) {
+    private init(_ connection: consuming Connection, _ state: TableState, _ checksums: PageChecksums, environment: StorageEnvironment)
+        throws(StorageError)
+    {
         let connection = consume connection
         let rows = try RowWriter(connection)
         let sessions = try SessionTable(connection)
@@ -80,12 +82,12 @@ struct TableFile: ~Copyable {
         self.rows = rows
         self.sessions = sessions
         self.updateState = updateState
-        self.sums = sums
-        checkpoints = CheckpointSchedule(every: medium.limits.tableCheckpointFrames)
-        framesKept = medium.limits.tableCheckpointFrames
-        freePagesKept = medium.limits.tableFreePagesKept
-        gate = WALLimit(framesMax: medium.limits.tableFramesMax, medium)
-        watch = FileWatch(path: path, medium.fileSystem)
+        self.checksums = checksums
+        checkpoints = CheckpointSchedule(every: environment.limits.tableCheckpointFrames)
+        framesKept = environment.limits.tableCheckpointFrames
+        freePagesKept = environment.limits.tableFreePagesKept
+        gate = WALLimit(framesMax: environment.limits.tableFramesMax, environment)
+        watch = FileWatch(path: path, environment.fileSystem)
     }
 
     private static func state(
@@ -140,7 +142,7 @@ struct TableFile: ~Copyable {
     /// Returns the delay of the next step, in multiples of the usual interval. While the table does not change, each pass comes later than the one
     /// before.
     mutating func scrubSomePages() throws(StorageError) -> Int64 {
-        guard try scrub.step(connection, sums) else { return 1 }
+        guard try scrub.step(connection, checksums) else { return 1 }
         idlePasses = scrubbedUpTo == committedUpTo ? idlePasses + 1 : 0
         if idlePasses > 0 { connection.releaseCache() }
         scrubbedUpTo = committedUpTo
@@ -152,11 +154,11 @@ struct TableFile: ~Copyable {
         guard idlePasses >= passes, waiting.isEmpty, backup == nil else { return nil }
         try checkNames()
         guard try Database.truncateWAL(connection) else { return nil }
-        return Closed(path: path, state: state, sums: sums)
+        return Closed(path: path, state: state, checksums: checksums)
     }
 
     /// Writes the whole batch in one transaction. If something prevents that, returns the obstacle; nothing was written then.
-    mutating func write(_ batch: TableBatch) throws(StorageError) -> StorageObstacle? {
+    mutating func write(_ batch: TableBatch) throws(StorageError) -> StallCause? {
         invariant(batch.state.generation == state.generation, "a batch is written into the table that it was applied to")
         invariant(batch.state.appliedUpTo > committedUpTo, "batches are written in their order, each once")
         do throws(StorageError) {
@@ -173,8 +175,8 @@ struct TableFile: ~Copyable {
             if !batch.rows.removedCollections.isEmpty { hasRemovedCollections = true }
             return nil
         } catch {
-            guard let obstacle = StorageObstacle(error) else { throw error }
-            return obstacle
+            guard let stallCause = StallCause(error) else { throw error }
+            return stallCause
         }
     }
 
@@ -182,24 +184,24 @@ struct TableFile: ~Copyable {
     /// that slot.
     mutating func checkpoint(isWanted: Bool = false) throws(StorageError) -> Slot? {
         let checkpoint: Checkpoint?
-        lacksRoom = false
+        lacksSpace = false
         // Memory has room for only one further batch, so writes would stop during a checkpoint of several. Sharing one pays only in a small
         // table, whose batches write the same pages.
         let frames = connection.framesInLog
-        let isEarly = exchange(&wasLastBatchFull, with: false) && frames >= framesKept / 4 && sums.pageCount >= 8 * frames
+        let isEarly = exchange(&wasLastBatchFull, with: false) && frames >= framesKept / 4 && checksums.pageCount >= 8 * frames
         do throws(StorageError) {
             checkpoint = try isWanted || isEarly ? checkpoints.runNow(connection) : checkpoints.run(connection)
         } catch {
             // The log keeps what the file has no room for, and the next checkpoint finds it there.
-            lacksRoom = error.kind == .full
-            if lacksRoom { return nil }
+            lacksSpace = error.kind == .full
+            if lacksSpace { return nil }
             throw error
         }
         guard let checkpoint else { return nil }
         isLogPinned = !checkpoint.isComplete
         if isLogPinned { return nil }
         // Another program may have copied the frames.
-        try sums.settle()
+        try checksums.settle()
         // The next open reads the whole log, so empty it. If a reader prevents that, a later checkpoint does it.
         if checkpoint.frames >= framesKept {
             do throws(StorageError) {

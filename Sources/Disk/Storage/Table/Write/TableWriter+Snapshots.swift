@@ -11,10 +11,10 @@ extension TableWriter {
         guard !file.isClosing else { return nil }
         return file.perform { (file) throws(StorageError) in
             do throws(StorageError) {
-                if let shortage = try claimSpace(forCopyAt: path, &file) { return .ended(.failure(.lacksRoom(shortage))) }
-                return try file.stepBackup(step, to: path, medium)
+                if let shortage = try claimSpace(forCopyAt: path, &file) { return .ended(.failure(.lacksSpace(shortage))) }
+                return try file.stepBackup(step, to: path, environment)
             } catch {
-                let isCopyDamaged = file.backup?.sums.mismatch != nil
+                let isCopyDamaged = file.backup?.checksums.mismatch != nil
                 file.backup = nil
                 guard error.kind == .full || error.kind == .busy || isCopyDamaged else { throw error }
                 return .ended(.failure(.other(error)))
@@ -31,20 +31,22 @@ extension TableWriter {
     /// Deletes the copy if the rest of it does not fit.
     private func claimSpace(forCopyAt path: String, _ file: inout TableFile) throws(StorageError) -> DiskShortage? {
         let byteCount = UInt64(try file.pageCount() * DatabaseKind.pageBytes)
-        let written: UInt64 = try medium.fileSystem.byteCount(of: path) ?? 0
+        let written: UInt64 = try environment.fileSystem.byteCount(of: path) ?? 0
         claimedPath.withLock { $0 = path }
         guard let shortage = snapshotSpace.claim(path, byteCount: byteCount, written: written) else { return nil }
         file.backup = nil
-        try medium.fileSystem.delete(path)
+        try environment.fileSystem.delete(path)
         snapshotSpace.release(path)
         return shortage
     }
 
     /// Replaces the open file, and its state, with the file at `path`. It retries while a lock or a full disk blocks it.
-    func switchOver(to path: String, sums: PageSums, _ expected: TableState, then: @escaping @Sendable (TableState, StateMachine) -> Void) {
+    func switchOver(
+        to path: String, checksums: PageChecksums, _ expected: TableState, then: @escaping @Sendable (TableState, StateMachine) -> Void
+    ) {
         executor.enqueue { [self] in
             let found: Result<(TableState, StateMachine), StorageError>? = file.attempt { (file) throws(StorageError) in
-                let next = try TableFile(path: path, sums: sums, medium: medium, expected: expected)
+                let next = try TableFile(path: path, checksums: checksums, environment: environment, expected: expected)
                 next.connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
                 let machine = try next.machine()
                 file = next
@@ -53,7 +55,8 @@ extension TableWriter {
             switch found {
             case nil: return
             case .success(let (state, machine)): then(state, machine)
-            case .failure: executor.enqueue(after: Self.retryInterval) { [self] in switchOver(to: path, sums: sums, expected, then: then) }
+            case .failure:
+                executor.enqueue(after: Self.retryInterval) { [self] in switchOver(to: path, checksums: checksums, expected, then: then) }
             }
         }
     }

@@ -9,7 +9,7 @@ import Synchronization
 final class TableWriter: Sendable {
     let executor: any StorageExecutor
     let handlers: StorageHandlers
-    let medium: StorageMedium
+    let environment: StorageEnvironment
     let file: GuardedFile<TableFile>
     let share: CacheShare?
     let snapshotSpace: SnapshotSpace
@@ -38,28 +38,29 @@ final class TableWriter: Sendable {
     private static let cacheBytesOfScatteredChange = 3 * DatabaseKind.pageBytes
     /// A table that gets only so many batches within so long after an idle time is closed again at once. Otherwise one write to each of
     /// a thousand shards would keep all their tables open.
-    private static let briefUse: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
-    private static let lateUpkeep = TimeSpan.milliseconds(40_000)
+    private static let shortUse: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
+    private static let lateMaintenance = TimeSpan.milliseconds(40_000)
     static let retryInterval = TimeSpan.milliseconds(Int64(Database.busySliceMilliseconds))
 
     init(
-        _ file: consuming sending TableFile, nodeDirectory: String, medium: StorageMedium, executor: any StorageExecutor,
+        _ file: consuming sending TableFile, nodeDirectory: String, environment: StorageEnvironment, executor: any StorageExecutor,
         handlers: StorageHandlers, failed: @escaping @Sendable (StorageError) -> Void, hasClosed: @escaping @Sendable (TableState) -> Void
     ) {
         self.hasClosed = hasClosed
         self.executor = executor
         self.handlers = handlers
-        self.medium = medium
-        share = medium.cacheBudget.map(CacheShare.init)
+        self.environment = environment
+        share = environment.cacheBudget.map(CacheShare.init)
         self.nodeDirectory = nodeDirectory
-        snapshotSpace = SnapshotSpace(directory: nodeDirectory, medium)
+        snapshotSpace = SnapshotSpace(directory: nodeDirectory, environment)
         spread = Int64((file.state.incarnation.rawValue ^ UInt64(file.state.owner.shard.rawValue)) % 1000)
         let logPath = file.path + "-wal"
         self.file = GuardedFile(file, failed: failed)
         // The next replica that opens can use this one's memory, and the elections need not share the processors with maintenance.
-        if medium.limits.closesAtStart, (try? medium.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.idleLogBytesMax, closeIfIdle(passes: 0)
+        if environment.limits.closesAtStart, (try? environment.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.idleLogBytesMax,
+            closeIfIdle(passes: 0)
         {
-            executor.enqueue(after: Self.lateUpkeep + .milliseconds(60 * spread)) { [weak self] in
+            executor.enqueue(after: Self.lateMaintenance + .milliseconds(60 * spread)) { [weak self] in
                 self?.planShrinking()
                 self?.planScrub()
             }
@@ -94,7 +95,7 @@ final class TableWriter: Sendable {
         /// A snapshot has replaced the table since.
         case nothingWaits
         case written
-        case met(StorageObstacle)
+        case met(StallCause)
     }
 
     private func writeFirst(_ written: @escaping @Sendable () -> Void) {
@@ -102,7 +103,7 @@ final class TableWriter: Sendable {
             guard let batch = file.waiting.first else { return .nothingWaits }
             try yieldSpace(to: &file)
             try fitCache(of: &file, to: batch.rows)
-            if let obstacle = try file.write(batch) { return .met(obstacle) }
+            if let stallCause = try file.write(batch) { return .met(stallCause) }
             try fitCache(of: &file)
             file.waiting.removeFirst()
             return .written
@@ -114,11 +115,11 @@ final class TableWriter: Sendable {
             written()
             checkpoint()
             planShrinking()
-            closeAfterBriefUse()
-        case .met(let obstacle):
-            reportStall(obstacle)
+            closeAfterShortUse()
+        case .met(let stallCause):
+            reportStall(stallCause)
             let delay: TimeSpan =
-                if case .reader = obstacle { .milliseconds(medium.limits.readerRetryMilliseconds) } else { Self.retryInterval }
+                if case .reader = stallCause { .milliseconds(environment.limits.readerRetryMilliseconds) } else { Self.retryInterval }
             executor.enqueue(after: delay) { [weak self] in
                 guard let self, !file.isClosing else { return }
                 writeFirst(written)
@@ -126,15 +127,15 @@ final class TableWriter: Sendable {
         }
     }
 
-    private func closeAfterBriefUse() {
+    private func closeAfterShortUse() {
         let isFirst: Bool = batchesSinceIdle.withLock { count in
             count? += 1
             return count == 1
         }
         guard isFirst else { return }
-        executor.enqueue(after: Self.briefUse.time) { [weak self] in
+        executor.enqueue(after: Self.shortUse.time) { [weak self] in
             guard let self, !file.isClosing else { return }
-            if batchesSinceIdle.withLock({ $0 ?? .max }) <= Self.briefUse.batchCount { _ = closeIfIdle(passes: 0) }
+            if batchesSinceIdle.withLock({ $0 ?? .max }) <= Self.shortUse.batchCount { _ = closeIfIdle(passes: 0) }
             batchesSinceIdle.withLock { $0 = nil }
         }
     }
@@ -147,18 +148,18 @@ final class TableWriter: Sendable {
     /// their writes are paced over the whole batch.
     private func fitCache(of file: inout TableFile, to changes: RowChanges) throws(StorageError) {
         guard let share else { return }
-        let wanted = medium.limits.batchPageBytesMin + changes.scatteredCount * Self.cacheBytesOfScatteredChange
-        try file.fitCache(byteCount: min(wanted, max(share.byteCount, medium.batchPageBytes)))
+        let wanted = environment.limits.batchPageBytesMin + changes.scatteredCount * Self.cacheBytesOfScatteredChange
+        try file.fitCache(byteCount: min(wanted, max(share.byteCount, environment.batchPageBytes)))
     }
 
-    private func reportStall(_ obstacle: StorageObstacle) {
-        if obstacle == .noRoom { giveReserveUp() }
-        if case .reader = obstacle { handlers.completed(.tableWaitsForReader) }
+    private func reportStall(_ stallCause: StallCause) {
+        if stallCause == .diskFull { giveReserveUp() }
+        if case .reader = stallCause { handlers.completed(.tableWaitsForReader) }
         guard let milliseconds = reports.withLock({ $0.waited() }),
             let path = file.perform({ (file) throws(StorageError) in file.path })
         else { return }
-        let named = obstacle.named { medium.fileSystem.lockHolders(of: path) }
-        let stall = StorageStall(path: path, milliseconds: milliseconds, obstacle: named)
+        let named = stallCause.named { environment.fileSystem.lockHolders(of: path) }
+        let stall = StorageStall(path: path, milliseconds: milliseconds, stallCause: named)
         reports.withLock { $0.stall = stall }
         handlers.stalled(stall)
     }
@@ -167,16 +168,16 @@ final class TableWriter: Sendable {
 
     private func giveReserveUp() {
         snapshotSpace.deleteIdle()
-        var room = DiskSpace(directory: nodeDirectory, medium)
-        _ = room.noteDiskFull()
+        var diskSpace = DiskSpace(directory: nodeDirectory, environment)
+        _ = diskSpace.noteDiskFull()
     }
 
     /// Call it on the executor. It makes everything in the file durable, and uses the reserve for that if it has to.
-    func checkpointWithoutRoom() {
+    func checkpointOnFullDisk() {
         planShrinking(isLowOnSpace: true)
         guard file.perform({ (file) throws(StorageError) in file.durableUpTo < file.committedUpTo }) == true else { return }
         checkpoint(isWanted: true)
-        guard file.perform({ (file) throws(StorageError) in file.lacksRoom }) == true else { return }
+        guard file.perform({ (file) throws(StorageError) in file.lacksSpace }) == true else { return }
         giveReserveUp()
         checkpoint(isWanted: true)
     }
@@ -189,7 +190,7 @@ final class TableWriter: Sendable {
             guard let self, !file.isClosing else { return }
             isShrinkingPlanned.store(false, ordering: .relaxed)
             let result = file.attempt { (file) throws(StorageError) in try file.shrink(isLowOnSpace: isLowOnSpace) }
-            // A step makes room, but needs some first. The next batch or `checkpointWithoutRoom` tries it again.
+            // A step makes room, but needs some first. The next batch or `checkpointOnFullDisk` tries it again.
             if case .failure(let error)? = result, error.kind == .full { giveReserveUp() }
             guard case .success(let step)? = result, step != .notNeeded else { return }
             // A file shrinks only at a checkpoint that copies everything. Such a checkpoint also shows that a reader has left.
@@ -201,7 +202,7 @@ final class TableWriter: Sendable {
     /// Call it on the executor.
     func checkpoint(isWanted: Bool = false) {
         // On a full disk the logs of all tables have to fit into one reserve. So each starts over after every transaction.
-        let isWanted = isWanted || DiskSpace(directory: nodeDirectory, medium).isShort
+        let isWanted = isWanted || DiskSpace(directory: nodeDirectory, environment).isShort
         let after: (durable: Slot?, isBehind: Bool)? = file.perform { (file) throws(StorageError) in
             if isWanted { try file.checkNames() }
             usedBytes.store(try file.usedBytes(), ordering: .relaxed)
@@ -225,7 +226,7 @@ final class TableWriter: Sendable {
     }
 
     private func planScrub(after intervals: Int64 = 1) {
-        executor.enqueue(after: .milliseconds(intervals * medium.limits.scrubMilliseconds)) { [weak self] in
+        executor.enqueue(after: .milliseconds(intervals * environment.limits.scrubMilliseconds)) { [weak self] in
             guard let self, !file.isClosing else { return }
             let pause = file.perform { (file) throws(StorageError) in
                 try fitCache(of: &file)
@@ -233,19 +234,20 @@ final class TableWriter: Sendable {
             }
             guard let pause else { return }
             // The next pass has to open the file again, so it comes later still.
-            planScrub(after: pause > 1 && closeIfIdle(passes: medium.limits.idlePassesMax) ? 8 * pause * (1000 + spread) / 1000 : pause)
+            planScrub(
+                after: pause > 1 && closeIfIdle(passes: environment.limits.idlePassesMax) ? 8 * pause * (1000 + spread) / 1000 : pause)
         }
     }
 
     /// Returns whether the file is closed now. Its next use opens it.
     private func closeIfIdle(passes: Int?) -> Bool {
-        let room = DiskSpace(directory: nodeDirectory, medium)
-        guard let passes, !room.isShort,
+        let diskSpace = DiskSpace(directory: nodeDirectory, environment)
+        guard let passes, !diskSpace.isShort,
             let closed = file.perform({ (file) throws(StorageError) in try file.prepareClosing(after: passes) }), let closed
         else { return false }
-        file.close { [medium] (file) throws(StorageError) in
-            room.freeSpaceToOpen()
-            file = try TableFile(closed, medium: medium)
+        file.close { [environment] (file) throws(StorageError) in
+            diskSpace.freeSpaceToOpen()
+            file = try TableFile(closed, environment: environment)
         }
         handlers.completed(.tableDurable(upTo: closed.state.appliedUpTo))
         hasClosed(closed.state)

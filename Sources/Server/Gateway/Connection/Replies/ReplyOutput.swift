@@ -9,26 +9,26 @@ final class ReplyOutput {
     var isWritable = true
     /// Nil where everything has to go through the channel.
     var direct: DirectSender?
-    private let pieceBytesMax: Int
-    private var pieces = CircularBuffer<ByteBuffer>()
-    private var pieceBytes = 0
+    private let chunkBytesMax: Int
+    private var chunks = CircularBuffer<ByteBuffer>()
+    private var chunkBytes = 0
     private var sentBytes = 0
     /// The bytes that the client had not taken at the last look, and everything sent since.
     private var untakenBytes = 0
     private var isTakingWatched = false
 
-    init(pieceBytesMax: Int) { self.pieceBytesMax = pieceBytesMax }
+    init(chunkBytesMax: Int) { self.chunkBytesMax = chunkBytesMax }
 
     /// No reply waits to be sent.
-    var isEmpty: Bool { pieceBytes + newest.readableBytes == 0 }
+    var isEmpty: Bool { chunkBytes + newest.readableBytes == 0 }
 
     /// The bytes of all replies that the client has not taken.
-    var heldBytes: Int { pieceBytes + newest.readableBytes + untakenBytes }
+    var heldBytes: Int { chunkBytes + newest.readableBytes + untakenBytes }
 
     func cut() {
-        guard newest.readableBytes > pieceBytesMax else { return }
-        pieceBytes += newest.readableBytes
-        pieces.append(newest)
+        guard newest.readableBytes > chunkBytesMax else { return }
+        chunkBytes += newest.readableBytes
+        chunks.append(newest)
         newest = ByteBuffer()
     }
 
@@ -36,7 +36,7 @@ final class ReplyOutput {
     func flush(_ context: ChannelHandlerContext, taken: @escaping () -> Void) -> Int {
         let earlier = sentBytes
         // A long reply is sent in pieces. So the channel holds little, and its writability shows which client is slow.
-        while isWritable, let piece = takePiece() { send(piece, context) }
+        while isWritable, let chunk = takeChunk() { send(chunk, context) }
         if isWritable, newest.readableBytes > 0 {
             send(newest, context)
             newest.clear()
@@ -59,15 +59,15 @@ final class ReplyOutput {
         context.writeAndFlush(NIOAny(ByteBuffer())).assumeIsolated().whenComplete { _ in body() }
     }
 
-    private func takePiece() -> ByteBuffer? {
-        guard !pieces.isEmpty else { return nil }
-        guard pieces[pieces.startIndex].readableBytes > pieceBytesMax else {
-            let piece = pieces.removeFirst()
-            pieceBytes -= piece.readableBytes
-            return piece
+    private func takeChunk() -> ByteBuffer? {
+        guard !chunks.isEmpty else { return nil }
+        guard chunks[chunks.startIndex].readableBytes > chunkBytesMax else {
+            let chunk = chunks.removeFirst()
+            chunkBytes -= chunk.readableBytes
+            return chunk
         }
-        pieceBytes -= pieceBytesMax
-        return pieces[pieces.startIndex].readSlice(length: pieceBytesMax)
+        chunkBytes -= chunkBytesMax
+        return chunks[chunks.startIndex].readSlice(length: chunkBytesMax)
     }
 
     private func send(_ bytes: ByteBuffer, _ context: ChannelHandlerContext) {

@@ -26,11 +26,11 @@ struct ReplyRing {
         /// The client wants no reply.
         let isSilent: Bool
         /// Nil where the answer was known at once.
-        fileprivate(set) var command: CommandUnderway?
+        fileprivate(set) var command: CommandInFlight?
         /// Nil unless the client tracks keys.
         var tracked: TrackedCommand?
 
-        init(form: ReplyForm, version: ProtocolVersion, answer: Answer, isSilent: Bool = false, command: consuming CommandUnderway? = nil) {
+        init(form: ReplyForm, version: ProtocolVersion, answer: Answer, isSilent: Bool = false, command: consuming CommandInFlight? = nil) {
             self.form = form
             self.version = version
             self.answer = answer
@@ -73,7 +73,7 @@ struct ReplyRing {
     func waitingSlot(_ sequence: Int) -> Slot? { self[sequence].flatMap { $0.isWaiting ? $0 : nil } }
 
     /// Returns what has been answered.
-    mutating func fill(_ sequence: Int, with answer: Answer) -> CommandUnderway? {
+    mutating func fill(_ sequence: Int, with answer: Answer) -> CommandInFlight? {
         guard let slot = waitingSlot(sequence) else { violated("a command is answered once") }
         slot.answer = answer
         heldBytes += answer.byteCount
@@ -87,7 +87,7 @@ struct ReplyRing {
         return slot.command?.work
     }
 
-    var waitingCommands: [CommandUnderway] { (head..<head + count).compactMap { waitingSlot($0)?.command } }
+    var waitingCommands: [CommandInFlight] { (head..<head + count).compactMap { waitingSlot($0)?.command } }
 
     /// Removes the slot of this sequence if it is the oldest one. Its reply can then be written at once, and need not be kept.
     mutating func popWaiting(_ sequence: Int) -> Slot? { sequence == head && self[head]?.isWaiting == true ? popFirst() : nil }

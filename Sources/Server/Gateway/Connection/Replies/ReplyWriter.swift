@@ -34,7 +34,7 @@ final class ReplyWriter {
 
     init(_ gateway: Gateway) {
         self.gateway = gateway
-        output = ReplyOutput(pieceBytesMax: gateway.limits.heldOutputBytes)
+        output = ReplyOutput(chunkBytesMax: gateway.limits.heldOutputBytes)
     }
 
     /// The size of the replies that the client has not taken.
@@ -57,7 +57,7 @@ final class ReplyWriter {
     // MARK: - Replies that come later
 
     /// Reserves the reply to a command, and returns its sequence.
-    func reserve(for command: consuming CommandUnderway, _ form: ReplyForm, _ version: ProtocolVersion) -> Int {
+    func reserve(for command: consuming CommandInFlight, _ form: ReplyForm, _ version: ProtocolVersion) -> Int {
         if command.work > 0 { gateway.admission.began(command.work, &share) }
         return ring.append(ReplyRing.Slot(form: form, version: version, answer: .waiting, isSilent: isSilent, command: command))
     }
@@ -92,7 +92,7 @@ final class ReplyWriter {
         }
     }
 
-    private func ended(_ command: CommandUnderway?) {
+    private func ended(_ command: CommandInFlight?) {
         guard let command else { return }
         gateway.admission.ended(command, &share)
         gateway.clock.answered(command, client, isBatchScheduled: gateway.scheduler.isBatchScheduled)
@@ -167,5 +167,5 @@ final class ReplyWriter {
         for command in ring.waitingCommands { gateway.admission.ended(command, &share) }
     }
 
-    func discardOutput() { output = ReplyOutput(pieceBytesMax: 0) }
+    func discardOutput() { output = ReplyOutput(chunkBytesMax: 0) }
 }

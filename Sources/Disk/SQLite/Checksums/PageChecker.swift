@@ -8,9 +8,9 @@ final class PageChecker {
     typealias Read = (UnsafeMutableRawBufferPointer, _ offset: Int) -> Int32
 
     private static let pageBytes = LogLayout.pageBytes
-    private static let framesAtOnce = 16
+    private static let framesPerRead = 16
 
-    private let sums: PageSums
+    private let checksums: PageChecksums
     /// Set from the beginning of a checkpoint until its first read.
     var isCheckpointBeginning = false
     var isLogOpen = false
@@ -23,7 +23,7 @@ final class PageChecker {
     /// A checkpoint cuts the file to its size only if it has copied all frames. The sync comes next.
     private var isCheckpointComplete = false
 
-    init(_ sums: PageSums) { self.sums = sums }
+    init(_ checksums: PageChecksums) { self.checksums = checksums }
 
     // MARK: The file
 
@@ -43,12 +43,12 @@ final class PageChecker {
 
     private func readPage(_ page: Int, into bytes: UnsafeMutableRawBufferPointer, _ read: Read) -> Int32 {
         let code = read(bytes, (page - 1) * Self.pageBytes)
-        guard code == SQLITE_OK || code == SQLiteError.shortRead && page <= sums.pageCount else { return code }
+        guard code == SQLITE_OK || code == SQLiteError.shortRead && page <= checksums.pageCount else { return code }
         // This read has no lock against checkpoints. It tells SQLite to open the write-ahead log, and to read the page again.
         if page == 1, !isLogOpen, bytes[19] == 2 { return code }
-        let sum = PageChecksum.of(UnsafeRawBufferPointer(bytes), page: page)
-        if sums.map.withLock({ $0.recordRead(of: page, sum: sum) }) { return code }
-        sums.recordMismatch(ofPage: page)
+        let checksum = PageChecksum.of(UnsafeRawBufferPointer(bytes), page: page)
+        if checksums.map.withLock({ $0.recordRead(of: page, checksum: checksum) }) { return code }
+        checksums.recordMismatch(ofPage: page)
         return SQLiteError.pageMismatch
     }
 
@@ -56,27 +56,27 @@ final class PageChecker {
         guard bytes.count == Self.pageBytes else { return refuse("its header names another page size") }
         let page = offset / Self.pageBytes + 1
         guard isLogOpen else {
-            let (code, sum) = (write(), PageChecksum.of(bytes, page: page))
-            if code == SQLITE_OK { sums.map.withLock { $0.recordWrite(of: page, sum: sum) } }
+            let (code, checksum) = (write(), PageChecksum.of(bytes, page: page))
+            if code == SQLITE_OK { checksums.map.withLock { $0.recordWrite(of: page, checksum: checksum) } }
             return code
         }
-        guard let index = lastReadFrame.take(), sums.map.withLock({ $0.frame(index)?.page }) == UInt32(page) else {
+        guard let index = lastReadFrame.take(), checksums.map.withLock({ $0.frame(index)?.page }) == UInt32(page) else {
             return refuse("its -shm names the wrong frame for page \(page)")
         }
         let code = write()
-        if code == SQLITE_OK { sums.map.withLock { $0.recordCopy(ofFrame: index) } }
+        if code == SQLITE_OK { checksums.map.withLock { $0.recordCopy(ofFrame: index) } }
         return code
     }
 
     func recordTruncation(to byteCount: Int) {
         isCheckpointComplete = isLogOpen
-        if !isLogOpen { sums.map.withLock { $0.recordTruncation(toPages: byteCount / Self.pageBytes) } }
+        if !isLogOpen { checksums.map.withLock { $0.recordTruncation(toPages: byteCount / Self.pageBytes) } }
     }
 
     func syncFile(_ sync: () -> Int32) -> Int32 {
         let code = sync()
         guard exchange(&isCheckpointComplete, with: false), code == SQLITE_OK else { return code }
-        return Self.code { () throws(StorageError) in try sums.settle() }
+        return Self.code { () throws(StorageError) in try checksums.settle() }
     }
 
     // MARK: The write-ahead log
@@ -87,8 +87,8 @@ final class PageChecker {
         let (index, start) = LogLayout.position(at: offset)
         // SQLite reads a frame with its header only for its own checksum.
         guard start == LogLayout.frameHeaderBytes, code == SQLITE_OK || code == SQLiteError.shortRead else { return code }
-        guard bytes.count == Self.pageBytes, let version = sums.map.withLock({ $0.frame(index) }),
-            version.sum == PageChecksum.of(UnsafeRawBufferPointer(bytes), page: Int(version.page))
+        guard bytes.count == Self.pageBytes, let version = checksums.map.withLock({ $0.frame(index) }),
+            version.checksum == PageChecksum.of(UnsafeRawBufferPointer(bytes), page: Int(version.page))
         else { return refuse(frame: index) }
         lastReadFrame = index
         return code
@@ -97,16 +97,16 @@ final class PageChecker {
     /// A checkpoint that stopped at a bad frame would leave the file with half a commit. One that does not begin leaves an older state,
     /// which the ledger continues.
     private func checkUncopiedFrames(_ read: Read) -> Int32 {
-        let (start, versions) = sums.map.withLock { $0.uncopied }
-        return withUnsafeTemporaryAllocation(byteCount: Self.framesAtOnce * LogLayout.frameBytes, alignment: 8) { piece in
+        let (start, versions) = checksums.map.withLock { $0.uncopied }
+        return withUnsafeTemporaryAllocation(byteCount: Self.framesPerRead * LogLayout.frameBytes, alignment: 8) { chunk in
             for (number, version) in versions.enumerated() {
-                let offset = number % Self.framesAtOnce * LogLayout.frameBytes
+                let offset = number % Self.framesPerRead * LogLayout.frameBytes
                 if offset == 0 {
-                    let code = read(piece, LogLayout.offset(ofFrame: start + number))
+                    let code = read(chunk, LogLayout.offset(ofFrame: start + number))
                     guard code == SQLITE_OK || code == SQLiteError.shortRead else { return code }
                 }
-                let page = UnsafeRawBufferPointer(rebasing: piece[offset + LogLayout.frameHeaderBytes..<offset + LogLayout.frameBytes])
-                guard version.sum == PageChecksum.of(page, page: Int(version.page)) else { return refuse(frame: start + number) }
+                let page = UnsafeRawBufferPointer(rebasing: chunk[offset + LogLayout.frameHeaderBytes..<offset + LogLayout.frameBytes])
+                guard version.checksum == PageChecksum.of(page, page: Int(version.page)) else { return refuse(frame: start + number) }
             }
             return SQLITE_OK
         }
@@ -123,16 +123,16 @@ final class PageChecker {
         }
         // A transaction that writes a page again overwrites its frame, without the header.
         let own = header.take().flatMap { $0.index == index ? $0 : nil }
-        guard bytes.count == Self.pageBytes, let page = own?.page ?? sums.map.withLock({ $0.frame(index)?.page }) else {
+        guard bytes.count == Self.pageBytes, let page = own?.page ?? checksums.map.withLock({ $0.frame(index)?.page }) else {
             return refuse("its -wal has frames of another size")
         }
-        let version = PageVersion(page: page, sum: PageChecksum.of(bytes, page: Int(page)))
-        guard sums.map.withLock({ $0.recordFrame(index, version) }) else { return refuse("another program has changed its -wal") }
+        let version = PageVersion(page: page, checksum: PageChecksum.of(bytes, page: Int(page)))
+        guard checksums.map.withLock({ $0.recordFrame(index, version) }) else { return refuse("another program has changed its -wal") }
         guard let pageCount = own?.pageCount, pageCount > 0 else { return SQLITE_OK }
         prepared = (index, pageCount)
-        let versions = sums.map.withLock { $0.uncommitted(through: index) }
+        let versions = checksums.map.withLock { $0.uncommitted(through: index) }
         return Self.code { () throws(StorageError) in
-            try sums.store.withLock { (store) throws(StorageError) in try store?.prepare(versions, pageCount: pageCount) }
+            try checksums.store.withLock { (store) throws(StorageError) in try store?.prepare(versions, pageCount: pageCount) }
         }
     }
 
@@ -141,27 +141,27 @@ final class PageChecker {
         isCheckpointBeginning = false
         header = nil
         prepared = nil
-        sums.map.withLock { $0.dropUncommitted() }
+        checksums.map.withLock { $0.dropUncommitted() }
     }
 
     func recordCommit() {
         guard let (index, pageCount) = prepared.take() else { return }
-        sums.map.withLock { $0.commit(through: index, pageCount: pageCount) }
-        sums.store.withLock { $0?.commit() }
+        checksums.map.withLock { $0.commit(through: index, pageCount: pageCount) }
+        checksums.store.withLock { $0?.commit() }
     }
 
     /// SQLite starts the log over only after a complete checkpoint, which may have been another program's.
     private func restartLog() -> Int32 {
         Self.code { () throws(StorageError) in
-            try sums.settle()
-            sums.map.withLock { $0.restartLog() }
+            try checksums.settle()
+            checksums.map.withLock { $0.restartLog() }
         }
     }
 
     private func refuse(frame index: Int) -> Int32 { refuse("frame \(index + 1) of its -wal does not match its sum") }
 
     private func refuse(_ problem: String) -> Int32 {
-        sums.recordMismatch(problem)
+        checksums.recordMismatch(problem)
         return SQLiteError.pageMismatch
     }
 

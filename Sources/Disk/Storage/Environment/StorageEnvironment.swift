@@ -1,7 +1,7 @@
 import DecreeSQLite
 
 /// Where the databases are stored: in the operating system's files, or in a simulation of them.
-package struct StorageMedium: Sendable {
+package struct StorageEnvironment: Sendable {
     /// Gets the progress of a table's check before it begins, and often while it runs. Returns whether the check may go on.
     package typealias CheckSupervisor = @Sendable (CheckProgress) -> Bool
 
@@ -35,7 +35,8 @@ package struct StorageMedium: Sendable {
         self.cacheBudget = cacheBudget
     }
 
-    package static func operatingSystem(limits: StorageLimits = StorageLimits(), cacheBudget: CacheBudget? = nil) -> StorageMedium {
-        StorageMedium(vfs: LayeredVFS.plain, pacedVFS: LayeredVFS.paced, fileSystem: FileSystem(), limits: limits, cacheBudget: cacheBudget)
+    package static func operatingSystem(limits: StorageLimits = StorageLimits(), cacheBudget: CacheBudget? = nil) -> StorageEnvironment {
+        StorageEnvironment(
+            vfs: LayeredVFS.plain, pacedVFS: LayeredVFS.paced, fileSystem: FileSystem(), limits: limits, cacheBudget: cacheBudget)
     }
 }

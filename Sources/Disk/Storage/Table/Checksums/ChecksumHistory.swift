@@ -3,30 +3,30 @@ import DecreeSQLite
 
 /// What a start finds in a table's `-sums`: the sums at the last checkpoint, and the commits that may have followed. A crash may have lost
 /// the last of these commits, and another program may have checkpointed the others.
-struct SumHistory {
+struct ChecksumHistory {
     private struct Commit {
         let versions: [PageVersion]
         let pageCount: Int
-        let end: SumRecord.Position
+        let end: ChecksumRecord.Position
     }
 
     /// The state after some of the commits.
     struct State {
-        let sums: [UInt32]
-        let end: SumRecord.Position
+        let checksums: [UInt32]
+        let end: ChecksumRecord.Position
         let openFrameCount: Int
     }
 
     private var settled: [UInt32]
-    private var settledEnd = SumRecord.Position()
+    private var settledEnd = ChecksumRecord.Position()
     private var commits: [Commit] = []
 
     /// Nil unless the file begins with a sound base.
     init?(_ file: UnsafeRawBufferPointer) {
-        guard case .base(let sums)? = SumRecord.decode(file, at: &settledEnd) else { return nil }
-        settled = sums
+        guard case .base(let checksums)? = ChecksumRecord.decode(file, at: &settledEnd) else { return nil }
+        settled = checksums
         var position = settledEnd
-        while let record = SumRecord.decode(file, at: &position) {
+        while let record = ChecksumRecord.decode(file, at: &position) {
             switch record {
             case .base: return nil
             case .commit(let versions, let pageCount): commits.append(Commit(versions: versions, pageCount: pageCount, end: position))
@@ -42,21 +42,22 @@ struct SumHistory {
 
     /// The newest state that has the sums that were `found`, by page. Nil if the table has never been like that.
     func state(matching found: [UInt32: UInt32]) -> State? {
-        var differing = Set(found.filter { !mayHaveHad(sum: $0.value, page: Int($0.key)) }.keys)
+        var differing = Set(found.filter { !mayHaveHad(checksum: $0.value, page: Int($0.key)) }.keys)
         var commitCount = differing.allSatisfy { $0 > settled.count } ? 0 : nil
         for (index, commit) in commits.enumerated() {
             for version in commit.versions {
-                if found[version.page] == version.sum { differing.remove(version.page) } else { differing.insert(version.page) }
+                if found[version.page] == version.checksum { differing.remove(version.page) } else { differing.insert(version.page) }
             }
             if differing.allSatisfy({ $0 > commit.pageCount }) { commitCount = index + 1 }
         }
         guard let happened = commitCount.map({ commits[..<$0] }) else { return nil }
         return State(
-            sums: happened.reduce(into: settled) { $0.apply($1.versions, pageCount: $1.pageCount) }, end: happened.last?.end ?? settledEnd,
+            checksums: happened.reduce(into: settled) { $0.apply($1.versions, pageCount: $1.pageCount) },
+            end: happened.last?.end ?? settledEnd,
             openFrameCount: happened.reduce(0) { $0 + $1.versions.count })
     }
 
-    private func mayHaveHad(sum: UInt32, page: Int) -> Bool {
-        settled.indices.contains(page - 1) && (settled[page - 1] == sum || settled[page - 1] == PageChecksum.unknown)
+    private func mayHaveHad(checksum: UInt32, page: Int) -> Bool {
+        settled.indices.contains(page - 1) && (settled[page - 1] == checksum || settled[page - 1] == PageChecksum.unknown)
     }
 }

@@ -2,7 +2,7 @@ import DecreePaxos
 import DecreeReplica
 
 /// The heartbeats that stand for all quiescent groups of a node.
-extension NodeLife {
+extension NodeProcess {
     func tickLater() {
         simulation.after(leases.interval) { [weak self] in
             self?.perform { [weak self] in

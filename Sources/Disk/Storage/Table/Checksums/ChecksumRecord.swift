@@ -6,7 +6,7 @@ import DecreeSQLite
 ///     kind u32, page count u32, word count u32, words u32…, checksum u64
 ///
 /// Each checksum has the one before it as its seed, so a record counts only at its place.
-enum SumRecord {
+enum ChecksumRecord {
     /// Kind 1, the first record: the sum of each page.
     case base([UInt32])
     /// Kind 3: page and sum of each frame of a transaction, which may have been committed.
@@ -29,7 +29,7 @@ enum SumRecord {
     func encode(at position: inout Position) -> [UInt8] {
         let (kind, pageCount, body): (UInt32, Int, [UInt32]) =
             switch self {
-            case .base(let sums): (1, sums.count, sums)
+            case .base(let checksums): (1, checksums.count, checksums)
             case .commit(let versions, let pageCount): (3, pageCount, Self.words(of: versions))
             case .checkpoint: (4, 0, [])
             }
@@ -42,7 +42,7 @@ enum SumRecord {
     }
 
     /// Returns the record at `position`, and moves that behind it. Nil if there is no sound one.
-    static func decode(_ file: UnsafeRawBufferPointer, at position: inout Position) -> SumRecord? {
+    static func decode(_ file: UnsafeRawBufferPointer, at position: inout Position) -> ChecksumRecord? {
         let start = position.offset
         func word(_ index: Int) -> UInt32 { file.loadUnaligned(fromByteOffset: start + 4 * index, as: UInt32.self).littleEndian }
         guard start + 4 * headerWords <= file.count else { return nil }
@@ -56,13 +56,13 @@ enum SumRecord {
         case 1: return .base(body.map(word))
         case 3:
             let starts = stride(from: body.lowerBound, to: body.upperBound - 1, by: 2)
-            return .commit(starts.map { PageVersion(page: word($0), sum: word($0 + 1)) }, pageCount: Int(word(1)))
+            return .commit(starts.map { PageVersion(page: word($0), checksum: word($0 + 1)) }, pageCount: Int(word(1)))
         case 4: return .checkpoint
         default: return nil
         }
     }
 
     private static func words(of versions: [PageVersion]) -> [UInt32] {
-        (0..<2 * versions.count).map { $0.isMultiple(of: 2) ? versions[$0 / 2].page : versions[$0 / 2].sum }
+        (0..<2 * versions.count).map { $0.isMultiple(of: 2) ? versions[$0 / 2].page : versions[$0 / 2].checksum }
     }
 }

@@ -2,7 +2,7 @@ import DecreeCommands
 package import DecreeRows
 
 /// What commands read and write. Two commands may change places unless their footprints overlap.
-package struct Footprint: Hashable, Sendable {
+package struct ReadWriteSet: Hashable, Sendable {
     private(set) var reads: KeySet = []
     private(set) var writes: KeySet = []
     /// A bit for each database that those keys lie in.
@@ -33,10 +33,10 @@ package struct Footprint: Hashable, Sendable {
 
     package init(_ keys: some Sequence<Key>, isExclusive: Bool) { for key in keys { if isExclusive { write(key) } else { read(key) } } }
 
-    package static func allKeys(isExclusive: Bool) -> Footprint {
-        var footprint = Footprint()
-        footprint.wholeDatabases = Databases(read: allDatabases, written: isExclusive ? allDatabases : 0)
-        return footprint
+    package static func allKeys(isExclusive: Bool) -> ReadWriteSet {
+        var readWriteSet = ReadWriteSet()
+        readWriteSet.wholeDatabases = Databases(read: allDatabases, written: isExclusive ? allDatabases : 0)
+        return readWriteSet
     }
 
     init(deletingRowsOf database: Database) { flushedDatabases = Self.bit(database) }
@@ -57,7 +57,7 @@ package struct Footprint: Hashable, Sendable {
         case .query(let query):
             if command.concernsAllKeys { wholeDatabases.read = Self.allDatabases }
             for key in query.keys.all { read(key) }
-        case .mutation(.twoPhase(let step)): formUnion(step.footprint)
+        case .mutation(.twoPhase(let step)): formUnion(step.readWriteSet)
         case .mutation(.resetClock): formUnion(.allKeys(isExclusive: true))
         case .mutation: break
         }
@@ -82,7 +82,7 @@ package struct Footprint: Hashable, Sendable {
         databases.written |= Self.bit(Database(of: key))
     }
 
-    package mutating func formUnion(_ other: Footprint) {
+    package mutating func formUnion(_ other: ReadWriteSet) {
         reads.formUnion(other.reads)
         writes.formUnion(other.writes)
         databases.formUnion(other.databases)
@@ -91,8 +91,8 @@ package struct Footprint: Hashable, Sendable {
     }
 
     /// What is left to lock for a transaction that has the locks `held`.
-    func subtracting(_ held: Footprint) -> Footprint {
-        var rest = Footprint()
+    func subtracting(_ held: ReadWriteSet) -> ReadWriteSet {
+        var rest = ReadWriteSet()
         for key in reads where !held.uses(key) { rest.read(key) }
         for key in writes where !held.writes(key) { rest.write(key) }
         let own: Databases = held.wholeDatabases
@@ -111,16 +111,16 @@ package struct Footprint: Hashable, Sendable {
         (usesWholeDatabase ? [(nil, wholeDatabases.written != 0)] : []) + keys.sorted { $0.precedes($1) }.map { ($0, writes.contains($0)) }
     }
 
-    package func overlaps(_ other: Footprint) -> Bool { changes(other) || other.changes(self) }
+    package func overlaps(_ other: ReadWriteSet) -> Bool { changes(other) || other.changes(self) }
 
     /// Whether it may read a key that `other` reads.
-    package func shares(_ other: Footprint) -> Bool {
+    package func shares(_ other: ReadWriteSet) -> Bool {
         wholeDatabases.read & (other.wholeDatabases.read | other.databases.read) != 0 || databases.read & other.wholeDatabases.read != 0
             || !reads.isDisjoint(with: other.reads)
     }
 
     /// Whether it may write something that `other` reads or writes.
-    private func changes(_ other: Footprint) -> Bool {
+    private func changes(_ other: ReadWriteSet) -> Bool {
         if flushedDatabases & other.wholeDatabases.read != 0 { return true }
         let used = other.wholeDatabases.read | other.wholeDatabases.written
         return wholeDatabases.written & (used | other.databases.read | other.databases.written) != 0 || databases.written & used != 0
@@ -151,7 +151,7 @@ package struct Footprint: Hashable, Sendable {
 
 /// The byte form: the lists of the keys that it reads and that it writes, each ascending; the bits of the whole databases that it reads and
 /// that it writes, each u32.
-extension Footprint: ByteForm {
+extension ReadWriteSet: ByteForm {
     package var byteCount: Int { [reads, writes].joined().reduce(16) { $0 + $1.count + 3 } }
 
     package func write(to writer: inout ByteWriter) {

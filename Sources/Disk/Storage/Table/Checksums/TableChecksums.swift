@@ -3,69 +3,69 @@ import DecreeSQLite
 
 /// Gives a table its sums before it is opened. Where table and sums disagree, a check of all rows decides which of them is wrong
 /// (docs/internals/page-sums.md).
-struct TableSums {
+struct TableChecksums {
     /// Why a table gets new sums.
     private enum Cause: Equatable {
-        case noSums
+        case noChecksums
         /// Release 0.6.0 has stopped before its first check of the table.
-        case uncheckedSums
+        case unverifiedChecksums
         case suspicion(String)
 
         var suspicion: String? { if case .suspicion(let reason) = self { reason } else { nil } }
     }
 
     let path: String
-    let medium: StorageMedium
+    let environment: StorageEnvironment
 
     private static let pageBytes = DatabaseKind.pageBytes
-    private static let pieceBytes = 64 * pageBytes
+    private static let chunkBytes = 64 * pageBytes
 
-    private var files: any StorageFileSystem { medium.fileSystem }
+    private var files: any StorageFileSystem { environment.fileSystem }
 
     /// Makes the table's file, which is missing or empty.
-    func create() throws(StorageError) -> PageSums {
-        let bytes = try DatabaseTemplate.copy(.table, to: path, medium.fileSystem, vfs: medium.vfs)
-        let sums = PageSums(PageMap(unknownBytes: UInt64(bytes.count)))
-        _ = sums.check(bytes, at: 0)
-        let store = try SumFile(ofTable: path, sums.stored, files)
-        return PageSums(PageMap(sums: sums.stored), store: store)
+    func create() throws(StorageError) -> PageChecksums {
+        let bytes = try DatabaseTemplate.copy(.table, to: path, environment.fileSystem, vfs: environment.vfs)
+        let checksums = PageChecksums(PageMap(unknownBytes: UInt64(bytes.count)))
+        _ = checksums.check(bytes, at: 0)
+        let store = try ChecksumFile(ofTable: path, checksums.stored, files)
+        return PageChecksums(PageMap(checksums: checksums.stored), store: store)
     }
 
     /// Throws `damaged` if the table had to be checked, and is not sound. Throws `interrupted` if the medium's supervisor ends the check.
-    func open(as expected: TableState, _ log: WriteAheadLog, noticed: (String) -> Void) throws(StorageError) -> PageSums {
-        func renew(_ cause: Cause) throws(StorageError) -> PageSums { try self.renew(as: expected, log, cause, noticed) }
+    func open(as expected: TableState, _ log: WriteAheadLog, noticed: (String) -> Void) throws(StorageError) -> PageChecksums {
+        func renew(_ cause: Cause) throws(StorageError) -> PageChecksums { try self.renew(as: expected, log, cause, noticed) }
         if let reason = try SuspectMark(ofTable: path, files).reason() { return try renew(.suspicion(reason)) }
         var bytes: [UInt8] = []
         // An earlier process may have ended at a failed sync of this file.
-        _ = try files.renew(path + TableFiles.sumsSuffix) { bytes += $0 }
-        guard let history = bytes.withUnsafeBytes(SumHistory.init) else {
-            return try renew(bytes.first == SumRecord.uncheckedBaseKind ? .uncheckedSums : .noSums)
+        _ = try files.renew(path + TableFiles.checksumsSuffix) { bytes += $0 }
+        guard let history = bytes.withUnsafeBytes(ChecksumHistory.init) else {
+            return try renew(bytes.first == ChecksumRecord.uncheckedBaseKind ? .unverifiedChecksums : .noChecksums)
         }
-        guard let state = history.state(matching: try newestSums(of: history.openPages, log)) else {
+        guard let state = history.state(matching: try newestChecksums(of: history.openPages, log)) else {
             return try renew(.suspicion("its last commits do not match their sums"))
         }
-        let store = SumFile(ofTable: path, end: state.end, openFrameCount: state.openFrameCount, files)
-        return PageSums(PageMap(sums: state.sums, frames: log.committed), store: store)
+        let store = ChecksumFile(ofTable: path, end: state.end, openFrameCount: state.openFrameCount, files)
+        return PageChecksums(PageMap(checksums: state.checksums, frames: log.committed), store: store)
     }
 
     /// Reads the whole file, which the caller has found sound.
-    func compute() throws(StorageError) -> PageSums { try compute(Database.connect(path, .immutable, vfs: medium.vfs)) }
+    func compute() throws(StorageError) -> PageChecksums { try compute(Database.connect(path, .immutable, vfs: environment.vfs)) }
 
-    private func compute(_ connection: borrowing Connection) throws(StorageError) -> PageSums {
+    private func compute(_ connection: borrowing Connection) throws(StorageError) -> PageChecksums {
         let byteCount = try files.byteCount(of: path) ?? 0
-        let sums = PageSums(PageMap(unknownBytes: byteCount))
-        for offset in stride(from: 0, to: byteCount, by: Self.pieceBytes) {
-            _ = sums.check(try connection.readFile(at: Int(offset), count: Self.pieceBytes), at: offset)
+        let checksums = PageChecksums(PageMap(unknownBytes: byteCount))
+        for offset in stride(from: 0, to: byteCount, by: Self.chunkBytes) {
+            _ = checksums.check(try connection.readFile(at: Int(offset), count: Self.chunkBytes), at: offset)
         }
-        return sums
+        return checksums
     }
 
     /// The sums of these pages, and of all in the write-ahead log, as SQLite would read them.
-    private func newestSums(of pages: Set<UInt32>, _ log: WriteAheadLog) throws(StorageError) -> [UInt32: UInt32] {
-        var found = Dictionary(log.committed.map { ($0.page, $0.sum) }) { $1 }
+    private func newestChecksums(of pages: Set<UInt32>, _ log: WriteAheadLog) throws(StorageError) -> [UInt32: UInt32] {
+        var found = Dictionary(log.committed.map { ($0.page, $0.checksum) }) { $1 }
         let inFile = pages.filter { found[$0] == nil }.sorted()
         if inFile.isEmpty { return found }
-        let connection = try Database.connect(path, .immutable, vfs: medium.vfs)
+        let connection = try Database.connect(path, .immutable, vfs: environment.vfs)
         for page in inFile {
             let bytes = try connection.readFile(at: (Int(page) - 1) * Self.pageBytes, count: Self.pageBytes)
             found[page] = bytes.withUnsafeBytes { PageChecksum.of($0, page: Int(page)) }
@@ -75,15 +75,15 @@ struct TableSums {
 
     /// Checks all rows, and makes new sums.
     private func renew(as expected: TableState, _ log: WriteAheadLog, _ cause: Cause, _ noticed: (String) -> Void) throws(StorageError)
-        -> PageSums
+        -> PageChecksums
     {
-        let connection = try Database.connect(path, .readWrite, busyTimeout: Int32(Database.busyOpeningMilliseconds), vfs: medium.vfs)
+        let connection = try Database.connect(path, .readWrite, busyTimeout: Int32(Database.busyOpeningMilliseconds), vfs: environment.vfs)
         // A damaged table stays as it is, for a salvage.
         try connection.skipCheckpointAtClosing()
         let version = try version(connection, isSuspect: cause.suspicion != nil)
         let tableBytes = Int(try connection.integer("PRAGMA page_count") ?? 0) * Self.pageBytes
-        let meter = CheckMeter(ofTable: path, byteCount: tableBytes, supervisor: medium.checkSupervisor)
-        let sums = try meter.measure(connection) { () throws(StorageError) in
+        let meter = CheckMeter(ofTable: path, byteCount: tableBytes, supervisor: environment.checkSupervisor)
+        let checksums = try meter.measure(connection) { () throws(StorageError) in
             var frames = log.frames
             if try prepareForCheck(connection, version: version) {
                 var longer = WriteAheadLog()
@@ -97,8 +97,8 @@ struct TableSums {
                     throw StorageError(.damaged, "\(path) is damaged: \(problem)")
                 }
                 try TableCheck.requirePageSize(connection)
-                let hasLostSums = cause == .noSums && version >= Schema.pageSumsVersion
-                if let reason = hasLostSums ? "its -sums is missing or damaged" : cause.suspicion {
+                let hasLostChecksums = cause == .noChecksums && version >= Schema.pageChecksumsVersion
+                if let reason = hasLostChecksums ? "its -sums is missing or damaged" : cause.suspicion {
                     noticed("\(path): \(reason), but the table is sound: all rows were checked, and it gets new sums")
                 }
             }
@@ -106,11 +106,11 @@ struct TableSums {
             // While another program keeps the log's index, SQLite goes by that.
             frames = Array(frames.prefix(max(0, try connection.checkpoint(.passive).frames)))
             meter.begin(.sums)
-            var sums = try compute(connection).stored
-            sums.apply(frames, pageCount: pageCount)
-            return (ofPages: sums, frames: frames)
+            var checksums = try compute(connection).stored
+            checksums.apply(frames, pageCount: pageCount)
+            return (ofPages: checksums, frames: frames)
         }
-        return try store(sums.ofPages, sums.frames)
+        return try store(checksums.ofPages, checksums.frames)
     }
 
     /// Returns whether it has changed the table.
@@ -140,11 +140,11 @@ struct TableSums {
         }
     }
 
-    private func store(_ sums: [UInt32], _ frames: [PageVersion]) throws(StorageError) -> PageSums {
-        let store = try SumFile(ofTable: path, sums, files)
+    private func store(_ checksums: [UInt32], _ frames: [PageVersion]) throws(StorageError) -> PageChecksums {
+        let store = try ChecksumFile(ofTable: path, checksums, files)
         try files.sync(store.path)
         try SuspectMark(ofTable: path, files).remove()
         try files.syncDirectory(FileSystem.parent(of: path))
-        return PageSums(PageMap(sums: sums, frames: frames), store: store)
+        return PageChecksums(PageMap(checksums: checksums, frames: frames), store: store)
     }
 }

@@ -13,8 +13,8 @@ import DecreeStorage
 import DecreeVirtualWorld
 
 /// One shard in one process of a node: its server, timers, ports and two files.
-final class ShardLife {
-    unowned let life: NodeLife
+final class ShardProcess {
+    unowned let process: NodeProcess
     let ordinal: Int
     unowned let simulation: Simulation
     /// Nil without a replica.
@@ -23,7 +23,7 @@ final class ShardLife {
     /// Those of the ledger, the table, its writer, the snapshots and long reads.
     private var threads: [VirtualThread] = []
     private var writerThread: VirtualThread?
-    private var commitUnderWay: LedgerWrite?
+    private var commitInFlight: LedgerWrite?
     /// The ledger's number of commits when its whole write-ahead log was last on stable storage.
     private var syncedCommitCount: Int?
     private var powerLossCheck = PowerLossCheck()
@@ -42,20 +42,20 @@ final class ShardLife {
     private var windowStart = Instant.zero
     private var windowWakes = 0
     private(set) var recovered = ""
-    /// Set at the end of the process. `life` may be gone from then on.
+    /// Set at the end of the process. `process` may be gone from then on.
     var isOver = false
     /// When the replica's former server has ended, in this process or the one before.
     var aloneSince: Instant?
 
-    init(life: NodeLife, ordinal: Int) {
-        self.life = life
+    init(process: NodeProcess, ordinal: Int) {
+        self.process = process
         self.ordinal = ordinal
-        simulation = life.simulation
-        aloneSince = life.node.lastLifeEndedAt
+        simulation = process.simulation
+        aloneSince = process.node.lastProcessEndedAt
     }
 
     var description: ShardDescription { simulation.cluster.shards[ordinal] }
-    var node: SimulatedNode { life.node }
+    var node: SimulatedNode { process.node }
     var isWitness: Bool { simulation.isWitness(node, shard: ordinal) }
     /// The number in the name of the table's file.
     var tableGeneration: UInt64 = 1
@@ -64,19 +64,19 @@ final class ShardLife {
     var ledgerPath: String { simulation.ledgerPath(ofShard: ordinal) }
     var tablePath: String { simulation.tablePath(ofShard: ordinal, generation: tableGeneration) }
     /// Nil if the ledger can't be read at the moment.
-    private var ledgerPoints: LedgerPoints? { simulation.peek(at: node) { try? LedgerPoints(path: ledgerPath, vfs: life.vfs.name) } }
+    private var ledgerPoints: LedgerPoints? { simulation.peek(at: node) { try? LedgerPoints(path: ledgerPath, vfs: process.vfs.name) } }
 
     var server: ShardServer {
         guard let openServer else { preconditionFailure("a shard is used once it is open") }
         return openServer
     }
 
-    func open(_ medium: StorageMedium, _ handlers: StorageHandlers) throws(StorageError) {
-        let ledgerThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.ledgerDelay) }
-        let tableThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) }
-        let writerThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) }
-        let snapshotThread = VirtualThread(life: life) { [unowned node] in node.random.span(node.tableDelay) }
-        let readerThread = VirtualThread(life: life) { [unowned node] in
+    func open(_ environment: StorageEnvironment, _ handlers: StorageHandlers) throws(StorageError) {
+        let ledgerThread = VirtualThread(process: process) { [unowned node] in node.random.span(node.ledgerDelay) }
+        let tableThread = VirtualThread(process: process) { [unowned node] in node.random.span(node.tableDelay) }
+        let writerThread = VirtualThread(process: process) { [unowned node] in node.random.span(node.tableDelay) }
+        let snapshotThread = VirtualThread(process: process) { [unowned node] in node.random.span(node.tableDelay) }
+        let readerThread = VirtualThread(process: process) { [unowned node] in
             // Several entries are applied during a slow one.
             node.random.isTrue(perMille: 300) ? node.random.span(10_000...150_000) : node.random.span(node.tableDelay) * 4
         }
@@ -84,10 +84,10 @@ final class ShardLife {
         let bytesBefore = node.bytesWrittenToLogs
         let stores = try ReplicaDirectory(nodeDirectory: "/node", owner: owner, makesWitness: isWitness).open(
             ledgerExecutor: ledgerThread.executor, tableExecutor: tableThread.executor, writerExecutor: writerThread.executor,
-            snapshotExecutor: snapshotThread.executor, readerExecutor: readerThread.executor, handlers: handlers, medium: medium,
+            snapshotExecutor: snapshotThread.executor, readerExecutor: readerThread.executor, handlers: handlers, environment: environment,
             hashEvery: TableHashCheck.every, random: { node.random.next() })
         // A real process ends at once if a store fails while it opens.
-        if let failure = life.reports.failure { throw failure }
+        if let failure = process.reports.failure { throw failure }
         recovered =
             "\(description.name) promised \(stores.state.promise), chosen \(stores.state.chosenUpTo), \(stores.state.entries.count) more"
         let problems = simulation.peek(at: node) { simulation.checkRecovered(stores.state, appliedUpTo: stores.appliedUpTo, of: self) }
@@ -115,16 +115,16 @@ final class ShardLife {
         let cluster: ClusterDescription = simulation.cluster
         let settings = ShardServer.Settings(
             shard: description, node: node.id, nodes: cluster.nodes.map(\.id), cluster: node.settings(ofShard: ordinal),
-            group: life.groupSettings,
+            group: process.groupSettings,
             limits: simulation.limits.shard, receivers: history.receivers(of: description), target: history.target(of: description),
             firstRange: simulation.options.movesKeys ? cluster.history.firstRange(of: description) : nil)
         let server = startServer(settings, procedures: self, client: ShardClients.init)
         server?.mapIsKnown()
-        server?.shard = { [weak life] in life?.anyRouter?.plainShard($0) }
+        server?.shard = { [weak process] in process?.anyRouter?.plainShard($0) }
         // Only a host opens a replica again, so the process starts again instead.
         server?.onTableDamaged = { [unowned self] reason in
             node.tableFailed(reason)
-            simulation.after(.zero) { [weak life] in if let life, !life.isOver { life.node.restart() } }
+            simulation.after(.zero) { [weak process] in if let process, !process.isOver { process.node.restart() } }
         }
     }
 
@@ -137,7 +137,7 @@ final class ShardLife {
             settings: settings, recovered: stores.state, appliedUpTo: stores.appliedUpTo, rolledUpTo: stores.rolledUpTo,
             aloneSince: aloneSince, ledger: self, table: self, snapshots: self,
             procedures: procedures(), network: self, timing: self, client: client,
-            elections: life.elections, leases: node.supportedLevel > .v1 ? life.leases : nil, ordinal: ordinal)
+            elections: process.elections, leases: node.supportedLevel > .v1 ? process.leases : nil, ordinal: ordinal)
         server.onNotice = { [unowned self] notice in
             if case .leads(let ballot) = notice {
                 wasGrantedReads = false
@@ -153,7 +153,7 @@ final class ShardLife {
     func beginReading(ofTable: Bool) -> LongReader? {
         let path = ofTable ? tablePath : ledgerPath
         let limits = simulation.limits.storage
-        guard let reader = try? LongReader(path: path, vfs: life.vfs.name) else { return nil }
+        guard let reader = try? LongReader(path: path, vfs: process.vfs.name) else { return nil }
         node.fileCheck(path).readerOpened(framesMax: ofTable ? limits.tableFramesMax : limits.ledgerFramesMax)
         return reader
     }
@@ -166,8 +166,8 @@ final class ShardLife {
 
     func completed(_ event: StorageEvent) {
         idleIterations = 0
-        if case .ledgerCommitted = event, let write = commitUnderWay {
-            commitUnderWay = nil
+        if case .ledgerCommitted = event, let write = commitInFlight {
+            commitInFlight = nil
             check(node.acceptors[ordinal].synced(write, &simulation.votes[ordinal]))
             simulation.note("\(label) has synced write \(write.number)")
         }
@@ -192,7 +192,7 @@ final class ShardLife {
         guard isInstalling || compactionAllowed > powerLossCheck.points.compactedUpTo else { return }
         do {
             let problem = try simulation.peek(at: node) {
-                try powerLossCheck.problem(simulation, ordinal, node.disk, vfs: life.vfs.name) { node.checkRandom.next() }
+                try powerLossCheck.problem(simulation, ordinal, node.disk, vfs: process.vfs.name) { node.checkRandom.next() }
             }
             check(problem)
         } catch {
@@ -216,7 +216,8 @@ final class ShardLife {
     func received(_ envelope: Envelope) {
         idleIterations = 0
         // Before the group exists, other nodes have no replica of it.
-        if life.host == nil, simulation.votes[ordinal].configurations.isEmpty, !simulation.cluster.nodes(of: description).contains(node.id)
+        if process.host == nil, simulation.votes[ordinal].configurations.isEmpty,
+            !simulation.cluster.nodes(of: description).contains(node.id)
         {
             if case .introduction(let message) = envelope.message, message.wantsAnswer {
                 simulation.transport.send(.noReplica, shard: description.id, from: node, to: envelope.from.node)
@@ -253,10 +254,10 @@ final class ShardLife {
     }
 }
 
-extension ShardLife: LedgerPort, TablePort {
+extension ShardProcess: LedgerPort, TablePort {
     func commit(_ write: LedgerWrite) {
-        if commitUnderWay != nil { simulation.fail("ports: \(label) has two writes under way") }
-        commitUnderWay = write
+        if commitInFlight != nil { simulation.fail("ports: \(label) has two writes under way") }
+        commitInFlight = write
         check(simulation.levelProblem(write.entries, shard: ordinal))
         check(simulation.sizeProblem(write.entries))
         if let promise = write.promise { simulation.leases[ordinal].writes(promise, at: node.id, simulation.now) }
@@ -314,7 +315,7 @@ extension ShardLife: LedgerPort, TablePort {
     func hashRows(at slot: Slot) { stores?.table.hashRows(at: slot) }
 }
 
-extension ShardLife: SnapshotPort {
+extension ShardProcess: SnapshotPort {
     func compact(upTo slot: Slot, durableUpTo: Slot) {
         compactionAllowed = max(compactionAllowed, slot)
         stores?.ledger.compact(upTo: slot, durableUpTo: durableUpTo)
@@ -323,7 +324,7 @@ extension ShardLife: SnapshotPort {
     func extendLog(byBytes count: Int) { stores?.ledger.extendLog(byBytes: count) }
     var byteCount: Int { stores?.table.byteCount ?? 0 }
     func offer(atLeast: Slot, isFresh: Bool) { stores?.snapshots.offer(atLeast: atLeast, isFresh: isFresh) }
-    func read(_ request: SnapshotPiece) { stores?.snapshots.read(request) }
+    func read(_ request: ChunkRequest) { stores?.snapshots.read(request) }
     func store(_ chunk: SnapshotChunk) { stores?.snapshots.store(chunk) }
     func install(slot: Slot, replayThrough: Slot) {
         isInstalling = true
@@ -332,7 +333,7 @@ extension ShardLife: SnapshotPort {
     func judge(_ slot: Slot, _ judgement: SnapshotJudgement) { stores?.snapshots.judge(slot, judgement) }
 }
 
-extension ShardLife: NetworkPort {
+extension ShardProcess: NetworkPort {
     func flush() {}
 
     func send(_ envelope: Envelope, shard: ShardID) {
@@ -364,7 +365,7 @@ extension ShardLife: NetworkPort {
     }
 }
 
-extension ShardLife: TimingPort {
+extension ShardProcess: TimingPort {
     var now: Instant { node.clock.local(simulation.now) }
 
     var stamp: Stamp { Stamp(rawValue: node.wallClockMicroseconds / 1000) }
@@ -405,10 +406,10 @@ extension ShardLife: TimingPort {
     }
 
     /// Runs `body` on the event loop at this true time, unless the replica is gone by then.
-    private func perform(at instant: Instant, _ body: @escaping (ShardLife) -> Void) {
+    private func perform(at instant: Instant, _ body: @escaping (ShardProcess) -> Void) {
         simulation.agenda.add(at: instant) { [weak self] in
             guard let self, !isOver else { return }
-            life.perform { [weak self] in self.map(body) }
+            process.perform { [weak self] in self.map(body) }
         }
     }
 

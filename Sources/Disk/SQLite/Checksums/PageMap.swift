@@ -4,11 +4,11 @@ import DecreeHashing
 package struct PageVersion: Hashable, Sendable {
     /// From 1.
     package let page: UInt32
-    package let sum: UInt32
+    package let checksum: UInt32
 
-    package init(page: UInt32, sum: UInt32) {
+    package init(page: UInt32, checksum: UInt32) {
         self.page = page
-        self.sum = sum
+        self.checksum = checksum
     }
 }
 
@@ -29,30 +29,30 @@ package struct PageMap: Sendable {
     /// The file is known to have so many of the frames.
     private var settledCount = 0
 
-    /// `sums` are as of the last commit, and `frames` are the committed ones.
-    package init(sums: [UInt32], frames: [PageVersion] = []) {
-        stored = sums
-        pageCount = sums.count
+    /// `checksums` are as of the last commit, and `frames` are the committed ones.
+    package init(checksums: [UInt32], frames: [PageVersion] = []) {
+        stored = checksums
+        pageCount = checksums.count
         self.frames = frames.map { Frame(version: $0) }
         committedCount = frames.count
     }
 
     /// A map that learns each sum from the first read of its page.
     package init(unknownBytes byteCount: UInt64) {
-        self.init(sums: Array(repeating: PageChecksum.unknown, count: Int(byteCount) / PageChecksum.pageBytes))
+        self.init(checksums: Array(repeating: PageChecksum.unknown, count: Int(byteCount) / PageChecksum.pageBytes))
     }
 
     // MARK: The file
 
     /// Returns false if the file must not hold this.
-    mutating func recordRead(of page: Int, sum: UInt32) -> Bool {
+    mutating func recordRead(of page: Int, checksum: UInt32) -> Bool {
         if page <= stored.count {
-            if stored[page - 1] == PageChecksum.unknown { stored[page - 1] = sum }
-            if stored[page - 1] == sum { return true }
+            if stored[page - 1] == PageChecksum.unknown { stored[page - 1] = checksum }
+            if stored[page - 1] == checksum { return true }
         }
         // Another program's checkpoint may have copied a frame.
         for frame in frames[settledCount...].reversed() where frame.version.page == page {
-            if frame.version.sum == sum { return true }
+            if frame.version.checksum == checksum { return true }
             if frame.isCopied { break }
         }
         return false
@@ -64,8 +64,8 @@ package struct PageMap: Sendable {
     }
 
     /// Records a write of a database that has no write-ahead log.
-    mutating func recordWrite(of page: Int, sum: UInt32) {
-        store(sum, of: page)
+    mutating func recordWrite(of page: Int, checksum: UInt32) {
+        store(checksum, of: page)
         pageCount = stored.count
     }
 
@@ -103,7 +103,7 @@ package struct PageMap: Sendable {
 
     mutating func recordCopy(ofFrame index: Int) {
         frames[index].isCopied = true
-        store(frames[index].version.sum, of: Int(frames[index].version.page))
+        store(frames[index].version.checksum, of: Int(frames[index].version.page))
     }
 
     /// Records a checkpoint that has copied all frames.
@@ -118,9 +118,9 @@ package struct PageMap: Sendable {
         settledCount = 0
     }
 
-    private mutating func store(_ sum: UInt32, of page: Int) {
+    private mutating func store(_ checksum: UInt32, of page: Int) {
         if page > stored.count { stored.resize(toPages: page) }
-        stored[page - 1] = sum
+        stored[page - 1] = checksum
     }
 }
 
@@ -128,7 +128,7 @@ extension [UInt32] {
     /// Changes the sums of a database as one or several commits do.
     package mutating func apply(_ versions: some Sequence<PageVersion>, pageCount: Int) {
         resize(toPages: pageCount)
-        for version in versions where indices.contains(Int(version.page) - 1) { self[Int(version.page) - 1] = version.sum }
+        for version in versions where indices.contains(Int(version.page) - 1) { self[Int(version.page) - 1] = version.checksum }
     }
 
     /// SQLite never writes the page that has its locks, so that one stays unknown.

@@ -5,12 +5,12 @@ package import DecreeShardState
 
 /// A long command or a transaction across shards writes these keys.
 struct KeysLocked: Error {
-    let keys: Footprint
+    let keys: ReadWriteSet
 }
 
 /// The rows that a procedure sees on the table's thread, with plain calls and within a budget of steps. After a call has thrown, the run
 /// counts for nothing.
-package final class QuickRows {
+package final class BudgetedRows {
     /// The group's, in milliseconds since 1970.
     package let time: UInt64
     private(set) var preconditions: Preconditions
@@ -50,7 +50,7 @@ package final class QuickRows {
     var stepsLeft: Int { tail.table.stepsLeft }
 
     /// Returns the procedure's result; nil if it has not come to its end. Throws the errors of the table.
-    func run(_ procedure: Procedure, with port: any QuickProcedurePort) throws -> ProcedureResult? {
+    func run(_ procedure: Procedure, with port: any BudgetedProcedurePort) throws -> ProcedureResult? {
         let result = port.run(procedure, rows: self)
         if let failure, !(failure is NeedsOwnThread || failure is KeysLocked) { throw failure }
         // The reply of a stopped procedure has no conditions, and a forecast must not be its cause.
@@ -62,7 +62,7 @@ package final class QuickRows {
         try noting {
             guard tail.areAllKeysFree || tail.machine.transfers.serves(key) else { throw NeedsOwnThread() }
             guard tail.areAllKeysFree || !tail.machine.deferred.write(key) else {
-                throw KeysLocked(keys: Footprint([key], isExclusive: true))
+                throw KeysLocked(keys: ReadWriteSet([key], isExclusive: true))
             }
             if case let hashed = HashedKey(key), tail.concerns(hashed) {
                 usesUnapplied = true

@@ -49,7 +49,7 @@ extension FileSystem {
     private static let textBytesMax = 4 << 20
 
     /// Reads a whole file that no connection of this process has open.
-    static func readPieces(of path: String, _ piece: ([UInt8]) -> Void) throws(StorageError) {
+    static func readChunks(of path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw failure("open", path) }
         defer { close(descriptor) }
@@ -62,7 +62,7 @@ extension FileSystem {
             }
             guard isRead else { throw failure("read", path) }
             if bytes.isEmpty { return }
-            piece(bytes)
+            chunk(bytes)
         }
     }
 }

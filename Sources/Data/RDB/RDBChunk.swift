@@ -1,7 +1,7 @@
 package import DecreeRows
 
 /// A part of a value, so that a large one need not be in memory as a whole.
-package enum RDBPiece: Hashable, Sendable {
+package enum RDBChunk: Hashable, Sendable {
     case string(Bytes)
     case hash([RDBValue.Field])
     case set([Bytes])
@@ -28,16 +28,16 @@ package enum RDBPiece: Hashable, Sendable {
 }
 
 /// Joins the pieces of one value.
-struct JoinedPieces {
+struct JoinedChunks {
     private var strings: [Bytes] = []
     private var fields: [RDBValue.Field] = []
     private var members: [RDBValue.Member] = []
     private var entries: [WholeStream.Entry] = []
-    private var last: RDBPiece?
+    private var last: RDBChunk?
 
-    mutating func add(_ piece: RDBPiece) {
-        last = piece
-        switch piece {
+    mutating func add(_ chunk: RDBChunk) {
+        last = chunk
+        switch chunk {
         case .hash(let more): fields += more
         case .set(let more), .list(let more): strings += more
         case .sortedSet(let more): members += more

@@ -7,16 +7,16 @@ struct TableScrub {
     private var checkedPages = 0
 
     /// Throws `damaged` at a mismatch. Returns whether that was the last page; the next step starts again with the first.
-    mutating func step(_ connection: borrowing Connection, _ sums: PageSums) throws(StorageError) -> Bool {
-        let (pageCount, pageBytes) = (sums.pageCount, DatabaseKind.pageBytes)
+    mutating func step(_ connection: borrowing Connection, _ checksums: PageChecksums) throws(StorageError) -> Bool {
+        let (pageCount, pageBytes) = (checksums.pageCount, DatabaseKind.pageBytes)
         // Up to 128 GiB, a pass takes no longer than one over 8 GiB.
         let stepCount = min(1 + pageCount * pageBytes / (8 << 30), 16)
         let count = min(stepCount * Self.pagesPerStep, pageCount - checkedPages)
         if count > 0 {
-            let piece = try connection.readFile(at: checkedPages * pageBytes, count: count * pageBytes)
-            _ = sums.check(piece, at: UInt64(checkedPages * pageBytes))
+            let chunk = try connection.readFile(at: checkedPages * pageBytes, count: count * pageBytes)
+            _ = checksums.check(chunk, at: UInt64(checkedPages * pageBytes))
         }
-        if let mismatch = sums.mismatch { throw .damaged(connection.path, mismatch) }
+        if let mismatch = checksums.mismatch { throw .damaged(connection.path, mismatch) }
         checkedPages = checkedPages + count < pageCount ? checkedPages + count : 0
         return checkedPages == 0
     }

@@ -5,8 +5,8 @@ import DecreeShardState
 import DecreeVirtualWorld
 
 /// Carries out one kind of procedure, without Lua: it adds one to a number.
-extension ShardLife: ProcedurePort {
-    var quick: (any QuickProcedurePort)? { IncrementProcedure() }
+extension ShardProcess: ProcedurePort {
+    var budgeted: (any BudgetedProcedurePort)? { IncrementProcedure() }
 
     func text(of source: Procedure.Source) -> Bytes? { source.text }
 
@@ -21,14 +21,14 @@ extension ShardLife: ProcedurePort {
         let microseconds = node.random.isTrue(perMille: 100) ? 1_000...300_000 : 10...2_000 as ClosedRange<Int64>
         simulation.after(node.random.span(microseconds)) { [weak self] in
             guard let self, !isOver else { return }
-            life.perform(body)
+            process.perform(body)
         }
     }
 }
 
-private struct IncrementProcedure: QuickProcedurePort {
+private struct IncrementProcedure: BudgetedProcedurePort {
     /// Every fourth one is slow, so that both ways meet on one key.
-    func run(_ procedure: Procedure, rows: QuickRows) -> ProcedureResult? {
+    func run(_ procedure: Procedure, rows: BudgetedRows) -> ProcedureResult? {
         guard !rows.time.isMultiple(of: 4) else { return nil }
         return try? Self.result(procedure.keys[0], rows.row(of: procedure.keys[0]))
     }

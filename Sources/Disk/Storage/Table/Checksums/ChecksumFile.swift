@@ -2,7 +2,7 @@ import DecreeSQLite
 
 /// Writes a table's `-sums`: the sums of all pages at one checkpoint, and a record for each commit and checkpoint since. Appending costs
 /// a batch 8 bytes for each page, however large the table is.
-struct SumFile: PageSumStore {
+struct ChecksumFile: PageChecksumStore {
     /// The file is written anew once its records take as much as its base, and this much more.
     private static let slackBytes = 64 << 10
     /// If a crash loses a checkpoint's record, the next start reads that checkpoint's pages. Few of them are not worth a sync.
@@ -10,13 +10,13 @@ struct SumFile: PageSumStore {
 
     private let tablePath: String
     private let fileSystem: any StorageFileSystem
-    private var end: SumRecord.Position
-    private var prepared: (end: SumRecord.Position, frameCount: Int)?
+    private var end: ChecksumRecord.Position
+    private var prepared: (end: ChecksumRecord.Position, frameCount: Int)?
     /// The frames of the commits since the last checkpoint's record.
     private var openFrameCount: Int
 
     /// Continues a file at `end`. What stands behind that is overwritten.
-    init(ofTable path: String, end: SumRecord.Position, openFrameCount: Int, _ fileSystem: any StorageFileSystem) {
+    init(ofTable path: String, end: ChecksumRecord.Position, openFrameCount: Int, _ fileSystem: any StorageFileSystem) {
         tablePath = path
         self.fileSystem = fileSystem
         self.end = end
@@ -24,13 +24,13 @@ struct SumFile: PageSumStore {
     }
 
     /// Makes the file in place of any former one. It is durable with the table's next commit. Losing it costs only a check of the table.
-    init(ofTable path: String, _ sums: [UInt32], _ fileSystem: any StorageFileSystem) throws(StorageError) {
-        self.init(ofTable: path, end: SumRecord.Position(), openFrameCount: 0, fileSystem)
+    init(ofTable path: String, _ checksums: [UInt32], _ fileSystem: any StorageFileSystem) throws(StorageError) {
+        self.init(ofTable: path, end: ChecksumRecord.Position(), openFrameCount: 0, fileSystem)
         if try fileSystem.byteCount(of: self.path) != nil { try fileSystem.delete(self.path) }
-        end = try append(.base(sums))
+        end = try append(.base(checksums))
     }
 
-    var path: String { tablePath + TableFiles.sumsSuffix }
+    var path: String { tablePath + TableFiles.checksumsSuffix }
 
     mutating func prepare(_ versions: [PageVersion], pageCount: Int) throws(StorageError) {
         prepared = (try append(.commit(versions, pageCount: pageCount)), versions.count)
@@ -53,22 +53,22 @@ struct SumFile: PageSumStore {
         } catch {
             // The file is right as it is, and a checkpoint must not fail for its sake.
             guard error.kind == .full else { throw error }
-            try fileSystem.delete(tablePath + TableFiles.partialSumsSuffix)
+            try fileSystem.delete(tablePath + TableFiles.partialChecksumsSuffix)
         }
     }
 
     private mutating func writeBase(_ map: PageMap) throws(StorageError) {
-        let part = tablePath + TableFiles.partialSumsSuffix
-        var next = SumRecord.Position()
+        let part = tablePath + TableFiles.partialChecksumsSuffix
+        var next = ChecksumRecord.Position()
         try fileSystem.delete(part)
-        try fileSystem.write(SumRecord.base(map.stored).encode(at: &next), to: part, at: 0)
+        try fileSystem.write(ChecksumRecord.base(map.stored).encode(at: &next), to: part, at: 0)
         try fileSystem.sync(part)
         try fileSystem.rename(part, to: path)
         end = next
         try fileSystem.syncDirectory(FileSystem.parent(of: path))
     }
 
-    private func append(_ record: SumRecord) throws(StorageError) -> SumRecord.Position {
+    private func append(_ record: ChecksumRecord) throws(StorageError) -> ChecksumRecord.Position {
         var next = end
         try fileSystem.write(record.encode(at: &next), to: path, at: UInt64(end.offset))
         return next

@@ -30,7 +30,7 @@ struct SuspectMark {
         } catch {
             guard error.kind == .full else { throw error }
             // A table without sums is checked too.
-            try fileSystem.delete(tablePath + TableFiles.sumsSuffix)
+            try fileSystem.delete(tablePath + TableFiles.checksumsSuffix)
         }
     }
 

@@ -4,11 +4,11 @@ package import DecreeProcesses
 extension Deadline {
     /// Returns once there is no obstacle. At the deadline, the last one is the reason why the command fails.
     /// With `isEager`, the first pauses are shorter.
-    package func require(pollMilliseconds: UInt32 = 100, isEager: Bool = false, no obstacle: () throws(ExitFailure) -> String?)
+    package func require(pollMilliseconds: UInt32 = 100, isEager: Bool = false, no blocker: () throws(ExitFailure) -> String?)
         throws(ExitFailure)
     {
         var milliseconds: UInt32 = isEager ? 10 : pollMilliseconds
-        while let last = try obstacle() {
+        while let last = try blocker() {
             guard pause(milliseconds: milliseconds) else { throw .unavailable(last) }
             milliseconds = min(milliseconds + 5, pollMilliseconds)
         }

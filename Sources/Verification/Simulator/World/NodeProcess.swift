@@ -9,18 +9,18 @@ import DecreeStorage
 import DecreeVirtualWorld
 
 /// One process of a node, from its start to its end: its event loop, which can be paused, its files and its shards.
-final class NodeLife {
+final class NodeProcess {
     unowned let node: SimulatedNode
     unowned let simulation: Simulation
     /// The number of this process among all that the node has run.
     let number: UInt64
     let vfs: FaultVFS
-    private(set) var shards: [ShardLife] = []
+    private(set) var shards: [ShardProcess] = []
     /// Those of `shards` that have a replica here. Only whole nodes lack some.
-    var replicas: [ShardLife] { shards.filter { $0.openServer != nil } }
+    var replicas: [ShardProcess] { shards.filter { $0.openServer != nil } }
     /// Nil unless the run is one of whole nodes.
     private(set) var host: SimulatedHost?
-    private var medium: StorageMedium?
+    private var environment: StorageEnvironment?
     private(set) var anyRouter: Router?
     /// Nil while the map is stale. Checks of requests for several shards rely on the last map.
     var router: Router? { anyRouter?.shardCount == shards.count ? anyRouter : nil }
@@ -66,9 +66,9 @@ final class NodeLife {
         let files = SimulatedFiles(process: vfs.process)
         try files.makeDirectory("/node")
         let cacheBudget = simulation.limits.cacheBytes.map(CacheBudget.init)
-        medium = StorageMedium(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage, cacheBudget: cacheBudget)
+        environment = StorageEnvironment(vfs: vfs.name, fileSystem: files, limits: simulation.limits.storage, cacheBudget: cacheBudget)
         for ordinal in simulation.cluster.shards.indices {
-            shards.append(ShardLife(life: self, ordinal: ordinal))
+            shards.append(ShardProcess(process: self, ordinal: ordinal))
             if !simulation.options.isWholeNode {
                 try open(ordinal)
                 shards[ordinal].startServerWithoutHost()
@@ -106,9 +106,9 @@ final class NodeLife {
 
     /// Opens a replica's files.
     func open(_ ordinal: Int) throws(StorageError) {
-        guard let medium else { preconditionFailure("a replica is opened once the process has its file system") }
+        guard let environment else { preconditionFailure("a replica is opened once the process has its file system") }
         if simulation.options.isWholeNode, node.disk.names(in: simulation.directory(ofShard: ordinal)).isEmpty { node.hasAllFiles = false }
-        try shards[ordinal].open(medium, reports.handlers(shard: ordinal))
+        try shards[ordinal].open(environment, reports.handlers(shard: ordinal))
     }
 
     /// Closes a replica, and deletes its files.
@@ -124,7 +124,7 @@ final class NodeLife {
             readers = []
             shard.release()
         }
-        shards[ordinal] = ShardLife(life: self, ordinal: ordinal)
+        shards[ordinal] = ShardProcess(process: self, ordinal: ordinal)
         shards[ordinal].aloneSince = shard.now
         reports.mailbox.discard(ordinal)
     }

@@ -2,7 +2,7 @@ import DecreeHashing
 import Synchronization
 
 /// Keeps a database's sums on the disk. Only the thread that writes the database calls it.
-package protocol PageSumStore: Sendable {
+package protocol PageChecksumStore: Sendable {
     /// Records a commit that may follow, in place of one that did not. Durable on return.
     mutating func prepare(_ versions: [PageVersion], pageCount: Int) throws(StorageError)
     /// The prepared commit has happened.
@@ -12,15 +12,15 @@ package protocol PageSumStore: Sendable {
 }
 
 /// The sums of one database. All of a process's connections to it share them, on any thread.
-package final class PageSums: Sendable {
+package final class PageChecksums: Sendable {
     /// Event loops take this lock, so nothing waits for the disk under it.
     let map: Mutex<PageMap>
-    let store: Mutex<(any PageSumStore)?>
+    let store: Mutex<(any PageChecksumStore)?>
     let logFrames = LogFrames()
     private let firstMismatch = Mutex<String?>(nil)
 
     /// Without a `store`, the sums end with this value.
-    package init(_ map: PageMap, store: (any PageSumStore)? = nil) {
+    package init(_ map: PageMap, store: (any PageChecksumStore)? = nil) {
         self.map = Mutex(map)
         self.store = Mutex(store)
     }
@@ -31,12 +31,12 @@ package final class PageSums: Sendable {
     package var pageCount: Int { map.withLock { $0.pageCount } }
 
     /// Checks the whole pages in a piece of the file that was read without SQLite's locks. Returns false at a mismatch.
-    package func check(_ piece: [UInt8], at offset: UInt64) -> Bool {
+    package func check(_ chunk: [UInt8], at offset: UInt64) -> Bool {
         let pageBytes = PageChecksum.pageBytes
-        return (0..<piece.count / pageBytes).allSatisfy { index in
+        return (0..<chunk.count / pageBytes).allSatisfy { index in
             let page = Int(offset) / pageBytes + index + 1
-            let sum = piece[index * pageBytes..<(index + 1) * pageBytes].withUnsafeBytes { PageChecksum.of($0, page: page) }
-            if map.withLock({ $0.recordRead(of: page, sum: sum) || !$0.isAtRest(page) }) { return true }
+            let checksum = chunk[index * pageBytes..<(index + 1) * pageBytes].withUnsafeBytes { PageChecksum.of($0, page: page) }
+            if map.withLock({ $0.recordRead(of: page, checksum: checksum) || !$0.isAtRest(page) }) { return true }
             recordMismatch(ofPage: page)
             return false
         }
