@@ -329,7 +329,7 @@ struct ScriptShard {
     ])
     func onTheTablesThreadAScriptHasABudget(script: String, isDone: Bool) throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .zero))
-        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).quick)
+        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).budgeted)
         let procedure = Procedure(requests: [CopiedArguments(["EVAL", script, "0"].map { Array($0.utf8) })], keys: [])
         let result = port.run(
             procedure, rows: BudgetedRows(over: MemoryRows(), StateMachine(), at: 1_000, level: .newest, stepsMax: 10_000))
@@ -338,7 +338,7 @@ struct ScriptShard {
 
     @Test func timeCountsAgainstTheBudget() throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1)))
-        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).quick)
+        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).budgeted)
         func isDone(_ script: String, stepsMax: Int) -> Bool {
             let procedure = Procedure(requests: [CopiedArguments(["EVAL", script, "0"].map { Array($0.utf8) })], keys: [])
             return port.run(
@@ -352,7 +352,7 @@ struct ScriptShard {
 
     @Test(arguments: [(25, false), (1000, true)]) func aSlowMachineHasMoreTimeForAStep(nanoseconds: Int64, isDone: Bool) throws {
         let shard = try ScriptShard(thread: TickingThread(tick: .milliseconds(1), clockReadTime: .nanoseconds(nanoseconds)))
-        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).quick)
+        let port = try #require(shard.engine.port(for: [shard.shard.keys], on: shard.eventLoop).budgeted)
         let request = CopiedArguments(["EVAL", "return redis.call('PING')", "0"].map { Array($0.utf8) })
         let result = port.run(
             Procedure(requests: [request], keys: []),

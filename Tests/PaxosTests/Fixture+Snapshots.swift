@@ -19,7 +19,7 @@ extension Fixture {
     mutating func install(_ table: TableModel, at node: NodeID) -> Output {
         let replayThrough = self[node].awaitsSnapshot?.replayThrough ?? table.slot
         return step(
-            node, .snapshotInstalled(ledgers[index(node)].install(table, as: self[node].identity.life, replayThrough: replayThrough)))
+            node, .snapshotInstalled(ledgers[index(node)].install(table, as: self[node].identity.memberID, replayThrough: replayThrough)))
     }
 
     /// Whether `node` has reported that it needs a snapshot.

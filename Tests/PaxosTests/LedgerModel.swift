@@ -100,7 +100,7 @@ struct LedgerModel {
             compact(upTo: snapshot.slot)
             stampAtCompacted = snapshot.stamp
         }
-        let isLearner = configurations.last?.configuration.members.contains { $0.life == life && !$0.isVoter } ?? false
+        let isLearner = configurations.last?.configuration.members.contains { $0.memberID == life && !$0.isVoter } ?? false
         if isLearner { membership = Membership(stage: .bootstrapped, genesis: membership.genesis) }
         return InstalledSnapshot(
             slot: snapshot.slot, appliedUpTo: max(snapshot.slot, replayThrough),

@@ -171,7 +171,7 @@ final class LoneShard: ProcedurePort, LedgerPort, TablePort, SnapshotPort, Netwo
     }
 
     /// If it is set, procedures try it first.
-    var quick: (any BudgetedProcedurePort)?
+    var budgeted: (any BudgetedProcedurePort)?
     /// The sources of scripts that this node has, by their hashes.
     var scripts: [Bytes: Bytes] = [:]
 

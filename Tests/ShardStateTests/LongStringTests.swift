@@ -76,6 +76,6 @@ struct LongStringTests {
         let limit = WorkLimit(1000, countsWholeStrings: isEarlier)
         var rows = StagedRows(over: base, limit: limit)
         _ = try Interpreter().perform(try #require(Command.mutation(.request(line)).write), slot: 2, on: &rows)
-        #expect(1000 - limit.room == (isEarlier ? 214 : 18) + (line.hasPrefix("EXPIRE") ? Work.lookUp : 0))
+        #expect(1000 - limit.workLeft == (isEarlier ? 214 : 18) + (line.hasPrefix("EXPIRE") ? Work.lookUp : 0))
     }
 }

@@ -81,6 +81,6 @@ import Testing
             return outcome
         }
         #expect(found == elements)
-        #expect(Int.max - limit.room == work)
+        #expect(Int.max - limit.workLeft == work)
     }
 }

@@ -161,7 +161,7 @@ import Testing
         try run("HSET h", names.flatMap { [$0, String(repeating: "x", count: 10 * Work.bytesOfUnit)] })
         let limit = WorkLimit(1000)
         _ = try table.machine.answer(.request("HSCAN h 0 COUNT 1"), from: StagedRows(over: table.rows, limit: limit), at: time)
-        #expect(1000 - limit.room < 15 * names.count, "each reading of a field costs 11")
+        #expect(1000 - limit.workLeft < 15 * names.count, "each reading of a field costs 11")
     }
 
     @Test(arguments: ["", "1", "0000000000", "OOOOO", String(repeating: "0", count: 100)]) func aWrongOrderLosesNoField(text: String) throws

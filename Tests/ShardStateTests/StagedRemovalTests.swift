@@ -84,9 +84,9 @@ import Testing
         let limit = WorkLimit(.max)
         var staged = StagedRows(over: StagedRows(over: try queue(of: 200), limit: limit))
         for _ in 0..<100 { try run("ZPOPMIN z", on: &staged) }
-        let room = limit.room
+        let room = limit.workLeft
         try run("ZPOPMIN z", on: &staged)
-        #expect(room - limit.room == 314)
+        #expect(room - limit.workLeft == 314)
     }
 
     /// Replicas of release 0.2.0 remove each member by itself, and have to get the same hash.

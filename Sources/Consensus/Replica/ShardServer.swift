@@ -391,7 +391,7 @@ package final class ShardServer: CommandExecutor {
     }
 
     private func makeRead(of procedure: Procedure, stepsMax: Int) -> ScriptRead {
-        guard let port = procedurePort?.quick, claim?.holdsScripts != true, replica.expiry.clockLead != nil else {
+        guard let port = procedurePort?.budgeted, claim?.holdsScripts != true, replica.expiry.clockLead != nil else {
             return ScriptRead(procedure)
         }
         let stepsMax = min(stepsMax, replica.limits.procedureStepsMax)

@@ -81,7 +81,7 @@ package struct RDBFileReader {
         } catch { throw problem(error) }
     }
 
-    /// Call it after `next` has returned nil. It reads the whole file again.
+    /// Checks the checksum that follows the last record, so `next` has returned nil before. It reads the whole file again.
     package mutating func verifyChecksum() throws {
         guard version >= 5 else { return }
         let end: Int = offset

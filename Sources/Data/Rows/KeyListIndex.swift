@@ -10,7 +10,7 @@ package struct KeyListIndex: Sendable {
         count <= Self.unindexedMax ? (0..<count).first { key($0).isSame(as: wanted) } : positions[HashedKey(wanted)]
     }
 
-    /// Call it after each new key.
+    /// Indexes the keys that were appended since the last update. A short list needs no index.
     package mutating func update(count: Int, key: (Int) -> Key) {
         guard count > Self.unindexedMax else { return }
         for position in positions.count..<count { positions[HashedKey(key(position))] = position }

@@ -23,8 +23,8 @@ extension ScriptThread {
         over rows: any ProcedureRows, of eventLoop: any EventLoop, _ work: @escaping @Sendable (FetchedRows) -> Value
     ) -> EventLoopFuture<Value> {
         let bound = NIOLoopBound(rows, eventLoop: eventLoop)
-        return submit(for: eventLoop) { [level = rows.featureLevel, trips = rows.threadSwitchesBeforeView, overtime = rows.overtime] in
-            work(FetchedRows(bound, level: level, threadSwitchesBeforeView: trips, overtime: overtime, thread: self))
+        return submit(for: eventLoop) { [level = rows.featureLevel, switches = rows.threadSwitchesBeforeView, overtime = rows.overtime] in
+            work(FetchedRows(bound, level: level, threadSwitchesBeforeView: switches, overtime: overtime, thread: self))
         }
     }
 }

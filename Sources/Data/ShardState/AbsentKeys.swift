@@ -49,7 +49,7 @@ package struct AbsentKeys: Hashable, Sendable {
         for key in keys where version(of: key) == 0 { versions[Checksum.of(key)] = Self.mark | slot }
     }
 
-    /// Call it after each command that may have made a key.
+    /// Drops the versions of the absent keys that `mutation` has just created. Their rows carry the versions from now on.
     mutating func forgetWritten(by mutation: Mutation, in rows: some ReadableRows) throws {
         guard !versions.isEmpty else { return }
         for key in mutation.keys.all where try version(of: key) != 0 && rows.state(of: key) != nil {

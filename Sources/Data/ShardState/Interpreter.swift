@@ -43,7 +43,7 @@ package struct Interpreter: Hashable, Sendable {
         return transfers.servesAll || transfers.serves(.mutation(mutation), rules: rules)
     }
 
-    /// Call it at the slot of each command, even if the command has to wait.
+    /// A flush calls off the copies of a merge at the flush's own slot, even if the flush itself has to wait.
     mutating func noteArrival(of mutation: Mutation) {
         guard transfers.all.count > 1, transfers.isMerging else { return }
         let whole: Mutation = if case .twoPhase(.prepare(let request)) = mutation { .transaction(request.transaction) } else { mutation }

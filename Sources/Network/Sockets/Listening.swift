@@ -5,11 +5,12 @@ package import NIOPosix
 
 /// Listens at every address that a name has on this machine: `localhost` has two, and a client may try either alone.
 package enum Listening {
-    /// Ascending by the system's preference. Fails where none can be had, or one is in use. To be called on the event loop.
+    /// Ascending by the system's preference. Fails where none can be had, or one is in use.
     package static func start(
         _ bootstrap: ServerBootstrap, at address: Address, eventLoop: any EventLoop,
         lookUp: @escaping NameLookup.Function = NameLookup.blocking
     ) -> EventLoopFuture<[any Channel]> {
+        eventLoop.assertInEventLoop()
         if let literal = NameLookup.literal(address) { return bind(bootstrap, to: [literal], eventLoop) }
         let addresses = eventLoop.makePromise(of: [SocketAddress].self)
         NameLookup.start(address, by: lookUp) { addresses.completeWith($0.mapError { $0 as any Error }) }

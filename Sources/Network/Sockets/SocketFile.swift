@@ -29,7 +29,7 @@ package struct SocketFile: Sendable {
         inode = Self.status(socket.path)?.st_ino
     }
 
-    /// Leaves a file that another process has put there since. Call it before the descriptor closes, or the inode may have been used again.
+    /// Deletes the socket's file, unless another process has replaced it. The descriptor has to be open still, or the inode may have been reused.
     package func remove() {
         if Self.status(path)?.st_ino == inode { unlink(path) }
     }

@@ -15,8 +15,9 @@ struct DatagramSender {
     private let channel: any Channel
     private let descriptor: Int32
 
-    /// Must be called on the channel's event loop. Nil if the channel has closed meanwhile.
+    /// Fails if the channel has closed meanwhile.
     init?(_ channel: any Channel) {
+        channel.eventLoop.assertInEventLoop()
         let descriptor = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: Int32.self) { $0 }
         guard channel.isActive, let descriptor else { return nil }
         self.channel = channel

@@ -263,7 +263,7 @@ extension PeerConnection: StreamDelegate {
         while let section = try frame.nextSection() {
             if case .link(.removed(let epoch)) = section { return delegate?.connectionRefused(asRemovedIn: epoch) ?? () }
             guard case .link(.echo(let number)) = section else { throw .malformed("only echoes come back on a connection") }
-            guard probes.isSignOfLife(echo: number) else { continue }
+            guard probes.provesLiveness(echo: number) else { continue }
             isAnswering = true
             delegate?.connectionEchoed(number)
             answered()

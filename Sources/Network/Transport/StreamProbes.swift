@@ -15,5 +15,5 @@ package struct StreamProbes {
     }
 
     /// An echo of any probe shows that the peer reads. On a thin link, probes wait for seconds behind the data.
-    package func isSignOfLife(echo number: UInt64) -> Bool { last &- number <= last &- first }
+    package func provesLiveness(echo number: UInt64) -> Bool { last &- number <= last &- first }
 }

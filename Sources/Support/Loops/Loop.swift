@@ -53,7 +53,7 @@ package final class Loop {
         takePosted()
     }
 
-    /// Has to be called before input from outside is looked at. Its sender may have had a reply from another loop, and relies on what that
+    /// Runs the work that other loops have posted. This comes before any input from outside. Its sender may have had a reply from another loop, and relies on what that
     /// loop has posted before the reply.
     package func takePosted() {
         guard inbox.byteCount.load(ordering: .acquiring) > 0, batch.isEmpty else { return }
@@ -70,7 +70,7 @@ package final class Loop {
 }
 
 extension LoopSet {
-    /// To be called once all loops have ended. Work that is left may refer to this set, and would keep it for ever.
+    /// Drops the work that is left once all loops have ended. That work may refer to this set, and would keep it for ever.
     package func discardPosted() {
         for inbox in inboxes { inbox.state.withLock { $0 = Inbox.State() } }
     }

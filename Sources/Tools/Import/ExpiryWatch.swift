@@ -25,7 +25,7 @@ final class ExpiryWatch {
         if let seconds, 0..<1 << 40 ~= seconds { lead = seconds * 1000 - ValueComparison.now }
     }
 
-    /// Call it before the requests are sent.
+    /// Records the TTLs of requests that are about to be sent, and may rewrite them.
     func note(_ requests: inout [ImportRequest], of writer: ImportWriter) throws {
         let now: Int64 = now
         for index in requests.indices {
@@ -38,7 +38,7 @@ final class ExpiryWatch {
         try writer.save()
     }
 
-    /// Call it before the writer's position advances. Returns whether a key may have expired.
+    /// Returns whether a key may have expired. If so, it records where a repair starts, which is why the writer's position advances only afterwards.
     @discardableResult func checkLapse(of writer: ImportWriter) throws -> Bool {
         guard list.hasLapsed(at: now) else { return false }
         let offset: Int = writer.state.done.part < ChangeFollower.firstPart ? 0 : writer.state.done.offset
@@ -48,7 +48,7 @@ final class ExpiryWatch {
         return true
     }
 
-    /// Call it while no request is under way.
+    /// Reviews the keys that are due to expire. It relies on no request being in flight.
     func review(for writer: ImportWriter) throws {
         guard try checkLapse(of: writer) || reviewAt <= .now else { return }
         try readClock()

@@ -168,12 +168,12 @@ package struct CallChecks: Sendable {
             let read = "staleness: local read #\(call.number) of \(key) gives \(value)"
             if value < due, !call.mayBeStale { problems.append("\(read); \(due) increments are older than the bound") }
             if value > begun { problems.append("\(read); only \(begun) increments had been asked for") }
-            let life = [UInt64(call.node.rawValue), call.boot]
+            let process = [UInt64(call.node.rawValue), call.boot]
             // Reads that overlap may be answered by two nodes, where this one has just got or lost its replica.
-            if let before = earlier[life]?.last(where: { $0.answeredAt <= call.invokedAt })?.value, value < before {
+            if let before = earlier[process]?.last(where: { $0.answeredAt <= call.invokedAt })?.value, value < before {
                 problems.append("\(read), which goes back from \(before)")
             }
-            earlier[life, default: []].append((answeredAt, max(value, earlier[life]?.last?.value ?? value)))
+            earlier[process, default: []].append((answeredAt, max(value, earlier[process]?.last?.value ?? value)))
         }
         return problems
     }

@@ -135,18 +135,18 @@ package final class Exploration {
 
     private func introduce(_ node: Int, in world: inout WorldState) throws {
         for other in 0..<Scenario.nodeCount where other != node {
-            let lives = [node, other].map { tables[$0].summaries[world[$0]].restarts + 1 }
-            let place = introductions[[node, other] + lives] ?? introduction(from: node, to: other, lives)
+            let boots = [node, other].map { tables[$0].summaries[world[$0]].restarts + 1 }
+            let place = introductions[[node, other] + boots] ?? introduction(from: node, to: other, boots)
             let known = tables[other].successor(of: world[other], time: world.time, receiving: place)
             world[other] = known != ReplicaTable.unknown ? Int(known) : try receive(place, world[other], other, world.time)
         }
     }
 
-    private func introduction(from node: Int, to other: Int, _ lives: [Int]) -> Int32 {
-        let message = scenario.introduction(of: scenario.life(lives[0], of: node), to: scenario.life(lives[1], of: other))
+    private func introduction(from node: Int, to other: Int, _ boots: [Int]) -> Int32 {
+        let message = scenario.introduction(of: scenario.identity(boots[0], of: node), to: scenario.identity(boots[1], of: other))
         let number = vocabulary.number(of: .group(message))
         let place = vocabulary.places[Int(number)]
-        introductions[[node, other] + lives] = place
+        introductions[[node, other] + boots] = place
         return place
     }
 

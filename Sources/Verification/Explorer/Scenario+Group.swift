@@ -26,7 +26,7 @@ extension Scenario {
         Incarnation(random: UInt64(node.rawValue), isWitness: witnesses.contains(Int(node.rawValue) - 1))
     }
 
-    func life(_ boot: Int, of node: Int) -> ReplicaIdentity {
+    func identity(_ boot: Int, of node: Int) -> ReplicaIdentity {
         ReplicaIdentity(node: members[node], incarnation: incarnation(of: members[node]), boot: Boot(rawValue: UInt64(boot)))
     }
 
@@ -42,13 +42,13 @@ extension Scenario {
     /// The replicas of a group that has just been bootstrapped. Each knows the others' lives.
     func firstStates() -> [ReplicaState] {
         members.indices.map { node in
-            let replica = life(1, of: node)
+            let replica = identity(1, of: node)
             let leases = leases(of: replica)
             var group = Group(
                 state: DurableLedger().state(of: replica, in: self, appliedUpTo: .none), appliedUpTo: .none, firstMembers: members,
                 preferredLeader: nil, settings: settings, ticket: leases?.ticket(0), at: .zero)
             for other in members.indices where other != node {
-                _ = group.step(.received(introduction(of: life(1, of: other), to: replica)), at: .zero)
+                _ = group.step(.received(introduction(of: identity(1, of: other), to: replica)), at: .zero)
             }
             _ = group.step(streamsChanged(at: node), at: .zero)
             return ReplicaState(group: group, leases: leases)

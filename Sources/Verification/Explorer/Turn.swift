@@ -152,7 +152,7 @@ struct Turn {
         state.handed = table
         // A peer that never restarts is known at once. The messages to and from it are the same before it has sent anything.
         for node in 0..<Scenario.nodeCount where scenario.members[node] != old.node && scenario.restartsMax[node] == 0 {
-            _ = state.group.step(.received(scenario.introduction(of: scenario.life(1, of: node), to: identity)), at: now)
+            _ = state.group.step(.received(scenario.introduction(of: scenario.identity(1, of: node), to: identity)), at: now)
         }
         _ = state.group.step(scenario.streamsChanged(at: node), at: now)
         applied = state.ledger.rows(from: Slot(1), through: table)

@@ -3,14 +3,14 @@ import Synchronization
 /// The disk as one process sees it. It is dead once the machine has crashed or the process was killed.
 package struct DiskProcess: Sendable {
     let disk: SimulatedDisk
-    private let life: UInt64
+    private let processNumber: UInt64
 
     package init(_ disk: SimulatedDisk) {
         self.disk = disk
-        life = disk.state.withLock { $0.life }
+        processNumber = disk.state.withLock { $0.processNumber }
     }
 
-    package var isAlive: Bool { disk.state.withLock { $0.isAlive(life) } }
+    package var isAlive: Bool { disk.state.withLock { $0.isAlive(processNumber) } }
 
     /// The parent must exist. The name is durable after a `syncDirectory` of the parent. Returns false if the directory existed before.
     package func makeDirectory(_ path: String) throws(DiskError) -> Bool {
@@ -73,7 +73,7 @@ package struct DiskProcess: Sendable {
     /// Runs `body` on the disk's state. It costs the disk nothing, and fails only if the process is dead.
     func inspect<Result: Sendable>(_ body: (inout DiskState) throws(DiskError) -> Result) throws(DiskError) -> Result {
         try disk.state.withLock { (state) throws(DiskError) -> Result in
-            guard state.isAlive(life) else { throw .dead }
+            guard state.isAlive(processNumber) else { throw .dead }
             return try body(&state)
         }
     }

@@ -6,7 +6,7 @@ struct DiskState {
     private var files: [FileID: SimulatedFile] = [:]
     private var lastFile: FileID = 0
     /// Counts the starts of the machine, or of its one process. Handles from before the last start are dead.
-    private(set) var life: UInt64 = 1
+    private(set) var processNumber: UInt64 = 1
     /// The power has failed, and has not come back.
     var isHalted = false
     var random: SplitMix64
@@ -20,7 +20,7 @@ struct DiskState {
 
     init(seed: UInt64) { random = SplitMix64(seed: seed) }
 
-    func isAlive(_ life: UInt64) -> Bool { life == self.life && !isHalted }
+    func isAlive(_ processNumber: UInt64) -> Bool { processNumber == self.processNumber && !isHalted }
 
     func file(_ file: FileID) -> SimulatedFile? { files[file] }
 
@@ -81,7 +81,7 @@ struct DiskState {
 
     /// Starts the process again. Unsynced data stays in the machine's cache.
     mutating func beginProcess() {
-        life += 1
+        processNumber += 1
         isHalted = false
         let kept = names.reachable
         files = files.filter { kept.contains($0.key) }

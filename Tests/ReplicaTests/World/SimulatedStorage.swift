@@ -88,7 +88,7 @@ final class NoSnapshots: SnapshotPort {
 
 /// These simulations have no slow scripts.
 final class QuickScripts: ProcedurePort {
-    var quick: (any BudgetedProcedurePort)? { Scripts() }
+    var budgeted: (any BudgetedProcedurePort)? { Scripts() }
     func text(of source: Procedure.Source) -> Bytes? { source.text }
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void) {}
 }

@@ -28,7 +28,7 @@ extension Group {
         }
     }
 
-    /// Call this when the leader's own acceptance has become durable.
+    /// Sends the marks that followers wait for. A mark reaches only as far as the leader's own acceptances are durable, so each sync may allow one.
     mutating func sendMarks(restingOn durable: DurableClaim, _ output: inout Output) {
         guard leadership?.owesMarks == true, let current = leadership else { return }
         for (index, follower) in current.followers.enumerated() {

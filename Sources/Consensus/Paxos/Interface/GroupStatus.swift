@@ -57,7 +57,7 @@ package struct ReadStatus: Hashable, Sendable {
     /// The table holds everything acknowledged before this moment.
     let asOf: Instant?
 
-    /// Whether no other leader can have been elected by `now`. Call this *after* reading the data that it is to cover.
+    /// Whether no other leader can have been elected by `now`. The answer covers only data that was read *before* `now`.
     package func leaseHolds(at now: Instant) -> Bool { leaseEnd.map { now < $0 } ?? false }
 
     /// How old the table may be. Nil if nothing bounds it.

@@ -45,8 +45,8 @@ struct ChosenPrefix: Hashable, Sendable {
     func isVoter(_ memberID: MemberID) -> Bool { open.contains { $0.configuration.isVoter(memberID) } }
 
     /// Whether these lives are a quorum of every configuration that governs open slots.
-    func isQuorum(_ lives: [MemberID]) -> Bool {
-        open.allSatisfy { open in lives.count { open.configuration.isVoter($0) } >= open.configuration.quorum }
+    func isQuorum(_ memberIDs: [MemberID]) -> Bool {
+        open.allSatisfy { open in memberIDs.count { open.configuration.isVoter($0) } >= open.configuration.quorum }
     }
 
     /// Slot *s* is governed by the configuration chosen at or below *s − α*. The first configuration governs from slot 1.

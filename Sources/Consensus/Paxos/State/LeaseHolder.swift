@@ -28,7 +28,7 @@ struct LeaseHolder: Hashable, Sendable {
 
     var holdsLease: Bool { endsAt != nil }
 
-    /// Call this for the reply to the heartbeat of `sentAt`. Lateness is measured between two sendings, so distance does not count.
+    /// Judges a follower by its reply to the heartbeat of `sentAt`. Lateness is measured between two sendings, so distance does not count.
     mutating func review(acknowledged: Slot, last: Slot, sentAt: Instant, _ settings: Settings, at now: Instant) -> Verdict {
         let isOwed: Bool = acknowledged < sample?.slot ?? .none
         let age: TimeSpan = sample.map { sentAt - $0.takenAt } ?? .zero

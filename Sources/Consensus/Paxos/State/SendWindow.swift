@@ -35,7 +35,7 @@ struct SendWindow: Hashable, Sendable {
         timeout = RetryTimeout(least: .zero, most: settings.transferTimeout)
     }
 
-    /// Call this before sending. `start` is the first slot that the leader can send from memory.
+    /// Readies the window for the next sending. `start` is the first slot that the leader can send from memory.
     mutating func resume(from start: Slot, at now: Instant) {
         next = max(next, start)
         if next == acknowledged.next { oldestAt = now }

@@ -73,7 +73,7 @@ struct WriteAheadLog {
     private mutating func readFrame(_ frame: ArraySlice<UInt8>) {
         let page = frame.number(at: 0)
         let sum = frame.dropFirst(Self.frameHeaderBytes).withUnsafeBytes { PageChecksum.of($0, page: Int(page)) }
-        frames.append(PageVersion(page: page, sum: sum))
+        frames.append(PageVersion(page: page, checksum: sum))
         let stored = FrameChecksum(stored: frame, at: 16)
         let found = frame.dropFirst(8).prefix(8)
         // A sector of zeros covers the first frame's header too.

@@ -9,7 +9,7 @@ import DecreeSharding
 struct LeftoverReplicas {
     private var candidates: Set<ShardID> = []
 
-    /// Call it before the node makes its replicas. A directory that has some already keeps them for `decree apply`.
+    /// Looks at the directory as it is before the node makes its replicas. A directory that has some already keeps them for `decree apply`.
     init(_ configuration: NodeConfiguration) {
         guard configuration.copy == nil, (try? ReplicaPaths.all(in: configuration.directory)) == nil else { return }
         candidates = Self.groups(of: configuration)

@@ -11,7 +11,7 @@ struct TrafficHistory {
 
     private var samples: [CommandTimes] = []
 
-    /// To be called once for each step.
+    /// Adds one step's sample, and drops the oldest if the history is full.
     mutating func add(_ times: CommandTimes) {
         if samples.count == Self.samplesMax { samples.removeFirst() }
         samples.append(times)

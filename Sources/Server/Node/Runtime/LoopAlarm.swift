@@ -14,7 +14,6 @@ final class LoopAlarm {
     /// The timer's longest delay. A later deadline is scheduled again.
     private static let waitMax = TimeSpan.milliseconds(60_000)
 
-    /// Has to be called on the event loop.
     init(eventLoop: any EventLoop) { self.eventLoop = eventLoop.assumeIsolated() }
 
     /// Returns a handle for `set`.

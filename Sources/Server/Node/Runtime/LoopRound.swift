@@ -9,7 +9,6 @@ final class LoopRound {
     private var isScheduled: Bool = false
     private var isRunning: Bool = false
 
-    /// Has to be called on the event loop.
     init(eventLoop: any EventLoop) { self.eventLoop = eventLoop.assumeIsolated() }
 
     /// The shard takes part in the next round.

@@ -69,7 +69,7 @@ struct StorageThreads {
         return results.withLock { $0.compactMap(\.self) }
     }
 
-    /// To be called once all queues have stopped.
+    /// Ends the threads. The queues have stopped before, since their last work needs the threads.
     func stop() {
         for pool in [ledgers, tables, writers, snapshots, readers] { pool.stop() }
         timer.stop()

@@ -100,7 +100,7 @@ package final class ShardCopies {
         keptUpAt = source.milliseconds
     }
 
-    /// Call it after all snapshots were made. Then the ends are behind all that any snapshot knows of another shard.
+    /// Fetches each shard's log up to its present end. All snapshots exist by now, so the ends lie behind all that any snapshot knows of another shard.
     private func fetchLogs(needsLeaders: Bool) throws -> [RollForward.Shard] {
         let ends: [Slot?] = try downloads.map { download in
             try keepUp()

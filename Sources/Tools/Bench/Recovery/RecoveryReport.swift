@@ -16,7 +16,7 @@ struct RecoveryReport {
         machine = Machine(testbed: testbed)
         for driver in drivers { labels[driver.name] = try machine.label(driver) }
         let scenarios = plan.scenarios
-        let trips: String = options.distance.map(Text.short).joined(separator: "/")
+        let roundTrips: String = options.distance.map(Text.short).joined(separator: "/")
         let legend: [String] =
             [
                 "checked writes: all that were acknowledged, also those of the fill and the probes. Each byte of a value is compared.",
@@ -26,7 +26,7 @@ struct RecoveryReport {
         report = FindingReport(
             title: "Crash recovery", subtitle: Testbed.subtitle(rounds: options.rounds),
             sections: scenarios.map { Self.section($0, options) },
-            notes: legend + testbed.notes + (trips.isEmpty ? [] : ["A relay puts round trips of \(trips) ms between the nodes."])
+            notes: legend + testbed.notes + (roundTrips.isEmpty ? [] : ["A relay puts round trips of \(roundTrips) ms between the nodes."])
                 + drivers.map { "\($0.name): \($0.guarantee)" + ($0.isDurable ? " \($0.recovery)" : "") })
     }
 

@@ -51,7 +51,7 @@ final class RecoveryRun {
     // MARK: Scenarios
 
     private func killAll() throws -> [Figure] {
-        try runBriefly(load) { cluster.kill(cluster.nodes) }
+        try runShortLoad(load) { cluster.kill(cluster.nodes) }
         return try restartAll()
     }
 
@@ -113,7 +113,7 @@ final class RecoveryRun {
     private func restartOne() throws -> Figure {
         try cluster.waitUntilWritable()
         let node = try cluster.follower()
-        try runBriefly(sideLoad("aq", clients: load.clients)) { cluster.kill([node]) }
+        try runShortLoad(sideLoad("aq", clients: load.clients)) { cluster.kill([node]) }
         let seconds = try Clock.time {
             try cluster.start(node)
             try cluster.waitUntilCurrent(node)
@@ -266,7 +266,7 @@ final class RecoveryRun {
     }
 
     /// The load writes a tail of the log that no checkpoint has copied yet.
-    private func runBriefly(_ load: LoadSettings, until crash: () throws -> Void) throws {
+    private func runShortLoad(_ load: LoadSettings, until crash: () throws -> Void) throws {
         try run(load) { _ in
             Clock.sleep(1)
             try crash()

@@ -29,7 +29,7 @@ extension Simulation {
         checkLease(ordinal, of: server, server.report, shown: chosen[ordinal].lastSlot)
     }
 
-    /// Call this when `first` has applied the slots after `former`, before any other replica.
+    /// Checks the other replicas' horizons at the moment when `first` is the only replica that has applied the slots after `former`.
     func checkHorizons(_ ordinal: Int, appliedBy first: NodeID, after former: Slot) {
         let others: [(server: ShardServer, report: ShardReport)] = nodes.filter { $0.id != first }.compactMap { node in
             node.process?.shards[ordinal].openServer.map { ($0, $0.report) }

@@ -37,10 +37,10 @@ extension FaultSchedule {
             contest.candidate = node.id
             contest.grantersToRestart = simulation.nodes.map(\.id).filter { $0 != node.id && $0 != contest.leader }
             let lasting = Link.between(node.id, [contest.leader])
-            let brief = Link.between(node.id, contest.grantersToRestart)
+            let grantersLink = Link.between(node.id, contest.grantersToRestart)
             simulation.network.join(contest.links.filter { !lasting.contains($0) }, .everything)
-            simulation.network.cut(brief, .everything)
-            later(60...90) { [self] in simulation.network.join(brief, .everything) }
+            simulation.network.cut(grantersLink, .everything)
+            later(60...90) { [self] in simulation.network.join(grantersLink, .everything) }
             later(500...600) { [self] in simulation.network.join(lasting, .everything) }
             contested = contest
         case .heartbeatReply(let message) where message.ballot.node == contest.leader && contest.grantersToRestart.contains(node.id):

@@ -39,8 +39,8 @@ extension Simulation {
     /// An older copy has the incarnation of a member, but has forgotten what that member has sent.
     private func isOlderCopy(_ node: SimulatedNode, shard ordinal: Int) -> Bool { node.damage?.olderCopies.contains(ordinal) ?? false }
 
-    /// Must be called while the node is down.
     func loseDirectory(of node: SimulatedNode, shard ordinal: Int) {
+        precondition(node.process == nil, "a directory is lost only while its node is down")
         node.removeReplica(ordinal)
         node.damage?.lost.insert(ordinal)
         after(faultRandom.milliseconds(300...2_000)) { [self] in replace(node, shard: ordinal) }

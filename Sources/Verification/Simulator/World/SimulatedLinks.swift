@@ -79,8 +79,8 @@ final class SimulatedLinks {
         if !network.isCut(there, .connections) {
             sign(.streamIn, back)
             if probeStream(there) { sign(.streamOut, there) }
-            let lives = [node.process?.number, peer.process?.number]
-            if ends.updateValue(lives, forKey: there) != lives, let gateway = node.process?.host?.front.gateway {
+            let processes = [node.process?.number, peer.process?.number]
+            if ends.updateValue(processes, forKey: there) != processes, let gateway = node.process?.host?.front.gateway {
                 node.process?.perform {
                     gateway.scripts.share()
                     gateway.pubSub?.connected()
@@ -94,7 +94,7 @@ final class SimulatedLinks {
         let last: UInt64 = probes[link, default: StreamProbes(after: 0)].next()
         let backlog: TimeSpan = simulation.network.speeds.backlog(of: link, at: simulation.now)
         let queuedCount = UInt64(backlog.nanoseconds / Self.limits.probeInterval.nanoseconds)
-        return probes[link]?.isSignOfLife(echo: last - min(queuedCount, last - 1)) == true
+        return probes[link]?.provesLiveness(echo: last - min(queuedCount, last - 1)) == true
     }
 
     private func sign(_ way: LinkHealth.Way, _ link: Link) {

@@ -26,7 +26,7 @@ final class SimulatedNode {
     var acceptors: [AcceptorCheck]
     /// Keyed by the file's path.
     private var fileChecks: [String: FileCheck] = [:]
-    private var lives: UInt64 = 0
+    private var processCount: UInt64 = 0
     private(set) var startedAt = Instant.zero
     /// Whether any process of this node has opened all files of the replicas that the node has now.
     var hasAllFiles = false
@@ -115,15 +115,15 @@ final class SimulatedNode {
     /// Starts a process, which opens the replicas. A node that has found damage stays down, because an operator would have to attend to it.
     func start() {
         guard process == nil, !isAway, damage?.isKnown != true else { return }
-        lives += 1
+        processCount += 1
         startedAt = simulation.now
         simulation.statistics.starts += 1
         chooseRelease()
         diskFaults.beginProcess()
         do throws(StorageError) {
-            let process = try NodeProcess(node: self, number: lives)
+            let process = try NodeProcess(node: self, number: processCount)
             simulation.note("\(id) starts: \(process.shards.map { "\($0.recovered)" }.joined(separator: ", "))")
-            simulation.mix(lives)
+            simulation.mix(processCount)
             self.process = process
             hasAllFiles = true
             process.goOnline()
@@ -134,7 +134,7 @@ final class SimulatedNode {
 
     /// Decides whether this start upgrades the node. There are no downgrades. Once faults have ended, every start runs the newest release.
     private func chooseRelease() {
-        if !isUpgraded, simulation.faults?.isOver ?? false || lives > 1 && simulation.releaseRandom.isTrue(perMille: 400) {
+        if !isUpgraded, simulation.faults?.isOver ?? false || processCount > 1 && simulation.releaseRandom.isTrue(perMille: 400) {
             isUpgraded = true
             simulation.count("node upgraded")
         }

@@ -384,14 +384,14 @@ struct AppliedTable: ~Copyable {
     mutating func beginReadSlice() {
         rows.effort.count = -readWorkMax - (waitingReads.isPlanned ? rows.effort.count : 0)
         waitingReads.isPlanned = false
-        waitingReads.stallCause = nil
+        waitingReads.blocker = nil
     }
 
     /// Returns how soon the reads need another time slice, or nil if they need none or wait for a long read.
     mutating func endReadSlice() -> TimeSpan? {
-        waitingReads.isPlanned = isReadBudgetSpent || waitingReads.stallCause != nil
+        waitingReads.isPlanned = isReadBudgetSpent || waitingReads.blocker != nil
         rows.effort.count = 0
-        guard waitingReads.stallCause == .disk else { return waitingReads.isPlanned && waitingReads.stallCause == nil ? .zero : nil }
+        guard waitingReads.blocker == .disk else { return waitingReads.isPlanned && waitingReads.blocker == nil ? .zero : nil }
         // The attempts have the disk read the pages of the later reads meanwhile.
         if waitingReads.diskWait.isNew {
             let queries: [Query] = waitingReads.upcoming
@@ -440,7 +440,7 @@ struct AppliedTable: ~Copyable {
             case (nil, .success(let answer)): return answer
             case (nil, .failure(let error as TooMuchWork)): throw error
             case (.pending(let offset)?, _) where waitingReads.diskWait.extend(forPageAt: offset):
-                waitingReads.stallCause = .disk
+                waitingReads.blocker = .disk
                 return nil
             default: break
             }
@@ -448,7 +448,7 @@ struct AppliedTable: ~Copyable {
         } catch is TooMuchWork {
             rows.effort.countMax = .max
             let isAdded = try recorder.longReads.add(query, at: time, memory.machine, over: rows, slot: appliedUpTo)
-            if !isAdded { waitingReads.stallCause = .longReads }
+            if !isAdded { waitingReads.blocker = .longReads }
             return isAdded ? .failed(.takesLong) : nil
         }
     }
