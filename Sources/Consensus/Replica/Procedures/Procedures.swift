@@ -9,6 +9,24 @@ import DecreeShardState
 /// then take its position, so nothing conflicts, and many procedures share a commit. One that is too slow for that, or meets locked keys, moves
 /// to the `WaitQueue`.
 final class Procedures {
+    /// Where the leader's forecast of the unapplied commands is. It passes from one job to the next.
+    private enum TailState {
+        /// The forecast was wrong, or all its proposals have gone to the table. The next job builds a new one from all proposals.
+        case discarded
+        /// The running job has the forecast, and returns it with its result.
+        case lentToJob
+        /// No job runs, and the next one continues this forecast.
+        case stored(LogTail.Memory)
+
+        var isDiscarded: Bool { if case .discarded = self { true } else { false } }
+
+        /// Moves the forecast out, so that the job can change it without a copy. Returns an empty one if none is stored.
+        mutating func lendToJob() -> LogTail.Memory {
+            guard case .stored(let memory) = exchange(&self, with: .lentToJob) else { return .empty }
+            return memory
+        }
+    }
+
     private static let conflictsMax: Int = 8192
     /// If the quorum is far away, the first effects should be on their way while the next procedures run. Each job costs a pass
     /// over the queue, so one takes at least a quarter of it.
@@ -21,8 +39,7 @@ final class Procedures {
     private let slow: SlowProcedures
 
     private var ballot: Ballot?
-    /// Nil while it would know no proposal, and after it has been wrong. Empty while a job has it.
-    private var tail: LogTail.Memory?
+    private var tail: TailState = .discarded
     /// The verdicts of a job are void once the leader has changed, or an entry has gone before its procedures.
     private var job: (job: ProcedureJob, isVoid: Bool)?
     /// Locks may have ended since the scripts that have met some were last tried.
@@ -39,7 +56,7 @@ final class Procedures {
         slow.onFinish = { [unowned self] in runNext() }
         slow.hasConflicted = { [unowned self] in conflicts.contains($0) }
         slow.onReorder = { [unowned self] in
-            tail = nil
+            tail = .discarded
             job?.isVoid = true
         }
     }
@@ -79,7 +96,7 @@ final class Procedures {
 
     /// `LogTail` has counted on the command, and on those behind it.
     private func noteConflict(of id: CommandID) {
-        tail = nil
+        tail = .discarded
         if conflicts.count >= Self.conflictsMax { conflicts = [] }
         conflicts.insert(id)
     }
@@ -88,7 +105,7 @@ final class Procedures {
     @discardableResult private func followLeader() -> Bool {
         if ballot != replica.status.leads {
             ballot = replica.status.leads
-            tail = nil
+            tail = .discarded
             job?.isVoid = true
             conflicts = []
         }
@@ -98,7 +115,7 @@ final class Procedures {
     func runNext() {
         followLeader()
         if job == nil {
-            if replica.proposals.firstNumber == nil { tail = nil }
+            if replica.proposals.firstNumber == nil { tail = .discarded }
             if replica.proposals.waiting.procedureCount > 0, exchange(&mayRetry, with: false) { replica.proposals.retryLockedScripts() }
             if replica.proposals.runnableCount > 0 { startJob() }
         }
@@ -108,19 +125,18 @@ final class Procedures {
     private func startJob() {
         // Below feature level 3 the effects are applied as of another time, and can't expect a collection that has no number yet.
         guard let budgeted = port.budgeted, replica.status.level >= .v3, let time = replica.expiry.time else {
-            tail = nil
+            tail = .discarded
             return replica.proposals.resolve(reached: 0) { _, _ in .waits(.awaitsThread) }
         }
         // The table lacks what earlier leaders have left in the log.
         guard replica.status.isReadable else { return }
         let countMax: Int = replica.isQuorumNear ? .max : max(Self.farJobCountMin, replica.proposals.runnableCount / 4)
-        let proposals = replica.proposals.number(all: tail == nil, proceduresMax: countMax)
+        let proposals = replica.proposals.number(all: tail.isDiscarded, proceduresMax: countMax)
         guard let first = replica.proposals.firstNumber, !proposals.isEmpty else { return }
         let moment = ProcedureJob.Moment(
             time: time, level: replica.status.level, appliedBelow: first, refusesWrites: replica.status.refusesWrites, conflicts: conflicts)
-        let next = ProcedureJob(proposals, over: tail.take() ?? .empty, at: moment, port: budgeted, stepsMax: stepsMax)
+        let next = ProcedureJob(proposals, over: tail.lendToJob(), at: moment, port: budgeted, stepsMax: stepsMax)
         job = (next, false)
-        tail = .empty
         table.run(next)
     }
 
@@ -128,7 +144,7 @@ final class Procedures {
         followLeader()
         guard let (job, isVoid) = job.take(), !isVoid else { return }
         let result: ProcedureJob.Result = job.takeResult()
-        if tail != nil { tail = result.tail }
+        if !tail.isDiscarded { tail = .stored(result.tail) }
         var isForecastWrong: Bool = false
         replica.proposals.resolve(reached: result.reached) { proposal, call in
             switch isForecastWrong ? nil : result.verdicts[proposal.number] {
@@ -141,7 +157,7 @@ final class Procedures {
             case .locked(let keys): return .waits(.awaitsLocks, met: keys)
             }
         }
-        if isForecastWrong { tail = nil }
+        if isForecastWrong { tail = .discarded }
     }
 
     /// Nil if the effects may enter the log.
