@@ -124,25 +124,3 @@ final class RangeClaim {
 extension KeyBounds {
     package init(_ range: KeyRange) { self.init(lower: range.lower, upper: range.upper) }
 }
-
-extension KeyTransfers {
-    /// What the table of a shard says once all its splits and merges are finished.
-    package init(finished shard: ShardDescription, in history: ShardHistory) {
-        func transfer(_ link: KeyTransfer.Link, _ keys: KeyRange, _ stage: KeyTransfer.Stage, attempt: UInt64 = 1) -> KeyTransfer {
-            KeyTransfer(link, keys: KeyBounds(keys), attempt: attempt, stage: stage)
-        }
-        let first = history.firstRange(of: shard)
-        var all = [shard.source == nil ? transfer(.first, first, .finished, attempt: 0) : transfer(.first, first, .handedOver)]
-        for other in history.shards {
-            if other.source == shard.id { all.append(transfer(.split(to: other.id.rawValue), history.firstRange(of: other), .finished)) }
-            if other.target == shard.id { all.append(transfer(.mergeFrom(other.id.rawValue), other.keys, .handedOver)) }
-        }
-        if let target = shard.target { all.append(transfer(.mergeInto(target.rawValue), shard.keys, .finished)) }
-        self.init(all)
-    }
-
-    /// Keys that the shard has handed over, and that this description still gives it.
-    package func handedOverPart(of shard: ShardDescription) -> KeyBounds? {
-        all.first { $0.hasLeft && shard.keys.contains($0.keys.lower) && $0.link != shard.target.map { .mergeInto($0.rawValue) } }?.keys
-    }
-}
