@@ -23,6 +23,32 @@ struct BlockedRequest {
 /// The leader's silence does not mean that there is nothing: its answer may be on the way. So the timeout alone never ends the command. It answers
 /// null only after a read, or the command itself, has found nothing.
 final class BlockedCommand {
+    private enum State {
+        /// `XREAD` has named `$`, and a read of the streams' last IDs is in flight.
+        case resolvingIDs
+        /// The client waits until the leader says that there is an element for it.
+        case waiting
+        /// The read after the timeout has found only a key of another type. The leader's answer to the wait decides between an error and null.
+        case awaitingTypeCheck
+        /// The command itself is in flight. It may take an element, so its reply counts even after the timeout.
+        case performing
+        /// The client has disconnected while the command itself was in flight. An element that the command takes has to be put back.
+        case performingAfterDisconnect
+        /// The client has been answered or has disconnected, and the command itself is not in flight.
+        case ended
+
+        /// Whether the client still needs a reply, and the command itself is not in flight. Ending the wait then loses no element.
+        var isWaiting: Bool {
+            switch self {
+            case .resolvingIDs, .waiting, .awaitingTypeCheck: true
+            case .performing, .performingAfterDisconnect, .ended: false
+            }
+        }
+
+        var isPerforming: Bool { self == .performing || self == .performingAfterDisconnect }
+        var needsReply: Bool { isWaiting || self == .performing }
+    }
+
     fileprivate static let nothing: Outcome = .items([])
     /// How long a client that has timed out waits for an element that is there. The leader may have given it to a client that came earlier.
     private static let graceTime: TimeAmount = .milliseconds(250)
@@ -35,17 +61,12 @@ final class BlockedCommand {
     private var command: Command
     private var wait: AwaitElements
     private var deadline: Scheduled<Void>?
-    /// The command itself is under way. What it answers counts, even after the timeout.
-    private var isPerforming: Bool = false
-    /// The leader has the client in its queue, or may keep an element for it.
+    private var state: State = .waiting
+    /// Whether the leader has the client in its queue, or may have reserved an element for it. This is independent of `state`: after the grace
+    /// time, the command is sent while the client is still queued.
     private var isQueued: Bool = false
-    private var isOver: Bool = false
+    /// Whether the client's timeout has passed. That can happen in any state that needs a reply, and does not end the command by itself.
     private var hasTimedOut: Bool = false
-    private var hasLeft: Bool = false
-    /// The last IDs of `XREAD` are not known yet.
-    private var isResolving: Bool = false
-    /// Nothing was there at the timeout but a key of another type. The leader's answer decides between an error and null.
-    private var awaitsVerdict: Bool = false
     /// The ACLs no longer allow the command.
     private var refusal: RequestError?
     /// Sends the invalidation that `holds` has kept back.
@@ -70,7 +91,7 @@ final class BlockedCommand {
         if timeoutMilliseconds > 0, timeoutMilliseconds < Int64.max / 4_000_000 {
             deadline = gateway.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(timeoutMilliseconds)) { [self] in
                 hasTimedOut = true
-                if !isPerforming, !isResolving { checkAfterTimeout() }
+                if state == .waiting { checkAfterTimeout() }
             }
         }
         if case .entries(let ids) = wait.awaited, ids.contains(.last) { return resolve(ids) }
@@ -84,9 +105,9 @@ final class BlockedCommand {
     /// `$` means the last ID as of now, and not as of the moment at which there is something to read.
     private func resolve(_ ids: [StreamID]) {
         let read = StreamLastIDs(keys: wait.keys)
-        isResolving = true
+        state = .resolvingIDs
         gateway.service.execute(.command(.query(.read(read)))) { [self] reply in
-            isResolving = false
+            if state == .resolvingIDs { state = .waiting }
             guard case .outcome(let outcome) = reply, let last = read.ids(in: outcome) else { return end(with: reply) }
             func resolved(_ ids: [StreamID]) -> [StreamID] { zip(ids, last).map { $0 == .last ? $1 : $0 } }
             wait.awaited = .entries(resolved(ids))
@@ -100,19 +121,19 @@ final class BlockedCommand {
     }
 
     private func enqueue() {
-        guard !isOver else { return }
+        guard state.needsReply else { return }
         isQueued = true
         gateway.service.execute(.command(.query(.read(wait)))) { [self] reply in
-            guard !isOver else { return }
+            guard state.needsReply else { return }
             isQueued = false
-            guard !isPerforming else { return }
+            guard state.isWaiting else { return }
             switch reply {
-            case .outcome(.integer(0)) where awaitsVerdict: end(with: .outcome(Self.nothing))
+            case .outcome(.integer(0)) where state == .awaitingTypeCheck: end(with: .outcome(Self.nothing))
             case .outcome(.integer(0)):
                 wait.hasWaited = true
                 enqueue()
             // The leader has not looked at the keys.
-            case .outcome(.integer(-1)) where !awaitsVerdict: enqueue()
+            case .outcome(.integer(-1)) where state != .awaitingTypeCheck: enqueue()
             case .outcome(.integer): perform()
             default: end(with: reply)
             }
@@ -121,12 +142,12 @@ final class BlockedCommand {
 
     /// Reads how much there is. Within a transaction the leader answers that at once.
     private func checkAfterTimeout() {
-        guard !isOver else { return }
+        guard state.needsReply else { return }
         var waited = wait
         waited.hasWaited = true
         let question = Transaction(conditions: [], commands: [.query(.read(waited)), .query(.read(wait))])
         gateway.service.execute(.command(.query(.transaction(question)))) { [self] reply in
-            guard !isOver, !isPerforming else { return }
+            guard state.isWaiting else { return }
             guard case .outcome(.transaction(let outcomes?)) = reply, case .integers(let counts)? = outcomes.first,
                 case .integers(let firstCounts)? = outcomes.last
             else { return end(with: reply) }
@@ -139,17 +160,20 @@ final class BlockedCommand {
     /// the way, or the leader gives it when the client stops waiting.
     private func askVerdict(on keys: [Key]) {
         guard !keys.isEmpty, !wait.hasWaited else { return end(with: .outcome(Self.nothing)) }
-        awaitsVerdict = true
+        state = .awaitingTypeCheck
         gateway.service.execute(.command(.query(.read(StopAwaiting(keys: keys, arrival: wait.arrival))))) { _ in }
     }
 
     private func perform() {
-        guard !isOver, !isPerforming else { return }
-        isPerforming = true
+        guard state.isWaiting else { return }
+        state = .performing
         gateway.service.execute(.command(command), connection: connection) { [self] reply in
-            isPerforming = false
             defer { heldInvalidation.take()?() }
-            if hasLeft { return giveBack(reply) }
+            if state == .performingAfterDisconnect {
+                state = .ended
+                return giveBack(reply)
+            }
+            state = .waiting
             guard reply == .outcome(Self.nothing) || reply == .outcome(.value(nil)) else {
                 // The reserved element stays if the command has failed, or has taken one of another key.
                 let hasFailed = if case .outcome(.failed) = reply { true } else { false }
@@ -164,13 +188,13 @@ final class BlockedCommand {
     private func end(with reply: ServiceReply) { end(with: .success(reply)) }
 
     private func end(with result: Result<ServiceReply, RequestError>) {
-        guard !isOver else { return }
+        guard state.needsReply else { return }
+        state = .ended
         stopWaiting()
         completion(result)
     }
 
     private func stopWaiting() {
-        isOver = true
         deadline?.cancel()
         guard isQueued else { return }
         isQueued = false
@@ -179,7 +203,7 @@ final class BlockedCommand {
 
     /// Keeps an invalidation until the reply, if the command is under way and may have caused it. A mere wait holds none back.
     func holds(invalidationOf keys: [Key]?, send: @escaping () -> Void) -> Bool {
-        guard isPerforming, heldInvalidation == nil, command.write != nil, let keys else { return false }
+        guard state.isPerforming, heldInvalidation == nil, command.write != nil, let keys else { return false }
         guard Set(command.keys.all).isSuperset(of: keys) else { return false }
         heldInvalidation = send
         return true
@@ -187,7 +211,7 @@ final class BlockedCommand {
 
     /// `CLIENT UNBLOCK`. False if the command itself is under way already.
     func unblock(withError: Bool) -> Bool {
-        guard !isOver, !isPerforming else { return false }
+        guard state.isWaiting else { return false }
         end(with: withError ? .failure(RequestError("UNBLOCKED client unblocked via CLIENT UNBLOCK")) : .success(.outcome(Self.nothing)))
         return true
     }
@@ -195,12 +219,12 @@ final class BlockedCommand {
     /// Ends the wait with an error. A command that is under way was allowed when it was sent, so the client gets what that has taken.
     func refuse(_ error: RequestError) {
         refusal = error
-        if !isPerforming { end(with: .failure(error)) }
+        if state.isWaiting { end(with: .failure(error)) }
     }
 
     /// The connection has ended.
     func clientHasLeft() {
-        hasLeft = true
+        state = state.isPerforming ? .performingAfterDisconnect : .ended
         stopWaiting()
     }
 
