@@ -1,6 +1,6 @@
 import DecreeRESP
 
-/// The command, key or channel of a request that its user may not use.
+/// The reason why a user may not run a request: the command, key, channel or database that the ACL rules do not allow.
 package enum ACLDenial: Hashable, Sendable {
     case command(String)
     case key([UInt8])
@@ -26,6 +26,7 @@ package enum ACLDenial: Hashable, Sendable {
         }
     }
 
+    /// The reason and the object that `ACL LOG` shows for this denial. Keys and channels are truncated to 128 bytes.
     var logged: (reason: ACLLog.Reason, object: String) {
         switch self {
         case .command(let name): (.command, name)

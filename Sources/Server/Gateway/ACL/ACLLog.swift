@@ -1,6 +1,6 @@
 import NIOCore
 
-/// What was refused lately, for `ACL LOG`.
+/// The recent ACL denials and failed logins of this node, for `ACL LOG`.
 struct ACLLog {
     enum Reason: String { case authentication = "auth", command, key, channel, database }
     enum Context: String { case alone = "toplevel", transaction = "multi", script = "lua" }
@@ -9,10 +9,10 @@ struct ACLLog {
         let id: Int
         let reason: Reason
         let context: Context
-        /// The command, key or channel.
+        /// The name of the denied command, key or channel, or the number of the denied database.
         let object: String
         let user: String
-        /// The client that was refused last, as in `CLIENT LIST`.
+        /// The `CLIENT LIST` line of the client that was denied most recently.
         var client: String
         let begunAt: NIODeadline
         var updatedAt: NIODeadline
@@ -20,10 +20,10 @@ struct ACLLog {
     }
 
     static let countMax = 128
-    /// The same refusal within this time is counted, and not listed again.
+    /// A denial that repeats within this time increments the count of its existing entry instead of adding a new one.
     private static let repeatedWithin = TimeAmount.seconds(60)
 
-    /// The newest first.
+    /// The entries, newest first.
     private(set) var entries: [Entry] = []
     private var nextID = 0
 

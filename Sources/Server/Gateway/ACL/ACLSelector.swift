@@ -14,22 +14,22 @@ struct ACLSelector: Hashable, Sendable {
         var rule: String { (use == .readWrite ? "~" : use == .read ? "%R~" : "%W~") + text }
     }
 
-    /// The commands that are allowed, and the rules that led to them, in order.
+    /// The allowed commands, each identified by its `CommandSpecification` object. `commandRules` has the rules that led to them, in order.
     private(set) var commands: Set<ObjectIdentifier> = []
     private var commandRules = ["-@all"]
-    /// For commands that are not allowed as a whole: the first arguments with which they are, in lower case.
+    /// For each command that is not allowed as a whole, the first arguments that allow it, as in `+select|0`. They are in lower case.
     private var firstArguments: [ObjectIdentifier: Set<Bytes>] = [:]
     private var keys: [KeyPattern] = []
-    /// Only `~*` and `allkeys` set this. `%R~*` together with `%W~*` does not.
+    /// Whether the key check can be skipped. Only `~*` and `allkeys` set this. `%R~*` together with `%W~*` does not.
     private(set) var allowsAllKeys = false
     private var channels: [String] = []
-    /// Nil allows all.
+    /// The numbers of the allowed databases. Nil if all are allowed.
     private var databases: Set<Int64>?
 
     static let everything = ACLSelector(
         commands: allCommands, commandRules: ["+@all"], keys: [.all], allowsAllKeys: true, channels: ["*"])
 
-    /// Commands, keys and channels in the form of Redis.
+    /// The command rules as `ACL GETUSER` prints them. `keyText` and `channelText` do the same for keys and channels.
     var commandText: String { commandRules.joined(separator: " ") }
     var keyText: String { keys.map(\.rule).joined(separator: " ") }
     var channelText: String { channels.map { "&" + $0 }.joined(separator: " ") }
@@ -39,12 +39,13 @@ struct ACLSelector: Hashable, Sendable {
     }
 
     var text: String {
-        // A list of channels says that it is complete.
+        // As in Redis, `resetchannels` precedes the channel patterns, to show that no other channel is allowed.
         let parts = [keyText, allowsAllChannels ? "" : "resetchannels", channelText, databaseText ?? "", commandText]
         return parts.filter { !$0.isEmpty }.joined(separator: " ")
     }
 
-    /// A rule that releases below feature level 4 can't read: it has a first argument, or a subcommand that they do not know.
+    /// The first command rule that releases below feature level 4 can't parse, or nil if there is none. Such a rule names a first argument,
+    /// or a subcommand that those releases do not know.
     var fourthLevelRule: String? {
         commandRules.first { rule in
             let subject = String(rule.dropFirst())
@@ -59,7 +60,7 @@ struct ACLSelector: Hashable, Sendable {
 
     // MARK: - Rules
 
-    /// `rule` is a word of `ACL SETUSER`.
+    /// Applies one rule of `ACL SETUSER`, such as `+get` or `~cache:*`, to this selector.
     mutating func apply(_ rule: String) throws(RuleProblem) {
         let word = rule.lowercased()
         let rest = String(rule.dropFirst())
@@ -99,8 +100,8 @@ struct ACLSelector: Hashable, Sendable {
         }
     }
 
-    /// `subject` is a command such as `get`, a subcommand such as `client|list`, a category such as `@read`, or a command with a
-    /// first argument such as `select|0`.
+    /// Allows or forbids `subject`, which is a command such as `get`, a subcommand such as `client|list`, a category such as `@read`, or a
+    /// command with a first argument such as `select|0`.
     private mutating func allow(_ subject: String, _ isAllowed: Bool) throws(RuleProblem) {
         let affected: [CommandSpecification]
         if subject.hasPrefix("@"), let category = CommandDescription.Category(rawValue: String(subject.dropFirst())) {
@@ -125,7 +126,8 @@ struct ACLSelector: Hashable, Sendable {
         commandRules.append((isAllowed ? "+" : "-") + subject)
     }
 
-    /// Nil unless `subject` is a command without subcommands, followed by a bar.
+    /// Splits a subject such as `select|0` into the command and its first argument. Returns nil if there is no `|`, or if the command has
+    /// subcommands, since the text after the `|` then names a subcommand.
     private static func commandAndArgument(in subject: String) -> (name: String, argument: Bytes)? {
         guard let bar = subject.firstIndex(of: "|"), !subject.hasPrefix("@"), !ForeignCommands.contains(subject) else { return nil }
         let name = String(subject[..<bar])
@@ -133,7 +135,7 @@ struct ACLSelector: Hashable, Sendable {
         return (name, Bytes(subject[bar...].utf8.dropFirst()))
     }
 
-    /// Changes only ASCII letters, as Redis does.
+    /// Converts ASCII letters to lower case and leaves all other bytes alone, as Redis does.
     private static func lowercased(_ bytes: some Sequence<UInt8>) -> Bytes {
         bytes.map { UInt8(ascii: "A")...UInt8(ascii: "Z") ~= $0 ? $0 + 32 : $0 }
     }
@@ -156,9 +158,9 @@ struct ACLSelector: Hashable, Sendable {
 
     // MARK: - Checks
 
-    /// Nil if the request is allowed.
+    /// Returns the first thing in the request that this selector does not allow, or nil if it allows the request.
     func denial(of command: CommandSpecification, _ arguments: Arguments, in database: Database) -> ACLDenial? {
-        // These are how a connection begins and ends.
+        // Commands flagged `noAuth`, such as `AUTH`, `HELLO` and `QUIT`, are always allowed, so that any client can log in and leave.
         guard commands.contains(ObjectIdentifier(command)) || command.flags.contains(.noAuth) || allowsFirstArgument(of: command, arguments)
         else { return .command(command.name) }
         if let databases, let denied = Self.databases(of: command, arguments, in: database).first(where: { !databases.contains($0) }) {
@@ -183,7 +185,8 @@ struct ACLSelector: Hashable, Sendable {
         return allowed.contains { $0.count == arguments[1].count } && allowed.contains(Self.lowercased(arguments[1]))
     }
 
-    /// A number that can't be read gets its error from the command.
+    /// Returns the numbers of the databases that the request uses. An argument that is not an integer is skipped here, because the command
+    /// itself rejects it later.
     private static func databases(of command: CommandSpecification, _ arguments: Arguments, in database: Database) -> [Int64] {
         let own: [Int64] = [Int64(database.number)]
         switch command.name {
@@ -199,7 +202,8 @@ struct ACLSelector: Hashable, Sendable {
         keys.contains { $0.use.isSuperset(of: use) && $0.glob.matches(key) }
     }
 
-    /// Only a pattern that is allowed itself can be subscribed to: no other one is certain to match nothing else.
+    /// Whether the user may use a channel, or subscribe to a pattern. A pattern has to equal an allowed pattern exactly, because any other
+    /// one might also match forbidden channels.
     private func allowsChannel(_ name: [UInt8], isPattern: Bool) -> Bool {
         channels.contains { isPattern ? Array($0.utf8) == name : Glob(Array($0.utf8)).matches(name) }
     }

@@ -1,5 +1,5 @@
-/// The commands and categories of Redis 8.8 and Valkey 9.1 that Decree lacks. A rule may name them, and changes nothing then. Any other
-/// unknown name is a typing error.
+/// The commands and categories of Redis 8.8 and Valkey 9.1 that Decree lacks. An ACL rule that names one is accepted and has no effect. A
+/// rule with any other unknown name is rejected as a typing error.
 enum ForeignCommands {
     private static let names = Set<Substring>(
         """
@@ -13,7 +13,7 @@ enum ForeignCommands {
         @array @bloom @cms @cuckoo @json @search @tdigest @timeseries @topk
         """.split(whereSeparator: \.isWhitespace))
 
-    /// The commands of the modules that come with these servers begin so.
+    /// The prefixes of the commands of the modules that are bundled with Redis and Valkey.
     private static let prefixes: [String] = [
         "bf.", "cf.", "cms.", "ft.", "_ft.", "json.", "search.", "tdigest.", "timeseries.", "topk.", "ts.",
     ]

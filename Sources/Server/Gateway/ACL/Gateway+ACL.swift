@@ -8,8 +8,9 @@ import NIOCore
 import Synchronization
 
 extension Gateway {
-    /// Replaces the users. Connected clients continue under the new rules. A client is disconnected if its user is gone or off, or may no
-    /// longer get the messages that it has asked for. With `endsWait`, the commands that `awaitUsers` holds back go on.
+    /// Replaces the ACL users on all event loops. Connected clients continue under the new rules. A client is disconnected if its user is
+    /// deleted or disabled, or if the new rules forbid its subscriptions, monitoring or tracking. If `endsWait` is true, the commands that
+    /// `awaitUsers` holds back resume.
     package func use(_ users: Users, endsWait: Bool = true) {
         let log = NIOLoopBound<(ACLDenial, String) -> Void>(
             { [weak self] in self?.refused($0.logged.reason, $0.logged.object, nil, user: $1, in: .script) }, eventLoop: eventLoop)
@@ -21,7 +22,8 @@ extension Gateway {
 
     package var awaitsUsers: Bool { options.awaitsUsers }
 
-    /// Until `use` ends the wait, commands on keys wait, each for `request-timeout` at most. They are checked again with the users that come.
+    /// Holds back commands on keys until `setUsers` ends the wait, because the node does not know the cluster's users yet. Each command
+    /// waits for `request-timeout` at most, and is checked again against the new users.
     package func awaitUsers() {
         shared.options.withLock { $0.awaitsUsers = true }
         sharedStateChanged()
@@ -59,7 +61,7 @@ extension Gateway {
         }
     }
 
-    /// Checks a password, and logs a failure.
+    /// Returns the named user if the password is correct. Otherwise records the failure for `ACL LOG`, and throws.
     func authenticate(_ client: ClientState, as name: String, password: UnsafeRawBufferPointer, by command: String) throws(RequestError)
         -> User
     {
@@ -72,11 +74,11 @@ extension Gateway {
         let isOther = client.user !== user
         client.user = user
         if isOther { trackedUserChanged(client) }
-        // While no users are defined any password is accepted. It must not count once there are some.
+        // While no users are defined, any password is accepted. Such a login must not remain valid once users are defined.
         client.hasAuthenticated = !users.isOpen
     }
 
-    /// Whether the client could still send the commands by which it gets messages.
+    /// Whether the client's present ACL rules still allow its subscriptions, and `MONITOR` and `CLIENT TRACKING` if it uses them.
     private func mayListen(_ client: ClientState) -> Bool {
         var requests: [[[UInt8]]] = []
         for (kind, names) in client.subscriptions { requests += names.map { [Array(kind.names.subscribed.utf8), $0] } }
@@ -85,7 +87,8 @@ extension Gateway {
         return requests.allSatisfy { refusal(of: CopiedArguments($0), from: client, in: .alone) == nil }
     }
 
-    /// Nil if the client's user may do this. A refusal is counted and logged.
+    /// Checks a request against the ACL rules of the client's user. Returns the error for the client, or nil if the request is allowed. A
+    /// denial is counted, and recorded for `ACL LOG`.
     func refusal(
         of command: CommandSpecification, _ arguments: Arguments, from client: ClientState, in context: ACLLog.Context,
         database: Database? = nil
@@ -99,7 +102,7 @@ extension Gateway {
         return denial.error(for: user.name)
     }
 
-    /// The same for a request that was accepted earlier.
+    /// Checks a request that was accepted earlier against the present ACL rules. Returns the error, or nil if it is still allowed.
     func refusal(of request: CopiedArguments, from client: ClientState, in context: ACLLog.Context, database: Database? = nil)
         -> RequestError?
     {
@@ -108,7 +111,8 @@ extension Gateway {
         }
     }
 
-    /// The same for `EXEC`.
+    /// Checks each queued request of a transaction against the present ACL rules. At the first denial, clears the client's watched keys and
+    /// returns the error for `EXEC`.
     func refusal(of transaction: QueuedTransaction, from client: ClientState) -> RequestError? {
         for request in transaction.requests {
             guard let refusal = refusal(of: request.sent, from: client, in: .transaction, database: request.database) else { continue }
@@ -118,7 +122,8 @@ extension Gateway {
         return nil
     }
 
-    /// The client of a script is not known where the script runs.
+    /// Counts a denial and adds it to `ACL LOG`. `client` is nil for a denial inside a script, whose client is not known where the script
+    /// runs.
     func refused(_ reason: ACLLog.Reason, _ object: String, _ client: ClientState?, user: String? = nil, in context: ACLLog.Context) {
         switch reason {
         case .authentication: counters.refusedAuthentications += 1

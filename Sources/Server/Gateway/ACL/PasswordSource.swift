@@ -1,17 +1,18 @@
-/// A rule that says where a password is. Only the users' files may have one: a client must not make a node read its variables or files.
+/// Where a user's password is read from: an environment variable or a file. Such a rule is allowed only in the files that define users,
+/// because a client must not make a node read its variables or files.
 package enum PasswordSource: Hashable, Sendable {
-    /// `password-env=NAME`
+    /// The rule `password-env=NAME`.
     case variable(String)
-    /// `password-file=PATH`
+    /// The rule `password-file=PATH`.
     case file(String)
 
-    /// Returns the password. The description of an error goes into the log.
+    /// A function that reads the password from its source. The description of any error that it throws is written to the log.
     package typealias Reader = (PasswordSource) throws -> String
 
-    /// The reader for lines that come from no file.
+    /// A `Reader` that always throws. It is used for rules that do not come from a file, and so must not name a password source.
     package static func refuse(_ source: PasswordSource) throws -> String { throw RuleProblem("only the users' files may have this rule") }
 
-    /// Nil for any other rule.
+    /// Parses a `password-env=` or `password-file=` rule. Returns nil for any other rule.
     init?(rule: String) throws(RuleProblem) {
         let value = String(rule.drop { $0 != "=" }.dropFirst())
         switch rule.prefix(while: { $0 != "=" }).lowercased() {

@@ -5,13 +5,14 @@ import DecreeRows
 /// An ACL user. It is immutable: a change of the rules makes a new one.
 package final class User: Sendable {
     let name: String
-    /// A user that is off can't log in.
+    /// Whether the user is enabled, by the ACL rule `on`. A disabled user can't log in.
     let isOn: Bool
-    /// Any password is accepted.
+    /// Whether any password is accepted, by the ACL rule `nopass`.
     let hasNoPassword: Bool
-    /// SHA-256, in hexadecimal digits, in the order of the rules.
+    /// The SHA-256 hashes of the user's passwords, in hexadecimal, in the order of the rules.
     let passwords: [String]
-    /// One selector has to allow the whole request. The first one is the root selector, which always exists.
+    /// The user's sets of permissions. A request is allowed if any one selector allows all of it. The first is the root selector, which
+    /// always exists.
     let selectors: [ACLSelector]
     let isUnrestricted: Bool
 
@@ -38,7 +39,7 @@ package final class User: Sendable {
         SHA256.hash(data: password).map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }.joined()
     }
 
-    /// Nil if the request is allowed.
+    /// Returns why this user may not run the request, or nil if one of the selectors allows it.
     func denial(of command: CommandSpecification, _ arguments: Arguments, in database: Database) -> ACLDenial? {
         guard !isUnrestricted else { return nil }
         var denials: [ACLDenial] = []
@@ -46,24 +47,24 @@ package final class User: Sendable {
             guard let denial = selector.denial(of: command, arguments, in: database) else { return nil }
             denials.append(denial)
         }
-        // If a selector allows the command, the error names the denied key or channel.
+        // Prefer the more specific denial: if some selector allows the command itself, report the key, channel or database that it denies.
         return denials.first { if case .command = $0 { false } else { true } } ?? denials[0]
     }
 
     var flags: [String] { [isOn ? "on" : "off"] + (hasNoPassword ? ["nopass"] : []) }
     var mayUseAllKeys: Bool { selectors.contains(where: \.allowsAllKeys) }
 
-    /// Whether some command may name the key.
+    /// Whether any key pattern of the user matches the key, for reading or for writing.
     func mayUse(_ key: [UInt8]) -> Bool { selectors.contains { $0.allows(key, []) } }
 
-    /// The user as Redis writes one into its files.
+    /// The user's definition as one line of a Redis ACL file, which is also what `ACL LIST` shows.
     var text: String {
         let further = selectors.dropFirst().map { "(\($0.text))" }
         return (["user", name] + flags + passwords.map { "#" + $0 } + [selectors[0].text] + further).joined(separator: " ")
     }
 }
 
-/// A user while its rules are being read.
+/// The mutable form of a `User`, to which ACL rules are applied one by one.
 struct UserDefinition {
     let name: String
     var isOn = false
@@ -72,7 +73,8 @@ struct UserDefinition {
     var root = ACLSelector()
     var selectors: [ACLSelector] = []
 
-    /// Applies a rule of `ACL SETUSER`. Unlike a file, which has to load as it did under earlier releases, it can't remove an absent password.
+    /// Applies a rule that a client has sent with `ACL SETUSER`. Removing a password that the user does not have is an error here. In a
+    /// file it is not, because files that loaded under earlier releases must still load.
     mutating func apply(requested rule: String) throws(RuleProblem) {
         let count: Int = passwords.count
         try apply(rule)
@@ -81,7 +83,7 @@ struct UserDefinition {
         }
     }
 
-    /// `rule` is one word, or a selector in parentheses.
+    /// Applies one ACL rule, which is a single word or a whole selector in parentheses.
     private mutating func apply(_ rule: String) throws(RuleProblem) {
         switch rule.lowercased() {
         case "on": isOn = true
@@ -94,7 +96,7 @@ struct UserDefinition {
             passwords = []
         case "clearselectors": selectors = []
         case "reset": self = UserDefinition(name: name)
-        // Redis asks by these whether it shall check what `RESTORE` gets. Here that is always checked.
+        // In Redis, these flags choose whether the payload of `RESTORE` is validated. Decree always validates it, so it ignores them.
         case "sanitize-payload", "skip-sanitize-payload": break
         default:
             if rule.hasPrefix("(") {
@@ -108,7 +110,7 @@ struct UserDefinition {
         }
     }
 
-    /// Returns false if the rule is not about passwords.
+    /// Applies a rule that adds or removes a password or its hash. Returns false if the rule is of another kind.
     private mutating func applyPassword(_ rule: String) throws(RuleProblem) -> Bool {
         let rest = String(rule.dropFirst())
         switch rule.first {
@@ -133,26 +135,28 @@ struct UserDefinition {
 }
 
 extension UserDefinition {
-    /// A server writes at least one of these into each line.
+    /// Rules that mark a line as generated: a server writes at least one of them into each line of its ACL file.
     private static let wordsOfServers: Set<String> = ["sanitize-payload", "skip-sanitize-payload", "resetchannels", "alldbs", "&*"]
 
-    /// The name for errors. It ends with a password if the line lacks a name or a space.
+    /// The user's name for error messages, cut off after the first `>`, `<`, `#` or `!`. If the line lacks a name or a space, a password
+    /// follows that character, and it must not be shown.
     var shownName: String { name.firstIndex { "><#!".contains($0) }.map { "\(name[...$0])…" } ?? name }
 
-    /// `user NAME RULE …`
+    /// Parses a line of the form `user NAME RULE …`.
     init(line: some StringProtocol, read: PasswordSource.Reader = PasswordSource.refuse) throws(RuleProblem) {
         let words: [String] = Self.joiningSelectors(line.split { $0 == " " || $0 == "\t" }.map { String($0) })
         guard words.first?.lowercased() == "user", words.count > 1 else { throw RuleProblem("a user's line begins with: user NAME") }
         self.init(name: words[1])
         for index in words.indices.dropFirst(2) {
             do throws(RuleProblem) { try apply(words[index], read: read) } catch {
-                // Any other word may be a mistyped password, or the rest of one with a space. It does not belong into a log.
+                // Quote the bad rule only if it is clearly about commands, keys or channels. Any other word may be a mistyped password, or
+                // the rest of a password with a space, and must not reach the log.
                 let isShown: Bool =
                     "+-~%&".contains(words[index].first ?? " ") && !words[index - 1...index].joined().contains { "><".contains($0) }
                 throw RuleProblem("user \(shownName): \(isShown ? "'\(words[index])'" : "rule \(index - 1)"): \(error.text)")
             }
         }
-        // Such a user can't log in, which is a slip if a person has written the line.
+        // An enabled user without a password can't log in. Reject that as a mistake, unless a server has generated the line.
         if isOn, !hasNoPassword, passwords.isEmpty, Self.wordsOfServers.isDisjoint(with: words) {
             throw RuleProblem("user \(shownName) is on and has no password: write one as #HASH, or nopass, or off")
         }
@@ -165,7 +169,7 @@ extension UserDefinition {
         change(Array(password.utf8).withUnsafeBytes(User.hash), adds: true)
     }
 
-    /// A selector in parentheses becomes one word.
+    /// Returns the words of a line with each parenthesized selector joined into a single word, so that it can be applied as one rule.
     static func joiningSelectors(_ parts: [String]) -> [String] {
         var words: [String] = []
         for part in parts {
@@ -179,7 +183,7 @@ extension UserDefinition {
     }
 }
 
-/// What is wrong with a rule.
+/// The error for an invalid ACL rule.
 struct RuleProblem: Error, Hashable {
     let text: String
     init(_ text: String) { self.text = text }

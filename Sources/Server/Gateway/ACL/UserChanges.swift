@@ -1,32 +1,35 @@
 package import DecreeRESP
 package import DecreeRouting
 
-/// What `ACL SETUSER` and `ACL DELUSER` have made of the users in the files. The cluster's map holds it.
+/// The changes that `ACL SETUSER` and `ACL DELUSER` have made, on top of the users that the files define. They are stored in the cluster's
+/// map, so that all nodes have them.
 package struct UserChanges: Codable, Hashable, Sendable {
-    /// Grows with each change.
+    /// A counter that is incremented by each change.
     package private(set) var version: Int = 0
     /// Each changed user as `ACL LIST` shows it, by its name. The line of a deleted user is empty.
     private var lines: [String: String] = [:]
 
-    /// Every node reads all of it each second.
+    /// The limit on the total size of the changed users. It is small because every node reads all of them each second.
     private static let bytesMax: Int = 512 << 10
 
     package init() {}
 
     package var names: [String] { lines.keys.sorted() }
 
-    /// A rule of the changed user, such as `+select|0`, that releases below feature level 4 can't read.
+    /// Returns a rule of the named changed user, such as `+select|0`, that releases below feature level 4 can't parse. Nil if there is
+    /// none.
     package func fourthLevelRule(for name: String) -> String? {
         guard let line = lines[name], let definition = try? UserDefinition(line: line) else { return nil }
         return User(definition).selectors.compactMap(\.fourthLevelRule).first
     }
 
-    /// A user whose line this release can't read may do nothing.
+    /// Returns the users of the files with these changes applied. A changed user whose line this release can't parse is removed, and so can
+    /// do nothing.
     package func applied(to files: Users) -> Users {
         lines.isEmpty ? files : files.replacing(lines.mapValues { (try? UserDefinition(line: $0)).map(User.init) })
     }
 
-    /// Returns the reply to the request.
+    /// Applies `ACL SETUSER`, `ACL DELUSER` or `ACL LOAD` to the changes, and returns the reply for the client.
     package mutating func apply(_ request: UsersRequest, files: Users) throws(RequestError) -> Reply {
         let users: Users = applied(to: files)
         var reply: Reply = .ok
@@ -45,7 +48,7 @@ package struct UserChanges: Codable, Hashable, Sendable {
                 }
             }
             let line: String = User(definition).text
-            // Otherwise a name or a pattern could smuggle rules into the line.
+            // Check that the line parses back to the same user. Otherwise a name or a pattern with a space could inject rules.
             guard let read = try? UserDefinition(line: line), read.name == name, User(read).text == line,
                 !line.contains(where: \.isNewline), !rules.contains(where: { "~%&".contains($0.first ?? " ") && $0.contains(" ") })
             else {

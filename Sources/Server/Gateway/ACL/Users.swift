@@ -1,10 +1,14 @@
-/// The users of a cluster.
+/// The ACL users of a cluster, by name.
+///
+/// Users are defined in files with Redis's ACL syntax, and `UserChanges` adds what clients have changed at run time. Each `User` has one or
+/// more selectors (`ACLSelector`), which are sets of allowed commands, keys and channels. The value is immutable, so each event loop checks
+/// requests against its own copy without a lock.
 package struct Users: Sendable {
     private let byName: [String: User]
-    /// No users are defined: everybody may do everything.
+    /// Whether no users are defined, in which case every client may do everything.
     package let isOpen: Bool
 
-    /// Everybody is `default`, which needs no password and may do everything.
+    /// The users of a cluster that defines none: every client is `default`, which needs no password and may do everything.
     package static let everybody = Users(
         ["default": User(UserDefinition(name: "default", isOn: true, hasNoPassword: true, root: .everything))], isOpen: true)
 
@@ -33,7 +37,7 @@ package struct Users: Sendable {
         self.init(users, isOpen: false)
     }
 
-    /// Checks the text, and reads no password.
+    /// Validates the text of a users' file, and returns the variables and files that it names for passwords, without reading them.
     package static func passwordSources(in text: String) throws(UsersProblem) -> [PasswordSource] {
         var sources: [PasswordSource] = []
         _ = try Users(text: text) { source in
@@ -43,7 +47,8 @@ package struct Users: Sendable {
         return sources
     }
 
-    /// Returns the words of each user's line, with hashes in the place of passwords. They define the same users as the valid `text`.
+    /// Returns the words of each user's line, with each plain password replaced by its hash. If `text` is valid, the result defines the
+    /// same users.
     package static func hashedLines(of text: String) -> [[String]] {
         text.split(whereSeparator: \.isNewline).filter { line in (line.first { !$0.isWhitespace } ?? "#") != "#" }.map { line in
             line.split { $0 == " " || $0 == "\t" }.enumerated().map { index, word -> String in
@@ -53,19 +58,20 @@ package struct Users: Sendable {
         }
     }
 
-    /// Nil deletes a user.
+    /// Returns a copy in which the given users are added or replaced. A nil value deletes the user of that name.
     func replacing(_ changed: [String: User?]) -> Users {
         var users: [String: User] = byName
         for (name, user) in changed { users[name] = user }
         return Users(users, isOpen: false)
     }
 
-    /// By name, with `default` first.
+    /// All users, sorted by name, with `default` first.
     var all: [User] {
         byName.values.sorted { ($0.name != "default" ? 1 : 0, $0.name) < ($1.name != "default" ? 1 : 0, $1.name) }
     }
 
-    /// Whether this login, or a client without one, may send `DECREE STATUS`.
+    /// Whether the credentials are valid and their user may run `DECREE STATUS`. A nil `login` stands for a client that has not
+    /// authenticated.
     package func allowsStatus(to login: (name: String, password: [UInt8])?) -> Bool {
         let named: User? = login.flatMap { login in byName[login.name].flatMap { login.password.withUnsafeBytes($0.accepts) ? $0 : nil } }
         guard let user = login == nil ? unnamed : named, let status = CommandTable.named("decree|status") else { return false }
@@ -76,14 +82,15 @@ package struct Users: Sendable {
 
     package var needsLogin: Bool { unnamed == nil }
 
-    /// False only without any users, or if the one user is `default` with all rights and no password.
+    /// Whether ACLs can deny anything. False only if the sole user is `default` with all rights and no password, as when no users are
+    /// defined.
     package var restrictsAnybody: Bool { byName.count > 1 || needsLogin || unnamed?.isUnrestricted != true }
 
     /// The user of a client that has not authenticated. Nil if authentication is required.
     var unnamed: User? { byName["default"].flatMap { $0.isOn && $0.hasNoPassword ? $0 : nil } }
 }
 
-/// What is wrong with the definition of the users. The line counts from 1.
+/// An error in the text that defines the users. `line` is its line number, counted from 1.
 package struct UsersProblem: Error, Hashable {
     package let line: Int
     package let text: String

@@ -1,17 +1,19 @@
 import DecreeRESP
 import NIOCore
 
-/// The requests that a connection has taken and that wait. They keep their arguments, since a change of the users checks them again.
+/// The requests of one connection that have been parsed but are waiting. Their arguments are kept, so that they can be checked again when
+/// the ACL rules change.
 struct WaitingRequests {
-    /// The action that waits for commands of another kind, or for the end of a pause.
+    /// The parsed request that can't start yet, because it waits for earlier commands of another kind or for the end of a pause.
     var next: Action?
-    /// The arguments of the request taken last. Nil if that request can wait only for commands in flight.
+    /// The arguments of the most recently parsed request. Nil if they were not copied, because it can only wait for commands in flight.
     private(set) var nextArguments: CopiedArguments?
-    /// The command with which the client is blocked.
+    /// The blocking command, such as `BLPOP`, in which the client is waiting.
     private(set) var blocked: BlockedCommand?
     private(set) var blockedArguments: CopiedArguments?
 
-    /// Most requests are not copied: they end within the request timeout, and leave no subscription behind.
+    /// Copies the arguments of a request that may last long, for a later ACL check. Most requests are not copied, because they end within
+    /// the request timeout and leave no subscription behind.
     mutating func keepArguments(_ arguments: Arguments, of action: Action, _ gateway: Gateway) {
         let mayLast: Bool =
             switch action {
@@ -21,7 +23,7 @@ struct WaitingRequests {
         nextArguments = mayLast ? CopiedArguments(arguments) : nil
     }
 
-    /// `command` belongs to the request taken last.
+    /// Records that the most recently parsed request now blocks the client as `command`, and keeps its arguments for later ACL checks.
     mutating func beginBlocking(_ command: BlockedCommand) {
         blocked = command
         blockedArguments = nextArguments
@@ -34,7 +36,7 @@ struct WaitingRequests {
 }
 
 extension ClientHandler {
-    /// Ends the wait of a request for the node's first users.
+    /// Fails the request that waits for the node to load its users, if the request was read at or before `time`.
     func giveUpWaitingForUsers(takenBy time: NIODeadline) {
         guard waiting.next?.concernsKeys == true, let client, client.lastRequestAt <= time else { return }
         waiting.next = .error(
@@ -42,7 +44,7 @@ extension ClientHandler {
         scheduleProcessing()
     }
 
-    /// The client's ACL rules have changed.
+    /// Checks the connection's waiting requests again after its ACL rules have changed, and fails those that are no longer allowed.
     func checkWaitingRequests() {
         guard let client else { return }
         if isRelaying, let request = waiting.nextArguments, gateway.refusal(of: request, from: client, in: .alone) != nil {
@@ -63,7 +65,7 @@ extension ClientHandler {
         }
     }
 
-    /// Closes the connection of a client whose access is revoked. Requests that it has sent already are dropped.
+    /// Closes the connection immediately, as when its access is revoked. Requests that the client has already sent are dropped.
     func revoke() {
         stop()
         waiting.blocked?.clientHasLeft()

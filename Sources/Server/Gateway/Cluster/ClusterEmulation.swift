@@ -4,7 +4,11 @@ import DecreeSharding
 import NIOCore
 import Synchronization
 
-/// What `cluster-mode: emulated` changes for one connection. Its primary is the node that the Sentinels name to its host.
+/// Makes the node look like a member of a Redis Cluster to one connection, under `cluster-mode: emulated`.
+///
+/// The client is shown one shard with all hash slots (`SlotMap`). Its *primary* is the node that the Sentinel logic has assigned to the
+/// client's host, and the other nodes appear as replicas. When that node can't serve, `MOVED` and `CLUSTERDOWN` errors send the client to
+/// another one.
 struct ClusterEmulation {
     private let gateway: Gateway
     private let client: ClientState
@@ -13,20 +17,23 @@ struct ClusterEmulation {
     /// How long the nodes take to replace a primary whose connections have closed.
     private static let failoverTime: TimeAmount = .milliseconds(400)
 
-    /// Nil without that setting.
+    /// Returns nil unless the cluster runs with `cluster-mode: emulated`.
     init?(_ gateway: Gateway, _ client: ClientState) {
         guard gateway.settings.clusterMode == .emulated else { return nil }
         self.gateway = gateway
         self.client = client
     }
 
-    /// Some libraries send `READONLY` on every connection, and still expect the newest data from their primary.
+    /// Whether this node is the primary assigned to the client's host. `READONLY` is ignored there, because some libraries send it on every
+    /// connection and still expect the newest data from their primary.
     var isAtPrimary: Bool { map.map { $0.topology.isAssigned && $0.topology.primary.node == $0.topology.own.node } ?? false }
 
-    /// Answers without giving the client's host a primary. Monitoring agents ask such questions.
+    /// Builds a reply from the slot map as it is, without assigning a primary to the client's host. This serves the commands that
+    /// monitoring agents send, which need no primary.
     func describe(_ reply: (SlotMap) -> Reply) -> Reply { map.map(reply) ?? Self.noPeers }
 
-    /// Answers once all nodes name the same primary to the client's host.
+    /// Assigns a primary to the client's host if it has none, and builds the reply once all nodes have had time to learn of that
+    /// assignment.
     func discover(_ reply: @escaping (SlotMap) -> Reply) -> Action {
         .gathering { completion in
             gateway.sentinelClients.whenStarted {
@@ -39,7 +46,8 @@ struct ClusterEmulation {
         }
     }
 
-    /// For a node that can't serve. Most libraries ask for a new map only after these two errors, or when they can't connect.
+    /// Returns the `MOVED` or `CLUSTERDOWN` error with which a node that can't serve sends a client away. Most libraries ask for a new slot
+    /// map only after one of these two errors, or when they can't connect.
     func redirection(of command: CommandSpecification, _ arguments: Arguments) -> Action {
         guard let map, map.topology.primary.node != map.topology.own.node, let key = command.usedKeys(arguments).uses.first?.key else {
             return .lastReply(.error("CLUSTERDOWN this node reaches no majority, or not all shards: nothing has happened"))
@@ -47,15 +55,17 @@ struct ClusterEmulation {
         return .lastReply(map.moved(key))
     }
 
-    /// A cluster client writes on a `READONLY` connection only if its map is outdated. ioredis then uses any node, and would go on reading stale
-    /// data until a `MOVED` makes it ask again. Nil if the write may go on here.
+    /// Returns a `MOVED` error for a write on a `READONLY` connection, or nil if the write may run here. A cluster client sends such a
+    /// write only if its slot map is outdated. ioredis then uses any node, and would go on reading stale data until a `MOVED` makes it ask
+    /// again.
     func redirection(ofWriteAfterReadonly command: CommandSpecification, _ arguments: Arguments) -> Action? {
         guard let map, map.topology.isAssigned, let key = command.usedKeys(arguments).uses.first?.key else { return nil }
         if isAtPrimary { client.readsLocally = false }
         return .reply(map.moved(key))
     }
 
-    /// A library that gets a dead primary may ask again only after seconds.
+    /// Runs `body` once the primary of the client's host is settled. If that primary is unreachable, waits for the failover first, because
+    /// a library that is given a dead primary may take seconds to ask again.
     private func whenSettled(_ body: @escaping () -> Void) {
         guard let view = gateway.options.sentinel, view.serves, let primary = map?.topology.primary.node, primary != view.own,
             !view.reached.contains(primary.id)

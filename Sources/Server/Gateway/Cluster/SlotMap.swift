@@ -2,9 +2,10 @@ import DecreeHashing
 import DecreeRESP
 import DecreeSharding
 
-/// A client's topology in the terms of Redis Cluster: one shard with all slots.
+/// Formats a client's view of the cluster in the terms of Redis Cluster: one shard with all hash slots.
 ///
-/// Libraries forget their seed addresses for those of the map. The other nodes appear as replicas, so that a client can ask them when its primary dies.
+/// Libraries replace their seed addresses with those in this map. So the other nodes are listed as replicas, which gives a client somewhere
+/// to ask when its primary dies.
 struct SlotMap {
     private typealias Member = ClientTopology.Member
 
@@ -15,7 +16,7 @@ struct SlotMap {
 
     var shardID: String { String(decoding: SHA1.hexadecimal(Array(topology.cluster.utf8)), as: UTF8.self) }
 
-    /// `CLUSTER SLOTS`
+    /// The reply to `CLUSTER SLOTS`.
     var slots: Reply {
         let nodes: [Reply] = members.filter(isOnline).map { member -> Reply in
             .array([.text(member.client.host), .integer(Int64(member.client.port)), .text(member.id), .map([])])
@@ -23,15 +24,15 @@ struct SlotMap {
         return .array([.array(Self.bounds + nodes)])
     }
 
-    /// `CLUSTER SHARDS`
+    /// The reply to `CLUSTER SHARDS`.
     var shards: Reply {
         let nodes: [Reply] = members.map { member -> Reply in
             var fields: [(String, Reply)] = [("id", .text(member.id)), ("port", .integer(Int64(member.client.port)))]
-            // valkey-swift takes only this field when it encrypts.
+            // Over TLS, the valkey-swift library reads the port only from `tls-port`.
             if offersTLS { fields.append(("tls-port", .integer(Int64(member.client.port)))) }
             fields += [("ip", .text(member.client.host)), ("endpoint", .text(member.client.host))]
             fields.append(("role", .text(isPrimary(member) ? "master" : "replica")))
-            // Lettuce reads from no replica whose offset is 0.
+            // Report a nonzero offset, because the Lettuce library does not read from a replica whose offset is 0.
             fields.append(("replication-offset", .integer(1)))
             fields.append(("health", .text(isOnline(member) ? "online" : "fail")))
             return .map(fields.flatMap { [.text($0), $1] })
@@ -39,17 +40,17 @@ struct SlotMap {
         return .array([.map([.text("slots"), .array(Self.bounds), .text("nodes"), .array(nodes)])])
     }
 
-    /// `CLUSTER NODES`
+    /// The text of the reply to `CLUSTER NODES`.
     var nodes: String { members.map { line(of: $0) + "\n" }.joined() }
 
-    /// `CLUSTER REPLICAS`
+    /// Returns the reply to `CLUSTER REPLICAS` for the node with this id.
     func replicas(of id: String) -> Reply {
         guard let member = members.first(where: { $0.id == id }) else { return .error("ERR Unknown node \(id)") }
         guard isPrimary(member) else { return .error("ERR The specified node is not a master") }
         return .array(topology.replicas.map { .text(line(of: $0)) })
     }
 
-    /// `CLUSTER INFO`
+    /// The text of the reply to `CLUSTER INFO`.
     var info: String {
         let serves: Bool = topology.own.serves
         let servedCount: Int = serves ? HashSlot.count : 0
@@ -69,10 +70,11 @@ struct SlotMap {
 
     private func isPrimary(_ member: Member) -> Bool { member.node == topology.primary.node }
 
-    /// A node that is cut off only guesses at a primary. The client has to try that one.
+    /// Whether to report the member as online. The primary always is: a node that is cut off can only guess at a primary, and the client
+    /// has to try that guess.
     private func isOnline(_ member: Member) -> Bool { member.serves || isPrimary(member) }
 
-    /// Redis puts no brackets around an IPv6 address.
+    /// Returns `host:port`. An IPv6 host gets no brackets, because Redis writes none.
     private func endpoint(of member: Member) -> String { "\(member.client.host):\(member.client.port)" }
 
     private func line(of member: Member) -> String {

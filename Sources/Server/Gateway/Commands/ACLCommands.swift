@@ -4,7 +4,7 @@ import DecreeRouting
 import NIOCore
 import Synchronization
 
-/// `AUTH` and `ACL`.
+/// The commands `AUTH` and `ACL`.
 enum ACLCommands {
     static let all: [CommandSpecification] = [
         CommandSpecification(
@@ -76,7 +76,8 @@ enum ACLCommands {
         ) { _, client, _ in .reply(.text(client.user?.name ?? "default")) },
     ]
 
-    /// The client's next request waits for the reply, since it may be an `AUTH`.
+    /// Defines an `ACL` subcommand that changes the users. The client's next request waits for the reply, since it may be an `AUTH` that
+    /// depends on the change.
     private static func change(
         _ name: String, arity: Int, _ summary: String, request: @escaping @Sendable (Arguments) throws -> UsersRequest
     )
@@ -98,14 +99,15 @@ enum ACLCommands {
         return text
     }
 
-    /// A password may have any bytes, and goes no further than here.
+    /// Returns the ACL rule at `index`, with a plain password replaced by its hash. So a password may contain any bytes, and is never
+    /// passed on or stored.
     private static func rule(_ arguments: Arguments, _ index: Int) throws -> String {
         guard let first = arguments[index].first, "><".utf8.contains(first) else { return try text(arguments, index) }
         return (first == UInt8(ascii: ">") ? "#" : "!") + User.hash(UnsafeRawBufferPointer(rebasing: arguments[index].dropFirst()))
     }
 
-    /// `AUTH [user] password`. Without defined users, `AUTH default password` succeeds with any password, as in Redis. Without the name, the
-    /// client gets the error that libraries look for.
+    /// Handles `AUTH [user] password`. If no users are defined, `AUTH default password` succeeds with any password, as in Redis.
+    /// `AUTH password` then gets Redis's exact error text, which libraries look for.
     private static func authenticate(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         guard arguments.count <= 3 else { throw .syntax }
         guard arguments.count == 3 || gateway.users["default"]?.hasNoPassword != true else {
@@ -127,7 +129,7 @@ enum ACLCommands {
         return .map(login + fields(user.selectors[0]) + [.text("selectors"), further])
     }
 
-    /// `ACL LOG [count | RESET]`
+    /// Handles `ACL LOG [count | RESET]`.
     private static func log(_ arguments: Arguments, _: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         guard arguments.count <= 3 else { throw .wrongArity("acl|log") }
         if arguments.count == 3, arguments.isWord(2, "RESET") {

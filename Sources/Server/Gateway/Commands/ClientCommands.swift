@@ -46,7 +46,7 @@ enum ClientCommands {
             guard arguments.count == 3 || arguments.isWord(3, "WRITE") || arguments.isWord(3, "ALL") else {
                 throw RequestError("ERR CLIENT PAUSE mode must be WRITE or ALL")
             }
-            // No timer of the event loop takes more, and it is over 70 years.
+            // Cap the pause at about 70 years, so that its deadline fits the event loop's timers.
             gateway.pause(for: .milliseconds(min(span, .max / 4_000_000)), onlyWrites: arguments.count == 4 && arguments.isWord(3, "WRITE"))
             return .reply(.ok)
         },
@@ -59,7 +59,7 @@ enum ClientCommands {
             } else if arguments.isWord(2, "OFF") {
                 client.replies = .off
             } else if arguments.isWord(2, "SKIP") {
-                // This command has no reply either.
+                // Skip two replies: that of this command, and that of the next.
                 if client.replies != .off { client.replies = .skipping(2) }
             } else {
                 throw RequestError.syntax
@@ -118,7 +118,8 @@ enum ClientCommands {
         return .reply(.ok)
     }
 
-    /// `CLIENT LIST` prints these names: they must not break its lines, nor grow without limit.
+    /// Returns the argument as a name for a client or its library. `CLIENT LIST` prints these names, so one that is too long, or has
+    /// characters that would break its lines, is rejected.
     static func printable(_ arguments: Arguments, _ index: Int, _ noun: String = "Client names") throws(RequestError) -> String {
         guard arguments[index].allSatisfy({ (UInt8(ascii: "!")...UInt8(ascii: "~")).contains($0) }) else {
             throw RequestError("ERR \(noun) cannot contain spaces, newlines or special characters.")
@@ -127,7 +128,7 @@ enum ClientCommands {
         return arguments.text(index)
     }
 
-    /// `CLIENT LIST [TYPE type | ID id [id …]]`
+    /// Handles `CLIENT LIST [TYPE type | ID id [id …]]`.
     private static func listClients(_ arguments: Arguments, _: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         if arguments.count == 2 { return list(gateway) { _ in true } }
         if arguments.isWord(2, "TYPE"), arguments.count == 4 {
@@ -152,7 +153,7 @@ enum ClientCommands {
         }
     }
 
-    /// `CLIENT KILL address`, or `CLIENT KILL <ID id | TYPE type | USER name | ADDR address | LADDR address | SKIPME yes|no> …`
+    /// Handles `CLIENT KILL address` and `CLIENT KILL <ID id | TYPE type | USER name | ADDR address | LADDR address | SKIPME yes|no> …`.
     private static func killClients(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         guard arguments.count > 3 else {
             let address = arguments.text(2)
@@ -191,7 +192,8 @@ enum ClientCommands {
         return kill(client, gateway, where: { [isWanted] other in isWanted.allSatisfy { $0(other) } }, reply: { .integer(Int64($0)) })
     }
 
-    /// `reply` gets the number of closed connections. A client that kills itself still gets the reply.
+    /// Closes the matching connections on all event loops. `reply` builds the reply from their number. A client that kills itself still
+    /// gets the reply before its connection closes.
     private static func kill(
         _ client: ClientState, _ gateway: Gateway, where isWanted: @escaping ClientFilter, reply: @escaping (Int) -> Reply
     ) -> Action {

@@ -14,7 +14,7 @@ enum ClusterCommands {
             questions + refused),
     ]
 
-    /// Libraries look for this text.
+    /// Redis's exact error for a server without cluster mode. Client libraries look for this text.
     private static let disabled: String = "ERR This instance has cluster support disabled"
 
     private static let questions: [CommandSpecification] = [

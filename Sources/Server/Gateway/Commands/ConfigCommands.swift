@@ -47,7 +47,8 @@ enum ConfigCommands {
         },
     ]
 
-    /// Ascending by name. `appendonly`, `databases`, `maxmemory`, `save` and `timeout` describe this store's behaviour in Redis's terms.
+    /// Returns the names and values for `CONFIG GET`, sorted by name. `appendonly`, `databases`, `maxmemory`, `save` and `timeout` are
+    /// constants that describe Decree's behaviour in Redis's terms.
     private static func parameters(of gateway: Gateway) -> [(String, String)] {
         let settings = gateway.settings
         let socket: UnixSocket? = gateway.options.sentinel?.own.socket

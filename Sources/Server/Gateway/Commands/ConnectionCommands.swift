@@ -22,7 +22,7 @@ enum ConnectionCommands {
             prepare: { arguments, client, _ in arguments.count == 1 && !client.isSubscriber ? .reply(pong(arguments)) : nil }
         ) { arguments, client, _ in
             guard arguments.count <= 2 else { throw RequestError.wrongArity("ping") }
-            // A subscriber would take any other reply for a message.
+            // A RESP2 subscriber parses every reply as a Pub/Sub message, so its pong has to be an array too.
             if client.version == .resp2, client.isSubscriber {
                 return .reply(.array([.text("pong"), .bulk(arguments.count == 2 ? arguments.copy(1) : [])]))
             }
@@ -46,7 +46,7 @@ enum ConnectionCommands {
             gateway.unsubscribeFromAll(client)
             gateway.stopMonitoring(client)
             if client.tracking != nil { gateway.track(client, nil) }
-            // No message may follow the reply.
+            // Flush pending Pub/Sub messages now, because none may arrive after the reply to `RESET`.
             gateway.sendPushes()
             client.reset()
             client.user = gateway.users.unnamed
@@ -58,7 +58,7 @@ enum ConnectionCommands {
             client.database = try Database(selectedBy: arguments)
             return .reply(.ok)
         },
-        // `WAIT replicas timeout`: a write is answered once a majority holds it.
+        // `WAIT replicas timeout`. It has no replicas to wait for, because a write is answered only once a majority holds it.
         CommandSpecification(
             "wait", arity: 3, [], .generic, categories: [.connection], tips: [.askAllShards, .minimum], since: "3.0.0",
             "Returns on how many other nodes each write is durable at least when it is answered.", scriptRole: .node
@@ -76,7 +76,7 @@ enum ConnectionCommands {
         },
     ]
 
-    /// Counts, and a timeout.
+    /// Validates the arguments of `WAIT` or `WAITAOF`: the counts and the final timeout must be non-negative integers.
     private static func checkWait(_ arguments: Arguments) throws(RequestError) {
         for index in 1..<arguments.count - 1 where try arguments.number(at: index) < 0 { throw .notAnInteger }
         guard let timeout = arguments.integer(arguments.count - 1) else {
@@ -93,13 +93,14 @@ enum ConnectionCommands {
         return .reply(.ok)
     }
 
-    /// `WAIT` or `WAITAOF` in a script. It can't wait, and no disk has the script's writes before the script ends.
+    /// Returns the reply to `WAIT` or `WAITAOF` inside a script, whose counts are always 0. A script can't wait, and its writes reach no
+    /// disk before it ends.
     static func waitInScript(_ arguments: Arguments) -> Reply {
         do { try checkWait(arguments) } catch { return .error(error.text) }
         return arguments.isWord(0, "WAIT") ? .integer(0) : .array([.integer(0), .integer(0)])
     }
 
-    /// `HELLO [version [AUTH user password] [SETNAME name]]`
+    /// Handles `HELLO [version [AUTH user password] [SETNAME name]]`.
     private static func hello(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         var version = client.version
         var name: String?

@@ -5,7 +5,7 @@ import DecreeRouting
 import DecreeShardState
 import Synchronization
 
-/// `LATENCY` and `MEMORY`, as far as they concern the node.
+/// The `LATENCY` command, and the subcommands of `MEMORY` that describe the node rather than a key.
 enum DiagnosisCommands {
     static let all: [CommandSpecification] = [
         CommandSpecification(container: "latency", .server, since: "2.8.13", "A container for commands about latency.", latency),

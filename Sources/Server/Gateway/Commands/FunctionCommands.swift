@@ -6,7 +6,7 @@ import DecreeRows
 import DecreeScripting
 import DecreeShardState
 
-/// `FCALL` and `FUNCTION`. The cluster stores the function libraries.
+/// The commands `FCALL` and `FUNCTION`. Function libraries are stored in the cluster, as replicated data.
 enum FunctionCommands {
     static let all: [CommandSpecification] = [
         call("fcall", isReadOnly: false, "Calls a function."),
@@ -60,7 +60,7 @@ enum FunctionCommands {
         ) { _, _, _ in readLibraries(statistics) },
     ]
 
-    /// `FCALL function count key … argument …`
+    /// Defines `FCALL` or `FCALL_RO`, whose form is `FCALL function count key … argument …`.
     private static func call(_ name: String, isReadOnly: Bool, _ summary: String) -> CommandSpecification {
         CommandSpecification(
             name, arity: -3, ScriptCommands.flags(isReadOnly: isReadOnly), keys: ScriptCommands.keys(isReadOnly: isReadOnly), .scripting,
@@ -71,7 +71,7 @@ enum FunctionCommands {
         }
     }
 
-    /// The keys of `FCALL`, as they are stored.
+    /// Returns the keys of an `FCALL` request in their stored form, which includes the client's database.
     static func keys(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> [[UInt8]] {
         let count = try Script.Call(function: arguments).keyCount
         return try gateway.storedKeys(arguments, 3..<3 + count, in: client.requestDatabase)
@@ -85,7 +85,8 @@ enum FunctionCommands {
         .query(.command(.query(.libraries)), .values { reply($0.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }) })
     }
 
-    /// Names the library or function for which a load was refused. Nil if the stored libraries no longer have it.
+    /// Returns the error for a refused load, which names the library or function that already exists. Returns nil if the stored libraries
+    /// no longer conflict with the loaded ones.
     static func conflict(of loaded: [FunctionLibrary], with stored: [Bytes?], _ policy: LibraryChange.Policy, isRestore: Bool) -> String? {
         func text(_ name: Bytes) -> String { String(decoding: name, as: UTF8.self) }
         let names = Set<Bytes>(loaded.map(\.name))
@@ -106,7 +107,7 @@ enum FunctionCommands {
         return .map([.text("running_script"), .null, .text("engines"), .map([.text("LUA"), .map(counts)])])
     }
 
-    /// `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`
+    /// Handles `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`.
     private static func list(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
         var pattern = [UInt8]?.none
         var withCode = false
@@ -129,7 +130,7 @@ enum FunctionCommands {
         }
     }
 
-    /// `FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE]`
+    /// Handles `FUNCTION RESTORE payload [FLUSH | APPEND | REPLACE]`.
     private static func restore(_ arguments: Arguments, _: ClientState, _ gateway: Gateway) throws -> Action {
         guard arguments.count <= 4 else { throw tooManyArguments(arguments) }
         var policy = LibraryChange.Policy.append

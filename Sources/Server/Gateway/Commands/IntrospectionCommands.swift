@@ -4,7 +4,7 @@ import DecreeRows
 
 /// `COMMAND`: describes the command table.
 enum IntrospectionCommands {
-    /// A name in the request takes a few bytes, but its description in the reply takes thousands.
+    /// The most command names in one request. It bounds the reply: a name takes a few bytes, but its description takes thousands.
     private static let namesMax = 256
     private static var tooManyNames: Action { .error("ERR more than \(namesMax) arguments; without a name all commands are returned") }
 
@@ -18,7 +18,7 @@ enum IntrospectionCommands {
             "command|count", arity: 2, [.loading, .stale], .server, categories: [.connection], since: "2.8.13",
             "Returns a count of commands."
         ) { _, _, _ in .reply(.integer(Int64(CommandTable.all.count))) },
-        // Commands that do not exist are left out.
+        // `COMMAND DOCS [name …]`. Unknown names are left out of the reply.
         CommandSpecification(
             "command|docs", arity: -2, [.loading, .stale], .server, categories: [.connection], tips: [.anyOrder], since: "7.0.0",
             complexity: "O(N)", "Returns documentary information about one, multiple or all commands."
@@ -60,14 +60,14 @@ enum IntrospectionCommands {
         guard command.takes(request.count) else { throw RequestError("ERR Invalid number of arguments specified for command") }
         let named: CommandSpecification = try CommandTable.command(of: request) ?? command
         let used: RequestKeys = named.usedKeys(request)
-        // The number of keys that are counted may be 0.
+        // A command with a key count, such as `EVAL`, may name zero keys, so an empty list is no error for it.
         guard !used.uses.isEmpty || named.keys.runs.contains(where: \.isCounted) else {
             throw RequestError("ERR The command has no key arguments")
         }
         return used.uses.indices.map { (used.uses[$0].key, used.flags(at: $0)) }
     }
 
-    /// `COMMAND LIST [FILTERBY <MODULE name | ACLCAT category | PATTERN pattern>]`
+    /// Handles `COMMAND LIST [FILTERBY <MODULE name | ACLCAT category | PATTERN pattern>]`.
     private static func list(_ arguments: Arguments, _: ClientState, _: Gateway) throws(RequestError) -> Action {
         if arguments.count == 2 { return .reply(.array(CommandTable.withSubcommands.map { .text($0.name) })) }
         guard arguments.count == 5, arguments.isWord(2, "FILTERBY") else { throw .syntax }
@@ -88,7 +88,7 @@ enum IntrospectionCommands {
 }
 
 extension CommandSpecification {
-    /// A row of `COMMAND`.
+    /// This command's entry in the reply to `COMMAND` or `COMMAND INFO`.
     fileprivate var information: Reply {
         let name = self.name
         let arity = self.arity
@@ -104,7 +104,7 @@ extension CommandSpecification {
         ])
     }
 
-    /// An entry of `COMMAND DOCS`.
+    /// This command's entry in the reply to `COMMAND DOCS`.
     fileprivate var documentation: Reply {
         var items: [Reply] = [
             .text("summary"), .text(self.summary), .text("since"), .text(self.since), .text("group"), .text(self.group.rawValue),
@@ -118,7 +118,7 @@ extension CommandSpecification {
 }
 
 extension KeyPositions.Run {
-    /// The positions of the keys in the form of Redis 7. `lastkey` counts from the first key or, if negative, from the end.
+    /// These key positions as a Redis 7 key specification. `lastkey` counts from the first key or, if negative, from the end.
     fileprivate var specification: Reply {
         .map([
             .text("flags"), .set(access.map { .simple($0.rawValue) }),

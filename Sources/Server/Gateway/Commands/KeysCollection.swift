@@ -17,7 +17,7 @@ final class KeysCollection {
     private var byteCount = 0
     private var seen: Set<[UInt8]> = []
 
-    /// `completion` is called once, even if the collection ends early because `isWanted` has become false.
+    /// `completion` is called exactly once, even if the scan ends early because `isWanted` returns false.
     init(
         gateway: Gateway, pattern: [UInt8], in database: Database, isLocal: Bool, isWanted: @escaping () -> Bool,
         completion: @escaping (Reply) -> Void
@@ -42,7 +42,7 @@ final class KeysCollection {
         case .failed(let failure): completion(.error(failure.errorText))
         case .outcome(.failed(let failure)): completion(.error(failure.errorText))
         case .outcome(.page(let next, let found)):
-            // A key that moves to a later shard meanwhile comes twice.
+            // Remove duplicates if there are several shards: a key that moves to a later shard during the scan is returned twice.
             keys += (gateway.service.shardCount == 1 ? found : found.filter { seen.insert($0).inserted }).map { .bulk($0) }
             byteCount += found.reduce(0) { $0 + $1.count + 16 }
             if keys.count > gateway.limits.keysReplyMax || byteCount > gateway.limits.keysReplyBytesMax {

@@ -74,7 +74,8 @@ enum PubSubCommands {
             name, arity: arity, asking, .pubsub, since: since, complexity: arity < 0 ? "O(N)" : "O(1)", summary, scriptRole: .node
         ) {
             arguments, client, gateway in
-            // Socket.IO adds up the counts of a Redis Cluster's primary and replicas. The primary's count has all subscribers.
+            // In cluster mode, a node that the client uses as a replica reports 0 subscribers. Socket.IO adds up the counts of the primary
+            // and the replicas, and the primary's count already includes all subscribers.
             guard name.hasSuffix("numsub"), client.readsLocally, ClusterEmulation(gateway, client)?.isAtPrimary == false else {
                 return .reply(reply(to: arguments, gateway.shared))
             }
@@ -82,7 +83,7 @@ enum PubSubCommands {
         }
     }
 
-    /// `PUBSUB <CHANNELS | SHARDCHANNELS> [pattern]`, `PUBSUB <NUMSUB | SHARDNUMSUB> [channel …]`, or `PUBSUB NUMPAT`
+    /// Returns the reply to `PUBSUB <CHANNELS | SHARDCHANNELS> [pattern]`, `PUBSUB <NUMSUB | SHARDNUMSUB> [channel …]` or `PUBSUB NUMPAT`.
     static func reply(to arguments: Arguments, _ shared: SharedGateway) -> Reply {
         let name: String = arguments.text(1).lowercased()
         let kind: SubscriptionKind = name.hasPrefix("shard") ? .shardChannel : .channel
@@ -98,8 +99,8 @@ enum PubSubCommands {
         return .array((arguments.count == 3 ? names.filter(Glob(arguments.copy(2)).matches) : names).map { .bulk($0) })
     }
 
-    /// A channel name has the same length limit as a key, because each subscription keeps its name in memory. All databases share the same
-    /// channels.
+    /// Returns the channels or patterns that a request names, after checking the limits. A name has the same length limit as a key, because
+    /// each subscription keeps its name in memory. Names get no database prefix, since all databases share the same channels.
     private static func names(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> [[UInt8]] {
         let names = try (1..<arguments.count).map { (index) throws(RequestError) in try gateway.parser.name(arguments, index) }
         guard client.subscriptions.values.reduce(0, { $0 + $1.count }) + names.count <= gateway.limits.subscriptionsMax else {

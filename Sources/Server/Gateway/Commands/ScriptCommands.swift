@@ -7,7 +7,7 @@ import DecreeShardState
 import DecreeSharding
 import NIOCore
 
-/// `EVAL` and `SCRIPT`.
+/// The commands `EVAL`, `EVALSHA` and `SCRIPT`.
 enum ScriptCommands {
     static let all: [CommandSpecification] = [
         evaluate("eval", .source(isReadOnly: false), "Executes a Lua script."),
@@ -44,7 +44,7 @@ enum ScriptCommands {
             guard let engine = gateway.scripts.engine else { return .error("ERR this node runs no scripts") }
             let source: Bytes = arguments.copy(2)
             let hash: Bytes = SHA1.hexadecimal(source)
-            // The next request waits, since it may name the script by its hash.
+            // Hold the client's next request until the script is compiled and cached, since it may be an `EVALSHA` of this script.
             return .gathering { reply in
                 engine.compile(source, hash: hash, on: gateway.eventLoop).assumeIsolated().whenSuccess { error in
                     if error == nil { gateway.scripts.add(source) }
@@ -60,7 +60,7 @@ enum ScriptCommands {
         },
     ]
 
-    /// `EVAL source count key … argument …`, or `EVALSHA hash …`
+    /// Defines one variant of `EVAL source count key … argument …` or `EVALSHA hash …`.
     private static func evaluate(_ name: String, _ reference: Script.Reference, _ summary: String) -> CommandSpecification {
         let isReadOnly = reference.isReadOnly
         return CommandSpecification(
@@ -70,7 +70,8 @@ enum ScriptCommands {
         ) { arguments, client, gateway in .procedure(try request(arguments, reference, client, gateway)) }
     }
 
-    /// The nodes get the script after the commit. Until then, the transaction keeps it for its own `EVALSHA`.
+    /// Handles `SCRIPT LOAD` inside `MULTI`. The nodes cache the script only after the commit, so until then the transaction keeps it for
+    /// its own `EVALSHA`.
     private static func queueLoad(_ arguments: Arguments, _ client: ClientState, _: Gateway) -> QueuedTransaction.Part? {
         client.transaction?.load(script: arguments.copy(2))
         return nil
@@ -84,7 +85,7 @@ enum ScriptCommands {
         isReadOnly ? .counted(at: 2, .readOnly, .access) : .counted(at: 2, .readWrite, .access, .update)
     }
 
-    /// `FLUSH [ASYNC | SYNC]`
+    /// Whether the arguments of `SCRIPT FLUSH` or `FUNCTION FLUSH` are valid: none, `ASYNC` or `SYNC`.
     static func isFlush(_ arguments: Arguments) -> Bool {
         arguments.count == 2 || arguments.count == 3 && (arguments.isWord(2, "ASYNC") || arguments.isWord(2, "SYNC"))
     }
@@ -95,7 +96,8 @@ enum ScriptCommands {
         return .reply(.ok)
     }
 
-    /// A script's request as its leader gets it, by the script's hash, and its keys as they are stored.
+    /// Builds the request that the shard's leader gets for a script. The call is rewritten as `EVALSHA` with the script's hash, and its
+    /// keys are converted to their stored form.
     static func request(_ arguments: Arguments, _ reference: Script.Reference, _ client: ClientState, _ gateway: Gateway)
         throws(RequestError) -> ProcedureRequest
     {

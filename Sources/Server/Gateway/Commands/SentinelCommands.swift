@@ -5,11 +5,11 @@ import DecreeShardState
 import DecreeSharding
 import NIOCore
 
-/// `SENTINEL`: the questions by which clients find a living node. The primary has the name of the cluster.
+/// The `SENTINEL` command, by which clients find a node that serves. The master name that clients ask for is the name of the cluster.
 enum SentinelCommands {
     private typealias Fields = [(String, String)]
 
-    /// What an answer commits all Sentinels to.
+    /// What a subcommand reveals about the client's topology, and so what all Sentinels have to agree on before it is answered.
     private enum Subject { case nothing, primary, replicas }
 
     static let container = CommandSpecification(
@@ -17,7 +17,8 @@ enum SentinelCommands {
 
     private static let noSuchPrimary: Reply = .error("ERR No such master with that name")
     private static let noPeers: Reply = .error("TRYAGAIN this node does not know its peers yet")
-    /// Some libraries know a dead node by this field, and not by its flags. The nodes keep no such time.
+    /// The `s-down-time` field, by which some libraries recognize a dead node instead of by its flags. Its value is a placeholder, since
+    /// nodes do not track that time.
     private static let downTime: Fields = [("s-down-time", "1")]
 
     private static let subcommands: [CommandSpecification] = [
@@ -52,7 +53,8 @@ enum SentinelCommands {
         command("slaves", about: .replicas, "Describes the other nodes. REPLICAS is the newer name.") { topology, _ in replicas(topology) },
     ]
 
-    /// They are no administration, so that an application's user may ask.
+    /// Defines a `SENTINEL` subcommand that describes the client's topology. It is not flagged as administrative, so that an application's
+    /// ACL user may send it.
     private static func command(
         _ name: String, takesName: Bool = true, about subject: Subject, otherwise: Reply = noSuchPrimary, _ summary: String,
         reply: @escaping @Sendable (ClientTopology, Entrance) -> Reply
@@ -61,7 +63,8 @@ enum SentinelCommands {
             "sentinel|\(name)", arity: takesName ? 3 : 2, .anytime, .server, categories: [.connection], since: "2.8.4", summary
         ) {
             arguments, client, gateway in
-            // The library asks on each connection, and takes any server that answers for a Sentinel.
+            // StackExchange.Redis sends `SENTINEL MASTERS` on every connection, and treats any server that answers as a Sentinel. So refuse
+            // it on the client port.
             if name == "masters", client.entrance != .sentinel, client.isStackExchange {
                 return .error("ERR for StackExchange.Redis, only the port that the cluster file gives as sentinel: is a Sentinel")
             }
@@ -108,7 +111,8 @@ enum SentinelCommands {
             })
     }
 
-    /// A library that needs the Sentinel port would take another node's client port for a data server.
+    /// Returns the reply to `SENTINEL SENTINELS`. On the Sentinel port, nodes without such a port are left out, because a library that
+    /// needs that port would take their client port for a data server.
     private static func sentinels(_ topology: ClientTopology, at entrance: Entrance) -> Reply {
         let others: [ClientTopology.Member] = topology.members(beside: topology.own.node).filter {
             entrance != .sentinel || $0.node.sentinel != nil

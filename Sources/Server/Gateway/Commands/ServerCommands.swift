@@ -53,7 +53,7 @@ enum ServerCommands {
     ]
 
     private static let slowLog: [CommandSpecification] = [
-        // `SLOWLOG GET [count]`; -1 is all.
+        // `SLOWLOG GET [count]`. A count of -1 returns all entries.
         CommandSpecification(
             "slowlog|get", arity: -2, [.admin, .loading, .stale], .server, tips: [.askAllNodes, .anyOutput], since: "2.2.12",
             complexity: "O(N)", "Returns the latest commands that took long, the newest first."

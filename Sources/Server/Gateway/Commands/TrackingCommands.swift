@@ -7,7 +7,7 @@ enum TrackingCommands {
         "client|tracking", arity: -3, .anytime, .connection, since: "6.0.0", "Tells the client when a key changes that it has read.",
         handler: track)
 
-    /// `CLIENT CACHING <YES | NO>`
+    /// `CLIENT CACHING <YES | NO>` turns tracking on or off for the keys of the client's next command.
     static let caching = CommandSpecification(
         "client|caching", arity: 3, .anytime, .connection, since: "6.0.0",
         "Says whether the client keeps what the next command reads."
@@ -58,10 +58,10 @@ enum TrackingCommands {
             ]))
     }
 
-    /// -1 without tracking, and 0 without a redirection.
+    /// Returns the id of the client that gets this client's invalidations: 0 if they are not redirected, and -1 if tracking is off.
     private static func redirect(of client: ClientState) -> Reply { .integer(client.tracking.map { Int64($0.redirect ?? 0) } ?? -1) }
 
-    /// `CLIENT TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix …] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
+    /// Handles `CLIENT TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix …] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`.
     private static func track(_ arguments: Arguments, _ client: ClientState, _ gateway: Gateway) throws(RequestError) -> Action {
         if arguments.isWord(2, "OFF") {
             gateway.track(client, nil)
@@ -121,11 +121,13 @@ enum TrackingCommands {
         return .reply(.ok)
     }
 
-    /// Without a prefix, all keys are meant.
+    /// Returns the client's earlier `BCAST` prefixes with the new ones added, and throws if any two overlap. With no prefix at all, the
+    /// result is the empty prefix, which matches all keys.
     private static func joined(_ earlier: [[UInt8]], _ prefixes: [[UInt8]]) throws(RequestError) -> [[UInt8]] {
         let known = Set<[UInt8]>(earlier)
         let all: [[UInt8]] = prefixes.isEmpty && earlier.isEmpty ? [[]] : earlier + prefixes.filter { !known.contains($0) }
-        // If any two prefixes overlap, two neighbours in this order do. To compare all pairs would stall the event loop.
+        // Sort and compare only neighbours: if any two prefixes overlap, two adjacent ones do. Comparing all pairs would stall the event
+        // loop.
         let order: [Int] = all.indices.sorted { all[$0].lexicographicallyPrecedes(all[$1]) }
         for (shorter, longer) in zip(order, order.dropFirst()) where all[longer].starts(with: all[shorter]) {
             let new = String(decoding: all[max(shorter, longer)], as: UTF8.self)

@@ -1,7 +1,7 @@
 import DecreeCommands
 import DecreeRESP
 
-/// `MULTI` and its relatives. `TransactionQueue` takes the commands between `MULTI` and `EXEC`.
+/// The commands `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`. `TransactionQueue` queues the commands between `MULTI` and `EXEC`.
 enum TransactionCommands {
     private static let flags: [CommandDescription.Flag] = .anytime + [.fast, .allowBusy]
 
@@ -48,7 +48,7 @@ enum TransactionCommands {
         ) { arguments, client, gateway in
             guard client.transaction == nil else { throw RequestError("ERR WATCH inside MULTI is not allowed") }
             let keys = try gateway.storedKeys(arguments, 1..<arguments.count, in: client.database)
-            // No entry could hold more keys, each with its slot.
+            // Limit the watched keys to what a log entry can hold. Each key takes 8 more bytes there, for its log slot.
             let byteCount = keys.reduce(client.watchedByteCount) { $0 + $1.count + 8 }
             let bound = 2 * gateway.limits.commandBytesMax
             guard byteCount <= bound else {

@@ -1,6 +1,7 @@
 import DecreeSharding
 
-/// The fields of `INFO` that never change. Monitoring agents read them. Each has the value of a Redis that never evicts, forks or rewrites.
+/// The fields of `INFO` that never change, and exist because monitoring agents read them. Each has the value of a Redis that never evicts,
+/// forks or rewrites.
 enum FixedInfo {
     static let memory: ServerInfo.Fields = [
         ("maxmemory", "0"), ("maxmemory_human", "0B"), ("maxmemory_policy", "noeviction"), ("active_defrag_running", "0"),
@@ -17,7 +18,7 @@ enum FixedInfo {
         "evicted_keys", "sync_full", "sync_partial_ok", "sync_partial_err", "latest_fork_usec", "total_forks", "migrate_cached_sockets",
     ].map { ($0, "0") }
 
-    /// A script may run at any node, so it gets only what is the same at all.
+    /// Returns the reply to `INFO` inside a script. A script may run on any node, so it gets only the fields that are equal on all nodes.
     static func forScripts(_ mode: ClusterMode) -> String {
         let lines: [String] = [
             "# Server", "redis_version:\(Gateway.redisVersion)", "redis_mode:\(mode.redisName)", "",
@@ -30,6 +31,6 @@ enum FixedInfo {
 }
 
 extension ClusterMode {
-    /// As `INFO` and `HELLO` say it.
+    /// The name of the mode in the replies to `INFO` and `HELLO`.
     var redisName: String { self == .emulated ? "cluster" : "standalone" }
 }

@@ -4,27 +4,28 @@ import DecreeCommands
 package struct GatewayCounters: Hashable, Sendable {
     package internal(set) var connections: UInt64 = 0
     package internal(set) var rejectedConnections: UInt64 = 0
-    /// Every request that could be parsed, including those answered with an error.
+    /// The number of requests that could be parsed, including those answered with an error.
     package internal(set) var commands: UInt64 = 0
     package internal(set) var protocolErrors: UInt64 = 0
     package internal(set) var inputBytes: UInt64 = 0
     package internal(set) var outputBytes: UInt64 = 0
-    /// Clients that were disconnected because they did not take their replies.
+    /// The number of clients that were disconnected because they did not read their replies.
     package internal(set) var stalledConnections: UInt64 = 0
-    /// Subscribers that were cut off because they did not take their messages.
+    /// The number of subscribers that were disconnected because they did not read their messages.
     package internal(set) var cutSubscribers: UInt64 = 0
     /// Subscribers that were disconnected because messages from another node were lost.
     package internal(set) var subscribersWithLosses: UInt64 = 0
-    /// Clients that did not encrypt where they have to.
+    /// The number of connections that were refused because they did not use TLS where it is required.
     package internal(set) var refusedPlain: UInt64 = 0
-    /// Wrong names and passwords.
+    /// The number of logins that failed because of a wrong user name or password.
     package internal(set) var refusedAuthentications: UInt64 = 0
-    /// Requests that the ACLs denied, by the cause.
+    /// The number of requests that ACLs denied because of the command. The next two count denials because of a key or database, and a
+    /// channel.
     package internal(set) var refusedCommands: UInt64 = 0
     package internal(set) var refusedKeys: UInt64 = 0
     package internal(set) var refusedChannels: UInt64 = 0
 
-    /// Reads of keys that have found something, or nothing.
+    /// The number of key reads that found something. `keyspaceMisses` counts those that found nothing.
     private(set) var hits: UInt64 = 0
     private(set) var misses: UInt64 = 0
 

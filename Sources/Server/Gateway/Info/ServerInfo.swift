@@ -9,12 +9,13 @@ import DecreeSharding
 import NIOCore
 import Synchronization
 
-/// Writes the reply to `INFO`.
+/// Builds the reply to `INFO`. It collects the statistics of all event loops, the key counts of the replicas and the sections of the
+/// command service, and formats them as Redis does.
 final class ServerInfo {
     typealias Fields = [(String, String)]
     private typealias Sections = [(section: String, fields: Fields)]
 
-    /// What only one event loop knows.
+    /// The statistics of one event loop, which are summed over all loops for the reply.
     private struct LoopNumbers {
         let counters: GatewayCounters
         let totals: CommandTotals
@@ -26,7 +27,7 @@ final class ServerInfo {
 
     private let version: String
     private let startedAt: NIODeadline
-    /// Counts that the replicas have not answered yet.
+    /// How many requests for key counts the replicas have not answered yet.
     private var countsInFlight: Int = 0
 
     private static let countsMax: Int = 8
@@ -37,7 +38,8 @@ final class ServerInfo {
         self.startedAt = startedAt
     }
 
-    /// `sections` in lower case. None means all but the totals of each command.
+    /// Calls `completion` with the text of the requested sections, whose names must be in lower case. An empty set selects the default
+    /// sections, which are all but the per-command statistics.
     func text(of sections: Set<String>, _ gateway: Gateway, completion: @escaping (String) -> Void) {
         let showsKeys: Bool = sections.isEmpty || !sections.isDisjoint(with: ["keyspace", "default", "all", "everything"])
         guard showsKeys else { return gather(sections, gateway, completion: completion) }
@@ -61,7 +63,8 @@ final class ServerInfo {
         }
     }
 
-    /// Asks this datacenter's replicas. `INFO` has to work while they can't answer, so their previous answer stands in after a short time.
+    /// Asks this datacenter's replicas how many keys they have. `INFO` has to work even while they can't answer, so after a short timeout
+    /// `completion` gets the previous counts.
     func countKeys(_ gateway: Gateway, completion: @escaping (KeyCounts) -> Void) {
         var waiting: ((KeyCounts) -> Void)? = completion
         var deadline: Scheduled<Void>?
@@ -140,8 +143,8 @@ final class ServerInfo {
         return numbers.map { ($0, String($1)) }
     }
 
-    /// Some agents take the numbers by their positions. Those from before Redis 7.4 skip a line with a fourth number, so it appears only
-    /// once fields have TTLs.
+    /// Returns the `Keyspace` section. The order of the numbers matters, because some monitoring agents parse them by position. Agents from
+    /// before Redis 7.4 skip a line with a fourth number, so that one appears only once hash fields with TTLs have been seen.
     private func keyspaceFields(_ shared: SharedGateway) -> Fields {
         let counts: KeyCounts = shared.keyCounts.withLock { $0 }
         if counts.entries.contains(where: { $0.hashesWithExpiringFields > 0 }) { shared.hasSeenFieldTTLs.store(true, ordering: .relaxed) }
@@ -177,7 +180,7 @@ final class ServerInfo {
         return totals.map { ($0, String($1)) } + rates
     }
 
-    /// Pub/Sub and client-side caching.
+    /// Returns the `Stats` fields about Pub/Sub and client-side caching.
     private func messageFields(_ gateway: Gateway) -> Fields {
         let subscriptions: [(String, Int)] = [
             ("pubsub_channels", gateway.subscriptionCount(of: .channel)), ("pubsub_patterns", gateway.subscriptionCount(of: .pattern)),

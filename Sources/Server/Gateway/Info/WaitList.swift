@@ -6,7 +6,7 @@ import DecreeRouting
 import DecreeRows
 import NIOCore
 
-/// The reply to `DECREE WAITS` (docs/internals/waiting.md).
+/// Builds the reply to `DECREE WAITS`, which lists the commands that wait at this node, oldest first (docs/internals/waiting.md).
 enum WaitList {
     private static let countMax: Int = 1000
 
@@ -20,7 +20,7 @@ enum WaitList {
 
     private static func oldest(of waits: [Wait]) -> [Wait] { Array(waits.sorted { $0.age > $1.age }.prefix(countMax)) }
 
-    /// Nil unless the connection is blocked, or has requests that it can't take.
+    /// Returns what a connection is waiting for, if it is in a blocking command or has requests that it can't start yet. Otherwise nil.
     private static func wait(of handler: ClientHandler) -> Wait? {
         guard let client = handler.client else { return nil }
         let age = TimeSpan(nanoseconds: (handler.gateway.eventLoop.now - client.lastRequestAt).nanoseconds)

@@ -6,23 +6,23 @@ package import DecreeShardState
 import NIOCore
 import Synchronization
 
-/// Subscriptions, and messages from clients to clients.
+/// The gateway's Pub/Sub commands: subscribing, unsubscribing and publishing.
 extension Gateway {
     /// What a client asks for with `SUBSCRIBE`, `UNSUBSCRIBE` and their relatives.
     enum SubscriptionChange {
         case subscribe([[UInt8]])
-        /// From all, where none is named.
+        /// Unsubscribes from the given names. An empty list means all of the client's subscriptions of that kind.
         case unsubscribe([[UInt8]])
     }
 
-    /// Returns one reply for each name.
+    /// Subscribes or unsubscribes the client, and returns one confirmation for each channel or pattern.
     func change(_ change: SubscriptionChange, _ kind: SubscriptionKind, of client: ClientState) -> [Reply] {
         defer { subscriptionsChanged() }
         switch change {
         case .subscribe(let names):
             withClients { clients in
                 if !client.isSubscriber { clients.subscriptions.startTimes[client.id] = eventLoop.now }
-                // Subscribers at the Sentinel port get only `SentinelEvents`.
+                // Do not register subscribers at the Sentinel port: they get only `SentinelEvents`, and no published messages.
                 for name in names where client.entrance != .sentinel { clients.subscriptions.subscribe(client.id, to: name, kind) }
             }
             return names.map { name in
@@ -52,16 +52,16 @@ extension Gateway {
 
     private func subscriptionsChanged() { on(PubSubExchange.loopIndex) { $0.pubSub?.scheduleFlush() } }
 
-    /// How many topics have subscribers on this node.
+    /// Returns how many channels or patterns of this kind have subscribers on this node.
     func subscriptionCount(of kind: SubscriptionKind) -> Int { shared.clients.withLock { $0.subscriptions.localCount(of: kind) } }
 
     private func confirmation(_ word: String, _ name: [UInt8]?, _ kind: SubscriptionKind, _ client: ClientState) -> Reply {
         .push([.text(word), name.map { .bulk($0) } ?? .null, .integer(Int64(client.subscriptionCount(with: kind)))])
     }
 
-    /// To the subscribers of all nodes. Returns how many there are.
+    /// Sends a message to its subscribers on all nodes, and returns how many subscribers there are.
     func publish(_ publication: Publication) -> Int {
-        // A leader of an older release lets its scripts publish on any channel.
+        // Drop forged Sentinel events. They can get here because a leader of an older release lets its scripts publish on any channel.
         guard !publication.isSentinelEvent else { return 0 }
         if NodeNotice(publication) == nil {
             on(PubSubExchange.loopIndex, byteCount: publication.channel.count + publication.payload.count) { gateway in
@@ -76,10 +76,10 @@ extension Gateway {
         case .published(let publication) where NodeNotice(publication) == .sentinelHosts:
             sentinelClients.received(publication.payload)
         case .published(let publication) where NodeNotice(publication) == .users: service.administer(.node(.users(nil))) { _ in }
-        // No node broadcasts its own Sentinel events, so this one is from a client of an older release.
+        // Drop a forged Sentinel event. Nodes never broadcast real ones, so this one is from a client of a node with an older release.
         case .published(let publication) where publication.isSentinelEvent: break
         case .published(let publication):
-            // A node of an older release can't be made to wait.
+            // Drop the message if the loops are overloaded, because its sender runs an older release that can't be slowed down.
             if takesMessages { _ = deliver(publication) }
         case .pubSub(let packet): pubSub?.received(packet)
         case .script(let source): scripts.cache.insert(source)
@@ -88,7 +88,7 @@ extension Gateway {
         }
     }
 
-    /// Whether every loop has room for messages from other nodes.
+    /// Whether every event loop's inbox has capacity for messages from other nodes.
     var takesMessages: Bool { !(0..<loop.all.count).contains { loop.all.isFull($0) } }
 
     func deliver(_ publication: Publication) -> Int { withClients { $0.publish(publication) } }

@@ -1,9 +1,10 @@
 import DecreeRows
 package import DecreeShardState
 
-/// A hint from one node to the others. It travels as a message on a shard channel that is no UTF-8, which a node of an earlier release ignores.
+/// An internal notification from one node to the others. It is sent as a Pub/Sub message on a shard channel whose name is not valid UTF-8,
+/// so that a node of an earlier release ignores it.
 package enum NodeNotice: String {
-    /// A `SentinelMessage`.
+    /// The payload is a `SentinelMessage`.
     case sentinelHosts = "sentinel-hosts"
     /// `ACL SETUSER` or one of its relatives has changed the users.
     case users

@@ -1,7 +1,7 @@
 import DecreeRows
 
-/// The patterns that have subscribers, by their literal prefixes or suffixes. So a channel is compared only with those that begin or end as
-/// it does.
+/// Finds the subscribed patterns that match a channel, without testing all of them. Patterns are indexed by their literal prefix or suffix,
+/// so a channel is compared only with those that begin or end as it does.
 struct PatternIndex {
     private var byPrefix = PatternsByStart()
     private var bySuffix = PatternsByStart()
@@ -9,7 +9,8 @@ struct PatternIndex {
     mutating func insert(_ pattern: Bytes) { change(pattern) { $0.insert(pattern, $1, at: $2) } }
     mutating func remove(_ pattern: Bytes) { change(pattern) { index, _, start in index.remove(pattern, at: start) } }
 
-    /// The longer one of the two leaves fewer candidates.
+    /// Calls `body` with the index that the pattern belongs in, and its key there. The longer of its literal prefix and suffix is used,
+    /// since that leaves fewer candidates for a channel.
     private mutating func change(_ pattern: Bytes, _ body: (inout PatternsByStart, Glob, Bytes) -> Void) {
         let glob = Glob(pattern)
         let prefix: Bytes = glob.literalPrefix
@@ -23,12 +24,13 @@ struct PatternIndex {
     }
 }
 
+/// Patterns grouped by their literal prefix. The index of suffixes uses the same type, with the bytes reversed.
 private struct PatternsByStart {
-    /// A channel costs one look-up for each length in use.
+    /// Prefixes are truncated to this length, because matching a channel costs one look-up for each prefix length in use.
     static let bytesMax: Int = 64
 
     private var patterns: [ArraySlice<UInt8>: [Bytes: Glob]] = [:]
-    /// How many starts have each length.
+    /// How many distinct prefixes there are of each length, indexed by the length.
     private var counts: [Int] = Array(repeating: 0, count: bytesMax + 1)
 
     mutating func insert(_ pattern: Bytes, _ glob: Glob, at literal: Bytes) {

@@ -1,14 +1,14 @@
 import DecreeRows
 import NIOCore
 
-/// What a client can subscribe to. The numbers are part of the wire format.
+/// What a client can subscribe to. The raw values are part of the wire format.
 enum SubscriptionKind: UInt8, Hashable, Sendable {
     case channel = 0
     case pattern = 1
     /// A channel of `SSUBSCRIBE`.
     case shardChannel = 2
 
-    /// The names of the two commands, which their confirmations repeat.
+    /// The names of the subscribe and unsubscribe commands for this kind. Their confirmation replies begin with the same words.
     var names: (subscribed: String, unsubscribed: String) {
         switch self {
         case .channel: ("subscribe", "unsubscribe")
@@ -18,15 +18,17 @@ enum SubscriptionKind: UInt8, Hashable, Sendable {
     }
 }
 
-/// Which clients of this node have subscribed to what, and how many of the other nodes have. Clients are named by their ids.
+/// The Pub/Sub subscriptions that this node knows of. A *topic* is a channel, a shard channel or a pattern. For each topic this holds the
+/// ids of the local subscribers and the number of subscribers on other nodes, so `PUBLISH` finds both in one look-up.
 struct Subscriptions {
-    /// No entry is without subscribers.
+    /// The subscribers of each topic, by kind and name. A topic is removed when it has no subscribers left.
     private var topics: [SubscriptionKind: [Bytes: Subscribers]] = [:]
     private var patterns = PatternIndex()
     private var localTopicCounts: [SubscriptionKind: Int] = [:]
-    /// The topics whose new counts the other nodes have yet to be sent. Nil while nothing takes them.
+    /// The topics whose local subscriber counts have changed and are not yet sent to the other nodes. Nil until `startRecordingChanges`.
     private var changed: Set<Topic>?
-    /// When each client has become a subscriber.
+    /// When each client became a subscriber, by client id. A message that arrives late skips the clients that subscribed after it was
+    /// published.
     var startTimes: [UInt64: NIODeadline] = [:]
 
     struct Subscribers {
@@ -40,12 +42,13 @@ struct Subscriptions {
 
     func count(of kind: SubscriptionKind) -> Int { topics[kind]?.count ?? 0 }
 
-    /// The channels that have subscribers. A pattern's subscribers don't count.
+    /// Returns the names of this kind that have subscribers on any node. A channel that only a pattern matches is not included.
     func names(of kind: SubscriptionKind) -> [Bytes] { Array(topics[kind, default: [:]].keys) }
 
     func subscriberCount(of name: Bytes, _ kind: SubscriptionKind) -> Int { topics[kind]?[name]?.count ?? 0 }
 
-    /// A client that has subscribed to the channel and to patterns that match it gets a message several times, as in Redis.
+    /// Returns the channel's own subscribers, with a nil pattern, and those of each pattern that matches it. A client that is in several of
+    /// these groups gets the message several times, as in Redis.
     func receivers(of channel: Topic) -> [(pattern: Bytes?, subscribers: Subscribers)] {
         var found: [(pattern: Bytes?, subscribers: Subscribers)] = []
         if let subscribers = topics[channel.kind]?[channel.name] { found.append((nil, subscribers)) }
@@ -66,7 +69,7 @@ struct Subscriptions {
         return counts
     }
 
-    /// The clients that a message from another node is for. Nil stands for any channel.
+    /// Returns the ids of the local clients that would receive another node's message on `channel`. A nil `channel` stands for any channel.
     func clients(of channel: Topic?) -> Set<UInt64> {
         if let channel { return Set(receivers(of: channel).flatMap(\.subscribers.clients)) }
         var all: Set<UInt64> = []
@@ -86,7 +89,7 @@ struct Subscriptions {
 
     mutating func recordChanges() { changed = [] }
 
-    /// The present counts of the topics that have changed since the last call.
+    /// Returns the local subscriber counts of the topics that have changed since the last call, and clears the record of changes.
     mutating func takeChanges() -> [TopicCount] {
         guard let taken = changed, !taken.isEmpty else { return [] }
         changed = []
@@ -100,7 +103,7 @@ struct Subscriptions {
     }
 
     private mutating func update(_ topic: Topic, _ change: (inout Subscribers) -> Void) {
-        // The entry is taken out, so that its set of clients is not copied.
+        // Remove the entry while changing it, so that its set of clients is uniquely referenced and is not copied.
         var subscribers: Subscribers = topics[topic.kind]?.removeValue(forKey: topic.name) ?? Subscribers()
         let wasUsed: Bool = subscribers.count > 0
         let localBefore: Int = subscribers.clients.count

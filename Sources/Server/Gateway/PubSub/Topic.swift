@@ -9,13 +9,14 @@ struct Topic: Hashable, Sendable {
 
     private static let nodePrefixes: [Bytes] = ["__keyspace@", "__keyevent@", "__redis__:"].map { Bytes($0.utf8) }
 
-    /// Whether the topic is for the events that each node publishes to its own clients.
+    /// Whether the topic is for events that each node generates for its own clients: keyspace notifications, cache invalidations and
+    /// Sentinel events.
     var isForNodeEvents: Bool {
         Self.nodePrefixes.contains { name.starts(with: $0) } || Publication(channel: name, payload: []).isSentinelEvent
     }
 }
 
-/// A number of subscribers, or a change of that number.
+/// A topic with its number of subscribers, or with the amount by which that number has changed.
 typealias TopicCount = (topic: Topic, count: Int)
 
 extension Publication {

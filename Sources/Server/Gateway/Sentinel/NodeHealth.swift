@@ -2,51 +2,56 @@ import DecreePaxos
 import DecreeSharding
 import NIOCore
 
-/// Decides which nodes serve, from this node's observations and the reports of its peers.
+/// Decides which nodes can serve clients, from this node's observations and the reports of its peers. A node serves if it reaches a
+/// majority, and has not reached fewer shards than a serving peer for long.
 struct NodeHealth {
+    /// What one node tells its peers about its own health and theirs.
     struct Report: Hashable {
         let node: NodeID
         let gapCount: Int
-        /// The sender and the peers that it reaches itself, as far as they serve. Hearsay would keep a dead node alive.
+        /// The serving nodes among the sender and the peers that it reaches directly. Nodes that it only knows from other reports are left
+        /// out, because reports that repeat each other would keep a dead node alive.
         let serving: Set<NodeID>
 
         var serves: Bool { serving.contains(node) }
     }
 
     private static let startTimeMax: TimeAmount = .seconds(3)
-    /// A peer without a report after this time runs an earlier release.
+    /// A reachable peer that has sent no report within this time is assumed to run an earlier release.
     private static let reportTimeMax: TimeAmount = .seconds(1)
-    /// Nodes notice at different times that a shard is down or back.
+    /// How long this node may reach fewer shards than a peer before it stops serving. The delay is needed because nodes notice at different
+    /// times that a shard is down or back.
     private static let gapTimeMax: TimeAmount = .seconds(4)
-    /// Peers that fall silent within this time of each other were lost by the same cut.
+    /// Peers last reached within this time before the majority was lost are assumed to be alive, behind the same network partition.
     private static let cutTime: TimeAmount = .seconds(2)
     private static let rotationInterval: TimeAmount = .seconds(2)
 
     private(set) var ownReport: Report?
     private var reports: [NodeID: Report] = [:]
-    /// Has only the peers that this node reaches.
+    /// For each peer that this node currently reaches, since when it has done so.
     private var reachedSince: [NodeID: NIODeadline] = [:]
     private var reachedAt: [NodeID: NIODeadline] = [:]
     private var lastServingPeers: Set<NodeID> = []
     private var olderPeers: Set<NodeID> = []
-    /// The node has had the reports of a majority, and has found none in so many observations since.
+    /// How many observations in a row have found no majority. Nil until the node first has a majority and its reports.
     private var missCount: Int?
     private var startedAt: NIODeadline?
     private var lostAt: NIODeadline?
-    /// Since when a peer reaches more shards.
+    /// Since when some serving peer has reached more shards than this node. Nil if none does.
     private var worseSince: NIODeadline?
 
-    /// Whether some peer does not hear a node that this one hears.
+    /// Whether some link between nodes seems to be cut: some peer's report lacks a serving node that this node's report has.
     var hasCutLink: Bool { reports.values.contains { !$0.serving.isSuperset(of: ownReport?.serving ?? []) } }
 
     var hasPeerWithGaps: Bool { reports.values.contains { $0.gapCount > 0 } }
 
     private var isWithMajority: Bool { missCount ?? .max < 2 }
 
-    /// Returns whether the report is news.
+    /// Stores a peer's report, and returns whether it differs from that peer's previous one.
     mutating func received(_ report: Report) -> Bool { reports.updateValue(report, forKey: report.node) != report }
 
-    /// A node that was paused has heard nothing yet at its first observation, so one miss does not count, neither of the majority nor of a peer.
+    /// Updates the state with a new observation, and returns the resulting view. The majority or a peer counts as lost only after two
+    /// observations without it, because a process that was paused has heard nothing yet at its first one.
     mutating func view(after seen: SentinelObservation, now: NIODeadline) -> SentinelView {
         note(reached: seen.reached, now: now)
         let current: [Report] = seen.reached.compactMap { reports[$0] }
@@ -56,7 +61,7 @@ struct NodeHealth {
         missCount = seen.hasMajority && (isInformed || isWithMajority) ? 0 : missCount.map { $0 + 1 }
         lostAt = isWithMajority ? nil : lostAt ?? now
         startedAt = startedAt ?? now
-        // A shard that is down for all nodes is no reason to move clients.
+        // Compare with the peers instead of with zero: a shard that is down for all nodes is no reason to move clients.
         worseSince = current.contains { $0.serves && $0.gapCount < seen.gapCount } ? worseSince ?? now : nil
 
         var direct = Set<NodeID>(current.filter(\.serves).map(\.node) + (seen.hasMajority ? older : []))
@@ -84,7 +89,8 @@ struct NodeHealth {
         }
     }
 
-    /// The majority is among the peers that this node does not reach. If there are more of them than it needs, some may be dead, so it names them round-robin.
+    /// Guesses which nodes clients should try while this node is cut off, best guess first. The majority must be among the unreachable
+    /// peers. If there are more of those than a majority needs, some may be dead, so the guess rotates among them.
     private func beyondCut(_ seen: SentinelObservation, now: NIODeadline) -> [NodeDescription] {
         guard let lostAt else { return [] }
         let majority: Int = seen.cluster.nodes.count / 2 + 1
@@ -94,7 +100,8 @@ struct NodeHealth {
         let candidates: [NodeDescription] = recent.count >= majority ? recent : recent + silent.filter { !recent.contains($0) }
         let round = Int((now - lostAt).nanoseconds / Self.rotationInterval.nanoseconds)
         guard candidates.count > majority, round > 0 else { return candidates }
-        // A host's own primary has had the first turn. It may be dead too.
+        // From the second round on, name only one candidate. A host's assigned primary had its turn in the first round, and may be dead
+        // too.
         return [candidates[round % (candidates.count - majority + 1)]]
     }
 }

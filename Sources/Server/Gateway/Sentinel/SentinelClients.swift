@@ -7,16 +7,17 @@ import Synchronization
 
 /// Connects the node's `SentinelState` to its peers and clients.
 ///
-/// A client that finds its node through a Sentinel may ask again only when its connection ends, and that connection looks like any other. So clients
-/// are known by their hosts.
+/// A client that finds its node through a Sentinel may ask again only when its data connection ends, so a node that can't serve has to
+/// close that connection. But it looks like any other connection, so such clients are recognized by their hosts.
 package struct SentinelClients {
     let gateway: Gateway
 
     package var serves: Bool { gateway.shared.sentinel.withLock { $0.view?.serves ?? false } }
-    /// Whether some shard does not answer a peer.
+    /// Whether some peer reports a shard that does not answer it.
     package var hasPeerWithGaps: Bool { gateway.shared.sentinel.withLock { $0.health.hasPeerWithGaps } }
 
-    /// One gateway gets the call once in each `SentinelObservation.interval`, for the clients of all loops.
+    /// Feeds an observation to the Sentinel state, and renews the leases of open connections when that is due. It is called once per
+    /// `SentinelObservation.interval` on one gateway, and acts for the clients of all event loops.
     package func observe(_ seen: SentinelObservation) {
         guard change({ $0.observe(seen) }) else { return }
         gateway.onEveryLoop { gateway in
@@ -26,7 +27,8 @@ package struct SentinelClients {
         }
     }
 
-    /// To be called for each new connection to a node.
+    /// Makes the next observation send all hosts and their primaries to the peers. A peer needs that after each new connection, since it
+    /// may have restarted or missed messages.
     package func shareHosts() { gateway.shared.sentinel.withLock { $0.owesEverything = true } }
 
     func received(_ bytes: Bytes) {
@@ -34,7 +36,8 @@ package struct SentinelClients {
         change { $0.received(message) }
     }
 
-    /// The client asks for its primary. Nil until the node has looked at its peers.
+    /// Handles a client's request for its primary: assigns one to its host if needed, and returns the topology. Returns nil before the
+    /// node's first observation of its peers.
     func topology(for client: ClientState, mayReturn: Bool = false) -> ClientTopology? {
         change { state in
             if let host = state.view?.host(of: client) { state.asked(by: host, mayReturn: mayReturn) }
@@ -42,7 +45,7 @@ package struct SentinelClients {
         return knownTopology(for: client)
     }
 
-    /// Does not make the client's host one that uses a Sentinel.
+    /// Returns the topology for the client without side effects: its host is neither recorded as a Sentinel user nor assigned a primary.
     func knownTopology(for client: ClientState) -> ClientTopology? {
         gateway.shared.sentinel.withLock { state -> ClientTopology? in
             guard let view = state.view else { return nil }
@@ -50,13 +53,15 @@ package struct SentinelClients {
         }
     }
 
-    /// Waits while the node may not know what the others have told a host. `NodeHealth` bounds that time.
+    /// Runs `body` once this node has finished starting. Until then it may not know which primaries the other nodes have assigned.
+    /// `NodeHealth` bounds that time.
     func whenStarted(_ body: @escaping () -> Void) {
         guard gateway.options.sentinel?.isStarting == true else { return body() }
         gateway.eventLoop.assumeIsolated().scheduleTask(in: SentinelState.settlingTime) { whenStarted(body) }
     }
 
-    /// Waits until the others know what this node has decided for the client's host. A client may ask them all at once.
+    /// Runs `body` once the other nodes have had time to learn what this node has decided for the client's host. A client may ask all
+    /// Sentinels at the same time, and should get the same answer from each.
     func whenSettled(for client: ClientState, _ body: @escaping () -> Void) {
         let host: String = gateway.options.sentinel?.host(of: client) ?? ""
         let time: NIODeadline? = gateway.shared.sentinel.withLock { $0.hosts.entries[host]?.settlesAt }
@@ -64,7 +69,8 @@ package struct SentinelClients {
         gateway.eventLoop.assumeIsolated().scheduleTask(deadline: time, body)
     }
 
-    /// Changes the state, and tells peers and clients what follows.
+    /// Runs `body` on the shared Sentinel state under its lock. Then broadcasts the resulting message to the peers, and notifies the
+    /// clients.
     func change<Value: Sendable>(_ body: (inout SentinelState) -> Value) -> Value {
         let (value, before, after, effects) = gateway.shared.sentinel.withLock {
             state -> (Value, SentinelView?, SentinelView?, SentinelState.Effects) in
@@ -87,7 +93,8 @@ package struct SentinelClients {
         return value
     }
 
-    /// The error for a command that a client would better send to the node that is named now. Its library knows this code from demoted primaries.
+    /// Returns a `READONLY` error if the command needs the cluster and the client should move to another node, or nil if it may run here.
+    /// Libraries know this error from demoted Redis primaries.
     func refusal(of action: Action, from client: ClientState) -> Action? {
         var needsCluster: Bool = action.concernsKeys
         if case .subscription(.subscribe(let names), _) = action { needsCluster = !names.allSatisfy(Self.isOfSentinel) }
@@ -121,7 +128,7 @@ package struct SentinelClients {
 
     private func hasToClose(_ client: ClientState, after events: SentinelEvents) -> Bool {
         if client.entrance == .sentinel { return events.after.isCutOff }
-        // A node that stops answers the requests in flight first.
+        // A stopping node does not close data connections here, because it answers the requests in flight first.
         return !events.after.isStopping && hasToLeave(client) && !events.before.sendsClientsAway && !Self.asksSentinel(client)
     }
 

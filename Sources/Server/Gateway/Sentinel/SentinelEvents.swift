@@ -3,40 +3,44 @@ import DecreeRESP
 import DecreeRows
 import DecreeSharding
 
-/// The messages that one change causes. They differ between hosts, so they do not go through the node's subscriptions.
+/// Turns one change of the Sentinel state into Pub/Sub events such as `+switch-master`. The events differ between client hosts, so they are
+/// built for each client instead of being published through the node's subscriptions.
 struct SentinelEvents: Sendable {
     private typealias Event = (channel: String, text: String)
 
     let before: SentinelView
     let after: SentinelView
-    /// For the hosts whose assignments have changed.
+    /// The previous primary of each host whose assignment has changed.
     let formerPrimaries: [String: NodeDescription]
 
-    /// `assignment` is the present one of the client's host.
+    /// Returns the event messages to push to a subscribed client. `assignment` is the current one of the client's host.
     func messages(for client: ClientState, _ assignment: PrimaryAssignment?) -> [Reply] {
         guard !before.isStarting else { return [] }
         let topology = ClientTopology(after, assignment, for: client)
         var events: [Event] = abandoned(by: client, assignment).map {
             ("+switch-master", "\(after.cluster) \(Self.words(topology.member($0).client)) \(Self.words(topology.primary.client))")
         }
-        // On the client port, applications that subscribe to `*` would get these too.
+        // Send `+sdown` and `-sdown` only on the Sentinel port. On the client port, applications that subscribe to `*` would get them too.
         if client.entrance == .sentinel { events += topology.members(beside: after.own).flatMap { changes(of: $0, topology) } }
         return events.flatMap { messages(of: $0, for: client) }
     }
 
-    /// The nodes that the client has to leave for its primary.
+    /// Returns the nodes that the client may be using and has to leave for its current primary. Each causes a `+switch-master`.
     private func abandoned(by client: ClientState, _ assignment: PrimaryAssignment?) -> [NodeDescription] {
-        // A guess must not draw a listener away from a primary beyond the cut. If that one fails, the majority says so.
+        // A node that is cut off only guesses, so it must not draw a client away from a primary on the other side of the partition. If that
+        // primary fails, the majority announces it.
         if after.isCutOff, let node = assignment?.node, node != after.own.id, !after.reached.contains(node) { return [] }
         let former: NodeDescription = formerPrimaries[after.host(of: client)] ?? before.primary(for: assignment)
         guard former.client == after.primary(for: assignment).client else { return [former] }
         guard before.serves, after.serves else { return [] }
         let failed: [NodeDescription] = before.nodes.filter { before.serving.contains($0.id) && !after.serving.contains($0.id) }
-        // A host without an assignment may use any node, and every host may use one of an earlier release.
+        // Announce a newly failed node if the host may be using it: any node if the host has no assignment, and otherwise a node of an
+        // earlier release, which names itself to every host.
         return failed.filter { assignment == nil || before.olderPeers.contains($0.id) }
     }
 
-    /// At these events, Lettuce looks for replicas and Sentinels again.
+    /// Returns the `+sdown` or `-sdown` events for a member that has stopped or started serving. They make the Lettuce library look for
+    /// replicas and Sentinels again.
     private func changes(of member: ClientTopology.Member, _ topology: ClientTopology) -> [Event] {
         guard member.serves != before.serving.contains(member.node.id) else { return [] }
         let channel: String = member.serves ? "-sdown" : "+sdown"

@@ -1,28 +1,30 @@
 import DecreePaxos
 import NIOCore
 
-/// The node that all Sentinels name to one host. Every node serves all keys, so a short disagreement costs only a reconnection, and no consensus is needed.
+/// The node that all Sentinels name as the primary to one client host. No consensus is needed: every node serves all keys, so a short
+/// disagreement costs only a reconnection.
 struct PrimaryAssignment: Hashable, Sendable {
     let node: NodeID
-    /// The node that the host has asked first, which is taken to be the nearest.
+    /// The node that the host asked first, which is assumed to be the nearest to it.
     let home: NodeID
     /// Counts the host's changes of primary.
     let epoch: UInt32
-    /// In microseconds since 1970.
+    /// When the assignment was made, in microseconds since 1970.
     let time: UInt64
 
-    /// Within an epoch the earlier one wins, since a client may use it already.
+    /// Whether this assignment wins over `other`. The higher epoch wins. Within an epoch the earlier one wins, since a client may already
+    /// use it.
     func supersedes(_ other: PrimaryAssignment) -> Bool { (other.epoch, time, node, home) < (epoch, other.time, other.node, other.home) }
 }
 
 /// The hosts whose clients have asked some node for a primary.
 struct SentinelHosts {
     struct Entry {
-        /// Nil if the host has only asked nodes that can't assign one.
+        /// The host's primary. Nil if the host has only asked nodes that could not assign one.
         var assignment: PrimaryAssignment?
         var assignedAt: NIODeadline = .distantPast
         var askedAt: NIODeadline = .distantPast
-        /// Answers wait until then, so that the other nodes know what this one has decided.
+        /// Replies to the host are delayed until this time, so that the other nodes first learn what this node has decided for it.
         var settlesAt: NIODeadline = .distantPast
     }
 
@@ -32,7 +34,8 @@ struct SentinelHosts {
 
     subscript(host: String) -> PrimaryAssignment? { entries[host]?.assignment }
 
-    /// Adds the host if it is new. At the limit, those that have not asked for the longest time make room.
+    /// Updates the host's entry, and creates it if it is new. If the table is full, the eighth of the hosts that asked least recently is
+    /// evicted first.
     mutating func change(_ host: String, _ body: (inout Entry) -> Void) {
         if entries.count >= Self.countMax, entries[host] == nil {
             let ordered: [(key: String, value: Entry)] = entries.sorted {

@@ -1,11 +1,12 @@
 import DecreePaxos
 
-/// What Sentinels tell each other: words with spaces between them. A node of an earlier release takes each word for a host.
+/// The message by which nodes share their Sentinel state. It is a list of words, separated by spaces, in the forms below. A node of an
+/// earlier release reads every word as a host.
 ///
-///     HOST                                  has asked for a primary
+///     HOST                                  this host has asked for a primary
 ///     primary,HOST,NODE,HOME,EPOCH,TIME     a `PrimaryAssignment`
 ///     roles,AUDIENCE                        renews one of `SentinelState.leases`
-///     report,NODE,GAPS,SERVING,…            a `NodeHealth.Report`
+///     report,NODE,GAPS,SERVING,…            a `NodeHealth.Report`; GAPS is the number of unreachable shards
 struct SentinelMessage {
     var hosts: [(host: String, assignment: PrimaryAssignment?)] = []
     var audiences: [String] = []
@@ -15,7 +16,7 @@ struct SentinelMessage {
 
     init() {}
 
-    /// Skips the words that it does not know.
+    /// Parses a message, and skips the words that are malformed or of an unknown form.
     init(_ bytes: [UInt8]) {
         for word in bytes.split(separator: UInt8(ascii: " ")) {
             add(word.split(separator: UInt8(ascii: ",")).map { String(decoding: $0.prefix(Self.fieldBytesMax), as: UTF8.self) })

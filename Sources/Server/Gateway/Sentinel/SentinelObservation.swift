@@ -2,18 +2,18 @@ package import DecreePaxos
 package import DecreeSharding
 package import NIOCore
 
-/// What a node finds out by itself about its peers and shards.
+/// One periodic sample of which peers and shards this node can reach. It is the input of `NodeHealth`.
 package struct SentinelObservation: Sendable {
     /// The time between two observations.
     package static let interval: TimeAmount = .milliseconds(100)
-    /// A peer sends something twice a second.
+    /// A peer that is silent for longer counts as unreachable. Peers send something twice a second, so this spans two messages.
     package static let silenceMax: TimeAmount = .milliseconds(1100)
 
     let cluster: ClusterDescription
     let own: NodeDescription
-    /// The peers that it hears and has connections to.
+    /// The peers to which this node is connected, and from which it has heard recently.
     let reached: Set<NodeID>
-    /// Outlasts a short loss of connections.
+    /// Whether this node has recently heard from a majority. Unlike `reachedPeers`, this stays true while connections are briefly closed.
     let hasMajority: Bool
     /// How many shards do not answer this node.
     let gapCount: Int

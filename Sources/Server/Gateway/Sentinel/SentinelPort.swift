@@ -2,7 +2,7 @@ import DecreeCommands
 import DecreeRESP
 import DecreeSharding
 
-/// What differs at the port where a node is only a Sentinel.
+/// The behaviour of the separate Sentinel port, on which a node acts only as a Sentinel and serves no data.
 enum SentinelPort {
     private static let commands: Set<Substring> = [
         "auth", "client", "command", "hello", "info", "ping", "psubscribe", "punsubscribe", "quit", "reset", "role", "sentinel",
@@ -10,13 +10,14 @@ enum SentinelPort {
         "unsubscribe",
     ]
 
-    /// Nil if the port takes the command.
+    /// Returns the error or disconnection for a command that the Sentinel port does not answer, or nil if the command may run.
     static func refusal(of command: CommandSpecification, _ gateway: Gateway) -> Action? {
         let name: Substring = command.name.prefix { $0 != "|" }
         guard commands.contains(name) else {
             return .error("ERR unknown command '\(name)' at a Sentinel: send it to the client port, \(gateway.address.port)")
         }
-        // The node could only guess. After an error or an empty answer, some libraries would not try their next Sentinel.
+        // A node that is cut off could only guess, so it hangs up. After an error or an empty reply, some libraries would not try their
+        // next Sentinel.
         return gateway.options.sentinel?.isCutOff == true && name != "auth" && command.name != "sentinel|ckquorum" ? .hangUp : nil
     }
 

@@ -2,16 +2,17 @@ import DecreeRESP
 import DecreeSharding
 import Synchronization
 
-/// The role that `ROLE` and `INFO` report to one connection.
+/// Decides whether `ROLE` and `INFO` tell one connection that this node is a primary or a replica.
 ///
-/// Every node takes writes. But StackExchange.Redis writes to any node that calls itself a primary, and other libraries drop a replica that does. So while
-/// a host asks a Sentinel port for replicas, all nodes but its primary tell it that they are replicas. StackExchange.Redis sends a replica no writes, so
-/// it is an *audience* of its own: another library on its host must not change what it sees.
+/// Every node accepts writes. But StackExchange.Redis writes to any node that calls itself a primary, and other libraries drop a replica
+/// that does. So while a host asks a Sentinel port for replicas, all nodes but its primary tell it that they are replicas. This is tracked
+/// by a lease for each *audience*, which is normally a client host. StackExchange.Redis sends a replica no writes, so its connections are a
+/// separate audience: another library on its host must not change what it sees.
 struct SentinelRoles {
     struct ConnectionState {
-        /// The audiences whose leases this connection to the Sentinel port keeps up.
+        /// The audiences whose leases are renewed for as long as this connection to the Sentinel port is open.
         fileprivate var audiences: Set<String> = []
-        /// What a library that remembers the role has been told.
+        /// Whether StackExchange.Redis, which caches the role, was last told that this node is a replica. Nil if no role was recorded.
         fileprivate var wasReplica: Bool?
     }
 
@@ -23,7 +24,8 @@ struct SentinelRoles {
         self.client = client
     }
 
-    /// The library asks for the role again only on a new connection. For that reason, Redis's Sentinel closes connections too.
+    /// Whether the role that this connection was told has changed since. The connection then has to be closed, as Redis's Sentinel also
+    /// does, because the library asks for the role again only on a new connection.
     var isOutdated: Bool { client.sentinel.wasReplica.map { $0 != (otherPrimary != nil) } ?? false }
 
     func askedForReplicas(isStackExchange: Bool = false) {
@@ -46,10 +48,11 @@ struct SentinelRoles {
         }
     }
 
-    /// `sections` are in lower case.
+    /// Answers `INFO` with the role that this client should see. The names in `sections` must be in lower case.
     func info(_ sections: Set<String>) -> Action {
         guard client.entrance != .sentinel else {
-            // StackExchange.Redis does not give a Sentinel its name, but asks it for a section that no Sentinel has.
+            // Recognize StackExchange.Redis by this request: it does not send a Sentinel its name, but asks for `replication`, a section
+            // that no Sentinel has.
             if sections == ["replication"] { askedForReplicas(isStackExchange: true) }
             return .reply(.verbatim(SentinelPort.info(sections, client, gateway)))
         }
@@ -62,7 +65,7 @@ struct SentinelRoles {
 
     private func audience(isStackExchange: Bool) -> String { isStackExchange ? host + "/SE.Redis" : host }
 
-    /// Nil if this node is a primary for the client.
+    /// The address of the primary whose replica this node claims to be. Nil if this node presents itself to the client as a primary.
     private var otherPrimary: Address? {
         let audience: String = audience(isStackExchange: client.isStackExchange)
         guard client.entrance == .client, gateway.shared.sentinel.withLock({ $0.leases[audience] != nil }),
@@ -90,6 +93,7 @@ struct SentinelRoles {
 }
 
 extension ClientState {
-    /// Whether this is a data connection of StackExchange.Redis. Versions without `CLIENT SETINFO` have it in their default name.
+    /// Whether this is a data connection of StackExchange.Redis. Versions that do not send `CLIENT SETINFO` are recognized by their default
+    /// connection name.
     var isStackExchange: Bool { libraryName.hasPrefix("SE.Redis") || (version == .resp2 && name.firstRange(of: "(SE.Redis-") != nil) }
 }

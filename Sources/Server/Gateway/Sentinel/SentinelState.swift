@@ -2,53 +2,61 @@ import DecreePaxos
 import DecreeSharding
 import NIOCore
 
-/// What a node knows as a Sentinel: who serves, and which primary each host has. Does no I/O (docs/internals/sentinel.md).
+/// What a node knows as a Redis Sentinel: which nodes serve, and which primary each client host has (docs/internals/sentinel.md).
+///
+/// Every node serves all keys, but Sentinel libraries expect one primary, so each client machine (*host*) is assigned a node, and gets
+/// another when that one fails. A host's *home* is the node that it asked first. This type does no I/O: it collects what has to be sent in
+/// `effects`, which `SentinelClients` carries out.
 struct SentinelState {
-    /// What the latest change asks of the node.
+    /// What the caller has to send to peers and clients after a change of the state.
     struct Effects {
         var message = SentinelMessage()
-        /// For the hosts whose assignments have changed.
+        /// The previous primary of each host whose assignment has changed.
         var formerPrimaries: [String: NodeDescription] = [:]
         var changesRoles: Bool = false
     }
 
-    /// Long enough for a message to cross a continent, and short enough for clients that give a Sentinel 100 ms.
+    /// How long a reply waits for a new assignment to reach the other nodes. It is long enough for a message to cross a continent, and
+    /// short enough for clients that give a Sentinel 100 ms.
     static let settlingTime: TimeAmount = .milliseconds(50)
-    /// An assignment may arrive before the reports which show that its node serves.
+    /// How long a new assignment is kept although its node does not seem to serve. It may arrive before the reports which show that it
+    /// does.
     private static let graceTime: TimeAmount = .milliseconds(500)
     private static let repeatInterval: TimeAmount = .seconds(5)
     private static let leaseTime: TimeAmount = .seconds(12)
 
-    /// The caller sets both clocks before each change. `wallTime` is in microseconds since 1970.
+    /// The monotonic time. The caller sets it, and `wallClockMicroseconds` (since 1970), before each change.
     var now: NIODeadline = .distantPast
     var wallTime: UInt64 = 0
     var effects = Effects()
-    /// A peer may have missed messages, or restarted.
+    /// Whether the next observation has to send all hosts and leases to the peers, because one may have missed messages or restarted.
     var owesEverything: Bool = false
     private(set) var view: SentinelView?
     private(set) var hosts = SentinelHosts()
-    /// When the lease of each audience of `SentinelRoles` ends, and each one that keeps a host away from its home.
+    /// When each lease expires. A key is either an audience of `SentinelRoles`, or `HOST/stays`, which keeps that host at its current
+    /// primary instead of returning it to its home.
     private(set) var leases: [String: NIODeadline] = [:]
     private(set) var health = NodeHealth()
     private var owesReport: Bool = false
     private var hadCutLink: Bool = false
     private var repeatsAt: NIODeadline = .distantPast
-    /// Some host may have a primary that does not serve.
+    /// Whether the assignments have to be checked again, because some host's primary may not be serving.
     private var needsReview: Bool = false
 
-    /// Returns whether it is time to renew the leases of open connections.
+    /// Updates the view with an observation, replaces failed primaries, and queues messages for the peers. Returns whether it is time to
+    /// renew the leases of open connections.
     mutating func observe(_ seen: SentinelObservation) -> Bool {
         let formerReport: NodeHealth.Report? = health.ownReport
         let next: SentinelView = health.view(after: seen, now: now)
         if !next.reached.isSubset(of: view?.reached ?? []) { owesEverything = true }
-        // The link was cut before anybody noticed, and what it has lost since was not passed on.
+        // A cut link was just detected. Resend everything, since messages lost on it before now were not forwarded.
         if !exchange(&hadCutLink, with: health.hasCutLink), hadCutLink { owesEverything = true }
         if next != view { needsReview = true }
         if next.decides, needsReview { replaceFailedPrimaries(next) }
         view = next
         let isDue: Bool = now >= repeatsAt
         if isDue { repeatsAt = now + Self.repeatInterval }
-        // No renewal reaches a node that is cut off, and it must not turn into a primary.
+        // Without a majority, extend all leases: renewals can't reach this node, and an expired lease would make it call itself a primary.
         if !next.decides { leases = leases.mapValues { _ in now + Self.leaseTime } } else if isDue { endLeases() }
         if exchange(&owesReport, with: false) || isDue || owesEverything || health.ownReport != formerReport {
             effects.message.report = health.ownReport
@@ -61,14 +69,14 @@ struct SentinelState {
     }
 
     mutating func received(_ message: SentinelMessage) {
-        // The sender may have dropped this node's report.
+        // Answer a changed report with this node's own, because the sender may have discarded it while the two were disconnected.
         if let report = message.report, health.received(report) { owesReport = true }
         let passesOn: Bool = health.hasCutLink
         for (host, assignment) in message.hosts {
             hosts.change(host) { _ in }
             guard let assignment else { continue }
             if let known = hosts[host], !assignment.supersedes(known) {
-                // The sender has missed a message.
+                // The sender's assignment is outdated, so send it the winning one.
                 if known.node != assignment.node { effects.message.hosts.append((host, known)) }
                 continue
             }
@@ -78,7 +86,8 @@ struct SentinelState {
         for audience in message.audiences { extendLease(of: audience) }
     }
 
-    /// Gives the host a primary, unless it has one. With `mayReturn`, a host gets its home back if it asks only there, and listens to no Sentinel.
+    /// Handles a host's request for its primary, and assigns one if it has none. With `mayReturn`, a host that failed over gets its home
+    /// node back, provided that it asks only there and subscribes to no Sentinel.
     mutating func asked(by host: String, mayReturn: Bool) {
         if hosts.entries[host] == nil { effects.message.hosts.append((host, nil)) }
         hosts.change(host) { [now] in $0.askedAt = now }
@@ -96,7 +105,8 @@ struct SentinelState {
         renewLease(of: audience)
     }
 
-    /// A client of the host would take the return to its home for a failover.
+    /// Renews the lease that keeps a host at its current primary after a failover. Without it the host could return to its home node, which
+    /// its clients would take for another failover.
     mutating func keepPrimary(of host: String) {
         if let assignment = hosts[host], assignment.node != assignment.home { renewLease(of: Self.stay(of: host)) }
     }
@@ -104,13 +114,13 @@ struct SentinelState {
     private static func stay(of host: String) -> String { host + "/stays" }
 
     private mutating func renewLease(of audience: String) {
-        // Some clients ask before each connection.
+        // Renew at most once a second, because some clients ask before each connection and each renewal is broadcast.
         guard leases[audience] ?? now < now + Self.leaseTime - .seconds(1) else { return }
         extendLease(of: audience)
         effects.message.audiences.append(audience)
     }
 
-    /// Gives each host the serving node that is nearest to it.
+    /// Reassigns each host to its home node, or to the nearest serving node if that one does not serve. This is `SENTINEL RESET`.
     mutating func sendHostsHome() {
         for (host, entry) in hosts.entries {
             guard let assignment = entry.assignment, let node = view?.servingNode(near: assignment.home) else { continue }

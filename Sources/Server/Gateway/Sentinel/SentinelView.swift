@@ -5,19 +5,19 @@ import DecreeSharding
 struct SentinelView: Hashable, Sendable {
     let cluster: String
     let own: NodeDescription
-    /// In the order of the cluster file, with `own`.
+    /// All nodes of the cluster, including this one, in the order of the cluster file.
     let nodes: [NodeDescription]
     let reached: Set<NodeID>
-    /// Those that ran an earlier release when they were last reached. They name themselves to every host.
+    /// The peers that ran an earlier release when they were last reached. Such a peer names itself as the primary to every host.
     let olderPeers: Set<NodeID>
-    /// Includes the nodes that only a peer reaches.
+    /// The nodes that can serve clients, including those that this node knows of only from a peer's report.
     let serving: Set<NodeID>
-    /// The node has the reports of a majority, so it may give a host another primary.
+    /// Whether this node has the reports of a majority, which it needs to give a host another primary.
     let decides: Bool
-    /// The process is new, and may not know yet which primaries the hosts have.
+    /// Whether this process has just started, and so may not know yet which primaries the hosts have.
     let isStarting: Bool
     let isStopping: Bool
-    /// Where the majority may be, if this node knows of no node that serves. The first is the best guess.
+    /// The nodes that may belong to the majority, best guess first. Empty unless this node knows of no node that serves.
     let guesses: [NodeDescription]
 
     var serves: Bool { serving.contains(own.id) }
@@ -26,7 +26,7 @@ struct SentinelView: Hashable, Sendable {
 
     func node(_ id: NodeID) -> NodeDescription? { nodes.first { $0.id == id } }
 
-    /// The node to name to a host. One without an assignment gets the node that it asks, if that serves.
+    /// Returns the node to name as the primary to a host with this assignment. A host without an assignment gets this node, if it serves.
     func primary(for assignment: PrimaryAssignment?) -> NodeDescription {
         if let assignment, let node = node(assignment.node) {
             if serving.isEmpty ? guesses.contains(node) : decides || serving.contains(node.id) { return node }
@@ -34,12 +34,12 @@ struct SentinelView: Hashable, Sendable {
         return servingNode(near: assignment?.home ?? own.id) ?? guesses.first ?? own
     }
 
-    /// All nodes with the same `serving` make the same choice.
+    /// Returns the serving node nearest to `home`. The order is fixed, so all nodes that agree on `servingNodes` make the same choice.
     func servingNode(near home: NodeID) -> NodeDescription? { nodes.ordered(near: node(home)).first { serving.contains($0.id) } }
 }
 
 extension [NodeDescription] {
-    /// `home` comes first, and then the rest of its datacenter.
+    /// Returns the nodes ordered by nearness: `home`, then the rest of its datacenter, then all others.
     func ordered(near home: NodeDescription?) -> [NodeDescription] {
         let near: [NodeDescription] = filter { $0.datacenter == home?.datacenter }
         let far: [NodeDescription] = filter { $0.datacenter != home?.datacenter }

@@ -3,31 +3,32 @@ import DecreeReplica
 import NIOCore
 import Synchronization
 
-/// What a reply's slot keeps of its command, to measure it.
+/// What is remembered about a command until its reply is ready, in order to measure it.
 struct CommandInFlight {
     let startedAt: NIODeadline
     let kind: CommandKind
-    /// `CommandSpecification.ordinal`.
+    /// The command's position in the command table (`CommandSpecification.ordinal`).
     let ordinal: Int
-    /// Its shard's ordinal. Nil if it concerns several or none.
+    /// The ordinal of the command's shard. Nil if the command concerns several shards or none.
     var shard: Int?
-    /// What it counts for `Admission`.
+    /// The command's estimated cost, which `Admission` counts while the command is in flight.
     let work: Int
-    /// Nil while no slow commands are noted.
+    /// The copy of the command's arguments for the slow log. Nil while the slow log is off.
     let request: RequestCopies.Handle?
 }
 
-/// Measures each command once, for `/metrics` and for the slow log.
+/// Measures how long the commands of one event loop take. Each command is timed once, and that duration feeds `/metrics` (`CommandTimes`),
+/// `INFO` (`CommandTotals`), `SLOWLOG` and `LATENCY`.
 final class CommandClock {
     private let eventLoop: any EventLoop
     private let shared: SharedGateway
     private let wallClockMicroseconds: @Sendable () -> UInt64
-    /// New and removed shards shift the ordinals, so the histograms are reset.
+    /// The number of shards. A change resets the histograms, because adding or removing shards shifts the ordinals that index them.
     var shardCount: Int { didSet { if shardCount != oldValue { times = CommandTimes(shardCount: shardCount) } } }
     private(set) var times: CommandTimes
     private(set) var totals = CommandTotals()
     var slowLog = SlowLog.Settings()
-    /// The clock is read once for all replies that leave in the same batch.
+    /// The cached time for the current batch of replies, so that the clock is read only once for all of them.
     private var replyTime: NIODeadline?
 
     init(eventLoop: any EventLoop, shared: SharedGateway, shardCount: Int, wallClockMicroseconds: @escaping @Sendable () -> UInt64) {
@@ -43,17 +44,18 @@ final class CommandClock {
         totals = CommandTotals()
     }
 
-    /// The scheduler flushes the replies, so later ones need a new reading of the clock.
+    /// Discards the cached time. The scheduler is about to flush a batch of replies, so later replies need a new reading of the clock.
     func batchBegins() { replyTime = nil }
 
-    /// `isBatchScheduled`: `batchBegins` comes before the event loop waits again.
+    /// Records the duration of a command whose reply is ready. `isBatchScheduled` says that `discardCachedTime` will run before the event
+    /// loop waits again, so the time may be cached until then.
     func answered(_ command: CommandInFlight, _ client: ClientState?, isBatchScheduled: Bool) {
         let now = isBatchScheduled ? replyTime ?? eventLoop.now : eventLoop.now
         if isBatchScheduled { replyTime = now }
         let nanoseconds = (now - command.startedAt).nanoseconds
         times.add(nanoseconds: nanoseconds, command.kind, shard: command.shard)
         totals.add(nanoseconds: nanoseconds, command: command.ordinal)
-        // A blocked command has no work. Its client has asked for the wait, so that is no latency.
+        // Leave blocking commands, whose `work` is 0, out of `LATENCY`: their clients have asked for the wait.
         if command.work > 0 { noteLatency(nanoseconds) }
         if slowLog.isSlow(nanoseconds: nanoseconds), let client, let request = command.request {
             note(request.arguments, nanoseconds, client)
@@ -70,7 +72,7 @@ final class CommandClock {
 
     func failed(_ failure: ServiceFailure) { times.addFailure(failure) }
 
-    /// The gateway has answered a request at once. Returns the time.
+    /// Records the duration of a request that the gateway has answered inline. Returns the current time, which the caller reuses.
     func answeredInline(_ arguments: Arguments, since start: NIODeadline, _ client: ClientState, readOf shard: Int? = nil) -> NIODeadline {
         let now = eventLoop.now
         let nanoseconds = (now - start).nanoseconds

@@ -1,19 +1,20 @@
 package import DecreeMeasurements
 import DecreeReplica
 
-/// What a command does, as far as its duration depends on it.
+/// The classes of commands for which separate latency histograms are kept.
 package enum CommandKind: Int, Hashable, Sendable, CaseIterable {
     case read, write, script
-    /// The gateway answers by itself, or asks for a piece of administration.
+    /// A command that the gateway answers by itself, or an administrative one.
     case other
 }
 
-/// How long the commands of this node's clients have taken, from the moment when they were taken up to their reply; and why some failed.
+/// Latency histograms of this node's client commands, from the start of their processing to their reply, and counts of their failures.
 package struct CommandTimes: Hashable, Sendable {
-    /// In a cluster with more shards, none has durations of its own: each would add some fifty lines to `/metrics`.
+    /// The most shards for which per-shard histograms are kept. A larger cluster has none, since each shard adds some fifty lines to
+    /// `/metrics`.
     package static let shardsMax = 64
 
-    /// For each kind: commands of no single shard, and then those of each shard.
+    /// A flattened table with one column for each `CommandKind`. Row 0 is for commands without a single shard, and row n + 1 for shard n.
     private var histograms: [DurationHistogram]
     private let hasShards: Bool
     package private(set) var failures = [UInt64](repeating: 0, count: FailureReason.allCases.count)
@@ -24,7 +25,7 @@ package struct CommandTimes: Hashable, Sendable {
     }
 
     mutating func add(nanoseconds: Int64, _ kind: CommandKind, shard: Int?) {
-        // A shard may have been removed since the command began.
+        // The shard may have been removed since the command began. The command then counts as one without a shard.
         let own: Int = index(of: kind, shard)
         histograms[own < histograms.count ? own : index(of: kind, nil)].add(nanoseconds: nanoseconds)
     }
@@ -36,19 +37,20 @@ package struct CommandTimes: Hashable, Sendable {
 
     mutating func addFailure(_ failure: ServiceFailure) { failures[FailureReason(failure).rawValue] += 1 }
 
-    /// `shard` is its ordinal. Nil stands for the commands that concern no single shard. A shard may be newer than these times.
+    /// Returns the histogram for one kind of command at the shard with this ordinal. A nil `shard` selects the commands that concern no
+    /// single shard. The result is empty for a shard that was added after these times were collected.
     package func histogram(_ kind: CommandKind, shard: Int?) -> DurationHistogram {
         index(of: kind, shard) < histograms.count ? histograms[index(of: kind, shard)] : DurationHistogram()
     }
 
-    /// All commands that concern keys.
+    /// The combined histogram of all reads, writes and scripts.
     package var ofKeys: DurationHistogram {
         histograms.indices.reduce(into: DurationHistogram()) { sum, index in
             if index % CommandKind.allCases.count != CommandKind.other.rawValue { sum.add(histograms[index]) }
         }
     }
 
-    /// The commands that concern keys of one shard.
+    /// Returns the combined histogram of the reads, writes and scripts of one shard.
     package func ofKeys(shard: Int) -> DurationHistogram {
         [CommandKind.read, .write, .script].reduce(into: DurationHistogram()) { $0.add(histogram($1, shard: shard)) }
     }
@@ -59,7 +61,7 @@ package struct CommandTimes: Hashable, Sendable {
     }
 }
 
-/// Why a command had no outcome. The names are those of the errors that clients get.
+/// Why a command failed without a result. The cases are spelled like the error codes that clients get.
 package enum FailureReason: Int, Hashable, Sendable, CaseIterable {
     case noshard, crossshard, unavailable, indeterminate, busy, diskfull, toolarge, stale
 

@@ -5,21 +5,22 @@ import DecreeRESP
 struct CommandTotals {
     private struct Total {
         var count: UInt64 = 0
-        /// ACL denials, and all other errors.
+        /// The calls that ACLs or a missing login rejected. `failedCalls` counts all other errors.
         var rejected: UInt64 = 0
         var failed: UInt64 = 0
         var nanoseconds: Int64 = 0
     }
 
-    /// Indexed by the command's ordinal.
+    /// The totals of each command, indexed by its ordinal.
     private var totals: [Total] = []
-    /// For each command, how many calls took at most 2^n microseconds and more than half of that.
+    /// A latency histogram of `bucketCount` buckets for each command. Bucket n counts the calls that took between 2^(n-1) and 2^n
+    /// microseconds.
     private var buckets: [UInt64] = []
-    /// How many errors began with each first word.
+    /// The number of error replies for each error code, which is the reply's first word.
     private var errors: [String: UInt64] = [:]
     private(set) var errorCount: UInt64 = 0
 
-    /// Scripts can make up any number of first words.
+    /// The limit on distinct error codes, which is needed because scripts can return any number of different ones.
     private static let errorCodesMax = 128
     private static let bucketCount: Int = 32
     private static let rejections = ["NOAUTH", "NOPERM"]
@@ -41,7 +42,7 @@ struct CommandTotals {
 
     mutating func add(error text: some Swift.Collection<UInt8>, command: Int?) {
         errorCount += 1
-        // A space, a colon or a control character in the code would break the line of `INFO`.
+        // End the code at a space, a colon or a control character, since those would break its line in `INFO`.
         let word = text.prefix(32).prefix { $0 > UInt8(ascii: " ") && $0 < 0x7F && $0 != UInt8(ascii: ":") }
         let code = word.isEmpty ? "ERR" : String(decoding: word, as: UTF8.self)
         if errors.count < Self.errorCodesMax || errors[code] != nil { errors[code, default: 0] += 1 }
@@ -67,7 +68,8 @@ struct CommandTotals {
         errorCount += other.errorCount
     }
 
-    /// The reply to `LATENCY HISTOGRAM`. No name means all commands, and a container's name its subcommands.
+    /// Returns the reply to `LATENCY HISTOGRAM`. Empty `names` select all commands, and a name such as `client` selects all its
+    /// subcommands.
     func histograms(of names: Set<String>) -> Reply {
         .map(
             CommandTable.withSubcommands.flatMap { command -> [Reply] in
@@ -85,7 +87,7 @@ struct CommandTotals {
             })
     }
 
-    /// The section `Latencystats`.
+    /// The fields of the `Latencystats` section of `INFO`: the latency percentiles of each command that has been called.
     var percentileFields: [(String, String)] {
         CommandTable.withSubcommands.compactMap { command in
             guard totals.indices.contains(command.ordinal), totals[command.ordinal].count > 0 else { return nil }
@@ -94,7 +96,8 @@ struct CommandTotals {
         }
     }
 
-    /// The time within which this share of the calls was answered. It is interpolated within its bucket.
+    /// Returns a percentile of the command's latency: the time within which the fraction `share` of its calls was answered. The value is
+    /// interpolated within its bucket.
     private func microseconds(ofShare share: Double, command: Int) -> Double {
         var rank: Double = share * Double(totals[command].count)
         for power in 0..<Self.bucketCount {
@@ -106,7 +109,7 @@ struct CommandTotals {
         return 0
     }
 
-    /// One field for each command that has been answered, as in Redis.
+    /// The fields of the `Commandstats` section of `INFO`: one for each command that has been answered, as in Redis.
     var fields: [(String, String)] {
         CommandTable.withSubcommands.compactMap { command in
             guard totals.indices.contains(command.ordinal), totals[command.ordinal].count > 0 else { return nil }

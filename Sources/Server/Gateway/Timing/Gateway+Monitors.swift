@@ -7,7 +7,7 @@ import Synchronization
 /// `MONITOR`: shows each command of this node's clients as it comes.
 extension Gateway {
     func startMonitoring(_ client: ClientState) {
-        // A transaction with `MONITOR` may be answered after its connection has closed.
+        // Ignore a client that has left: `MONITOR` inside a transaction may get here after its connection has closed.
         guard handlers[client.id] != nil else { return }
         shared.clients.withLock { _ = $0.monitors.insert(client.id) }
         sharedStateChanged()

@@ -1,14 +1,14 @@
 import DecreeLoops
 package import DecreeRouting
 
-/// The numbers of a node's gateways at one moment. `INFO` shows the same ones.
+/// A snapshot of the statistics of a node's gateways, summed over all event loops. `INFO` shows the same numbers.
 package struct GatewayReport: Sendable {
     package let counters: GatewayCounters
     package let times: CommandTimes
     package let transactions: TransactionCounts
     package let clients: Int
     package let clientsMax: Int
-    /// What is held for all clients. Small amounts are not counted.
+    /// The bytes buffered for incomplete requests of all clients. Like the next two totals, it leaves out small amounts.
     package let unfinishedRequestBytes: Int
     package let waitingRequestBytes: Int
     package let waitingReplyBytes: Int

@@ -1,15 +1,15 @@
-/// The commands that took longer than `latency-monitor-threshold`: the longest one of each second, for `LATENCY`.
+/// The samples that `LATENCY` reports: for each second in which a command reached `latency-monitor-threshold`, the longest duration.
 struct LatencyEvents {
     struct Sample {
         let second: Int64
         var milliseconds: Int64
     }
 
-    /// The only kind of event here.
+    /// The name of the only latency event that Decree reports.
     static let name: String = "command"
     private static let samplesMax: Int = 160
 
-    /// The newest is the last.
+    /// The most recent samples, oldest first.
     private(set) var samples: [Sample] = []
     private(set) var longest: Int64 = 0
 

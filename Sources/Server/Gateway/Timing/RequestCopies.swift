@@ -1,32 +1,32 @@
 import DecreeRESP
 
-/// The beginnings of a client's requests, kept until they are answered: the slow log shows a slow one with its arguments. The buffer is used
-/// again and again, so that a copy allocates nothing.
+/// Keeps truncated copies of a client's requests until they are answered, so that the slow log can show the arguments of a slow one. The
+/// buffer is reused, so that a copy normally allocates nothing.
 final class RequestCopies {
-    /// As many arguments as Redis shows, and as much of each.
+    /// How many arguments of a request are kept, and how many bytes of each. Both limits are those of Redis's slow log.
     static let argumentsMax = 32
     static let argumentBytesMax = 128
-    /// A longer buffer takes no further request. Then the client's next ones get a new one.
+    /// Beyond this size the buffer counts as full, and the connection starts a new one for its next requests.
     private static let bytesMax = 8192
 
-    /// For each argument its length, and then as much of it as is shown.
+    /// The copied arguments. Each is stored as its full length in four bytes, followed by its first `argumentBytesMax` bytes at most.
     private var bytes: [UInt8] = []
-    /// The rest of `bytes` is free.
+    /// How many bytes at the start of `bytes` are in use.
     private var count: Int = 0
 
-    /// Where a request is. It keeps the buffer alive.
+    /// Refers to one copied request, and keeps its buffer alive.
     struct Handle {
         fileprivate let copies: RequestCopies
         fileprivate let start: Int
         fileprivate let argumentCount: Int
 
-        /// Shortened as Redis does it.
+        /// The request's arguments, truncated as in Redis's slow log.
         var arguments: [[UInt8]] { copies.arguments(at: self) }
     }
 
     var isFull: Bool { count > Self.bytesMax }
 
-    /// Only while no request is kept.
+    /// Empties the buffer for reuse. That invalidates all handles, so it is safe only once every copied request has been answered.
     func forget() { count = 0 }
 
     func copy(_ arguments: Arguments) -> Handle {
@@ -57,7 +57,7 @@ final class RequestCopies {
             return Array(bytes[position - shown..<position]) + Array(hidden.utf8)
         }
         if handle.argumentCount > Self.argumentsMax {
-            // The last one that is shown says how many are not.
+            // As in Redis, replace the last kept argument with the number of omitted ones.
             arguments[Self.argumentsMax - 1] = Array("... (\(handle.argumentCount - Self.argumentsMax + 1) more arguments)".utf8)
         }
         return arguments

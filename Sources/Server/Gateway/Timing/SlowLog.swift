@@ -5,7 +5,7 @@ import DequeModule
 struct SlowLog {
     struct Entry {
         let number: Int64
-        /// Since 1970.
+        /// When the command was logged, in seconds since 1970.
         let seconds: Int64
         let microseconds: Int64
         let arguments: [[UInt8]]
@@ -19,20 +19,21 @@ struct SlowLog {
         }
     }
 
-    /// An entry may take some 4 KiB.
+    /// The highest allowed `slowlog-max-len`. It bounds the log's memory, since an entry may take some 4 KiB.
     static let lengthMax = 10_000
 
     struct Settings {
-        /// Nil: nothing is noted. Redis notes from 10 ms on, where it counts only its own work. Here a write also waits for other datacenters.
+        /// `slowlog-log-slower-than`, or nil if the slow log is off. The default is above Redis's 10 ms, because Redis counts only its own
+        /// work, while here a write also waits for other datacenters.
         var thresholdMicroseconds: Int64? = 100_000
         var length = 128
-        /// `latency-monitor-threshold`. At 0 nothing is noted.
+        /// The setting `latency-monitor-threshold`. At 0, no latency samples are recorded.
         var latencyMilliseconds: Int = 0
 
         func isSlow(nanoseconds: Int64) -> Bool { thresholdMicroseconds.map { nanoseconds / 1000 >= $0 } ?? false }
     }
 
-    /// The newest is the first.
+    /// The logged commands, newest first.
     private(set) var entries: Deque<Entry> = []
     private var next: Int64 = 0
 
@@ -50,7 +51,7 @@ struct SlowLog {
 
     mutating func reset() { entries = [] }
 
-    /// Passwords are never shown.
+    /// Returns the arguments with those that may hold a password replaced by `(redacted)`.
     static func withoutSecrets(_ arguments: [[UInt8]]) -> [[UInt8]] {
         func word(_ index: Int) -> String {
             arguments.indices.contains(index) ? String(decoding: arguments[index], as: UTF8.self).lowercased() : ""

@@ -1,6 +1,7 @@
 import NIOCore
 
-/// The clients' traffic in KiB a second. It is the average between two calls of `INFO`, so that no request pays for it.
+/// The clients' network traffic in KiB per second. It is computed as the average between two calls of `INFO`, so that ordinary requests do
+/// no work for it.
 struct TrafficRate {
     private static let intervalMin: TimeAmount = .seconds(1)
 
@@ -13,7 +14,7 @@ struct TrafficRate {
         let interval: TimeAmount = uptime - lastUptime
         guard interval >= Self.intervalMin else { return }
         let seconds = Double(interval.nanoseconds) / 1e9
-        // After `CONFIG RESETSTAT` the counters begin at 0.
+        // A counter below its earlier value was reset by `CONFIG RESETSTAT`, so all its bytes are new.
         func rate(_ bytes: UInt64, _ earlier: UInt64) -> Double { Double(bytes < earlier ? bytes : bytes - earlier) / 1024 / seconds }
         input = rate(counters.inputBytes, last.inputBytes)
         output = rate(counters.outputBytes, last.outputBytes)

@@ -1,14 +1,15 @@
-/// What a node has taken of one peer's batches, and the subscriber counts that follow from them. The methods that return counts return by how
-/// much each has changed.
+/// The receiving side of the Pub/Sub exchange with one peer: which of its batches have arrived, and the subscriber counts that they
+/// reported. The methods that return `[TopicCount]` return differences, which the caller adds to the node's totals.
 struct InboundBatches {
-    /// The sender of the last packet. Nil before the first one.
+    /// The random id of the peer's process that sent the last packet. Nil before the first packet.
     private(set) var process: UInt64?
-    /// The last batch that was taken or skipped.
+    /// The number of the last batch that was accepted, or skipped by a gap.
     private(set) var position: UInt64 = 0
-    /// Some changes of counts were missed or forgotten.
+    /// Whether the peer has to send all its subscriber counts again, because updates were missed or the counts were discarded.
     private(set) var needsCounts: Bool = false
     private var counts: [Topic: Int] = [:]
-    /// A late packet of an ended process looks like a restart. The running process then has to continue where it was.
+    /// The peer's earlier processes, each with its last batch number. A late packet from an ended process looks like a restart, so the
+    /// position of the running process is saved here, to resume from it at its next packet.
     private var otherProcesses: [(process: UInt64, position: UInt64)] = []
 
     private static let otherProcessesMax: Int = 8
@@ -17,6 +18,8 @@ struct InboundBatches {
 
     func isNext(_ number: UInt64) -> Bool { number > position && number - position == 1 }
 
+    /// Switches to the batches of another process of the peer, and discards the counts of the previous one. Returns the changes of the
+    /// counts.
     mutating func follow(_ next: UInt64) -> [TopicCount] {
         let changes: [TopicCount] = forgetCounts()
         if let process { otherProcesses.append((process, position)) }
@@ -27,7 +30,7 @@ struct InboundBatches {
         return changes
     }
 
-    /// The batch has to be the next one.
+    /// Accepts a batch whose number has passed `isNext`, and returns how it changes the peer's subscriber counts.
     mutating func take(_ batch: PubSubBatch) -> [TopicCount] {
         position += 1
         var changes: [TopicCount] = []
@@ -42,7 +45,8 @@ struct InboundBatches {
         return changes
     }
 
-    /// Returns the true losses. Of the other dropped batches, only the receipts were lost.
+    /// Advances past the batches that the peer has dropped, and returns the losses among those that never arrived here. The other dropped
+    /// batches did arrive, and only their receipts were lost.
     mutating func skip(_ gap: PubSubPacket.Gap) -> [PubSubPacket.Loss] {
         let before: UInt64 = position
         position = max(before, gap.last)

@@ -2,7 +2,8 @@ import NIOCore
 
 /// The channels whose messages were dropped before a peer had confirmed them.
 struct LostChannels {
-    /// The last dropped batch for each channel. The key nil means any channel.
+    /// For each channel, the number and time of the last dropped batch with a message for it. The key nil stands for all channels, and
+    /// replaces the names once they take too many bytes.
     private var batches: [Topic?: (number: UInt64, time: NIODeadline)] = [:]
     private var byteCount: Int = 0
     private var last: UInt64 = 0
@@ -25,6 +26,7 @@ struct LostChannels {
 }
 
 extension NIODeadline {
-    /// In milliseconds, and a little too low. The receiver's clock may be slower, and must not date a message before an earlier subscription.
+    /// Returns the milliseconds from this instant to `now`, understated by 1 %. The receiver's clock may run slower, and too high an age
+    /// would date a message before a subscription that in fact preceded it.
     func age(at now: NIODeadline) -> UInt32 { UInt32(clamping: (now - self).nanoseconds / 1_010_000) }
 }

@@ -2,23 +2,25 @@ import DecreeRows
 import DequeModule
 import NIOCore
 
-/// The numbered batches for one peer. Each stays until the peer confirms it, or a limit drops it.
+/// The sending side of the Pub/Sub exchange with one peer. It numbers the batches, and keeps each one for resending until the peer confirms
+/// it or a limit drops it.
 struct OutboundBatches {
     private let limits: PubSubLimits
-    /// The batches after `lastRemoved`.
+    /// The unconfirmed batches, oldest first. The first one has the number `lastRemoved + 1`.
     private var backlog: Deque<Entry> = []
     private var backlogBytes: Int = 0
     private var lastRemoved: UInt64 = 0
     private var lastRemovedWithCounts: UInt64 = 0
     private var lost = LostChannels()
-    /// The end of the latest list of all counts.
+    /// The number of the batch that ends the most recent full list of subscriber counts.
     private var lastOfAllCounts: UInt64 = 0
     private var lastSent: UInt64 = 0
-    /// Answers to the probes of an earlier round neither prove a loss nor that the peer has everything.
+    /// Identifies the current round of probes. A new round begins at a resend, or when the link or the peer's process may have changed.
+    /// Answers from an earlier round are stale: they prove neither a loss nor that the peer has everything.
     private var round: UInt64 = 0
-    /// The peer's position, by an answer of this round.
+    /// The number of the last batch that the peer has, according to an answer in the current round. Nil until such an answer arrives.
     private var confirmed: UInt64? = 0
-    /// All bytes that were ever sent, those before the last probe, and those before the last answered probe.
+    /// The total bytes ever sent. `probedBytes` is this total at the last probe, and `answeredBytes` at the last probe that was answered.
     private var sentBytes: UInt64 = 0
     private var probedBytes: UInt64 = 0
     private var answeredBytes: UInt64 = 0
@@ -27,7 +29,7 @@ struct OutboundBatches {
         let bytes: Bytes
         let time: NIODeadline
         let hasCounts: Bool
-        /// What the entry adds to the backlog's size.
+        /// How many bytes the entry counts towards `backlogBytesMax`.
         fileprivate(set) var weight: Int
 
         init(_ batch: PubSubBatch, at time: NIODeadline) {
@@ -38,14 +40,15 @@ struct OutboundBatches {
         }
     }
 
-    /// For a batch's headers, in memory or on the wire.
+    /// The estimated size of a batch's headers, in memory or on the wire.
     private static let overheadBytes: Int = 96
 
     init(_ limits: PubSubLimits) { self.limits = limits }
 
     var last: UInt64 { lastRemoved + UInt64(backlog.count) }
     var isConfirmed: Bool { confirmed == last }
-    /// Only answers open the window, so a busy sender can't wait for the next tick.
+    /// Whether an eighth of the send window has been used since the last probe. Only answers to probes free the window, so a busy sender
+    /// probes now instead of waiting for the next tick.
     var isProbeDue: Bool { sentBytes - probedBytes > UInt64(limits.windowBytes / 8) }
 
     // MARK: The backlog
@@ -56,13 +59,14 @@ struct OutboundBatches {
         while backlogBytes > limits.backlogBytesMax, backlog.count > 1 { dropFirst() }
     }
 
-    /// False while the last list is on its way, so the backlog has one list at most.
+    /// Whether to send the peer a full list of subscriber counts. False until the peer has received the previous list, so the backlog holds
+    /// one list at most.
     func owesAllCounts(after receipt: PubSubPacket.Receipt) -> Bool { receipt.needsCounts && receipt.position >= lastOfAllCounts }
 
     mutating func append(allCounts: [TopicCount], at now: NIODeadline) {
         for batch in PubSubBatch.split(counts: allCounts, replacesCounts: true) {
             var entry = Entry(batch, at: now)
-            // A list beyond the limit would otherwise drop its own start, again and again.
+            // Exempt the list from the backlog's limit. A longer list would otherwise push out its own start, and be resent forever.
             entry.weight = 0
             backlog.append(entry)
         }
@@ -95,7 +99,8 @@ struct OutboundBatches {
 
     // MARK: Sending
 
-    /// Nil if everything is sent, or the window is full.
+    /// Returns the next batch to send, or a gap if unsent batches were dropped, and marks it as sent. Returns nil if everything is sent or
+    /// the send window is full.
     mutating func next(at now: NIODeadline) -> PubSubPacket.Body? {
         guard lastSent < last, sentBytes - answeredBytes < UInt64(limits.windowBytes) else { return nil }
         if lastSent < lastRemoved {
@@ -113,7 +118,8 @@ struct OutboundBatches {
         return PubSubPacket.Probe(round: round, lastSent: lastSent, sentBytes: sentBytes)
     }
 
-    /// A route keeps the order of packets. So a batch that has not arrived before the probe is lost, however slow the route is.
+    /// Handles the peer's answer to a probe, and rewinds to resend what the peer lacks. A route keeps the order of packets, so a batch that
+    /// has not arrived before the probe is lost, however slow the route is.
     mutating func answered(_ probe: PubSubPacket.Probe, position: UInt64) {
         answeredBytes = max(answeredBytes, min(probe.sentBytes, sentBytes))
         guard probe.round == round, position <= last else { return }

@@ -1,15 +1,16 @@
 import DecreePaxos
 import NIOCore
 
-/// How packets get to one peer: directly, or through a third node. Time is counted in ticks, so a node's own pause condemns no route.
+/// Chooses how packets get to one peer: directly, or relayed by a third node. Timeouts count ticks instead of clock time, so that a pause
+/// of this process does not make a working route look dead.
 struct PeerRoute {
-    /// The transport has streams with the peer in both directions.
+    /// Whether the transport has direct streams to and from the peer.
     private(set) var hasStreams: Bool = false
-    /// Nil for the direct link.
+    /// The node that relays packets to the peer. Nil while the direct link is used.
     private(set) var relay: NodeID?
-    /// Since the last packet from the peer, by any route.
+    /// The ticks since the last packet from the peer, by any route.
     private var silentTicks: Int = 0
-    /// Since the last answer by the present route.
+    /// The ticks since the peer last answered a probe over the current route.
     private var unansweredTicks: Int = PeerRoute.searchTicks
     private var nextCandidate: Int = 0
 
@@ -19,14 +20,14 @@ struct PeerRoute {
     private static let candidatesMax: Int = 3
 
     var isReachable: Bool { hasStreams || silentTicks < Self.silentTicksMax }
-    /// An unreachable peer is probed less often.
+    /// Whether to probe the peer at this tick. A reachable peer is probed at every tick, and an unreachable one less often.
     var probesAtThisTick: Bool { isReachable || silentTicks.isMultiple(of: Self.searchTicks) }
     private var isSearching: Bool { !hasStreams && unansweredTicks >= Self.searchTicks }
 
     mutating func streamsChanged(to hasStreams: Bool) {
         self.hasStreams = hasStreams
         relay = nil
-        // The transport has waited already.
+        // Start at the search threshold: the transport reports a cut link only after its own timeout, so there is no need to wait again.
         silentTicks = Self.searchTicks
         unansweredTicks = Self.searchTicks
     }
@@ -38,7 +39,8 @@ struct PeerRoute {
 
     mutating func heard() { silentTicks = 0 }
 
-    /// The first answer ends a search. Returns whether the answer has come by the route that is in use from now on.
+    /// Records an answer that came through the relay `node`, or directly if that is nil. During a search for a route, the first answer
+    /// selects its route. Returns whether the answer came over the route that is now in use.
     mutating func answered(through node: NodeID?) -> Bool {
         guard node == relay || isSearching else { return false }
         relay = node
@@ -46,7 +48,8 @@ struct PeerRoute {
         return true
     }
 
-    /// The relays for the next probe. A search tries the direct link, and a few more of the neighbours each time.
+    /// Returns the relays through which to send the next probe, where nil is the direct link. During a search for a route, these are the
+    /// direct link and the next few neighbours in rotation.
     mutating func relaysToProbe(among neighbours: [NodeID]) -> [NodeID?] {
         guard isSearching else { return [relay] }
         var relays: [NodeID?] = [nil]

@@ -1,19 +1,22 @@
 import DecreeRows
 import DecreeShardState
 
-/// What a node's clients have done in one iteration of its event loop, or a part of that.
+/// The unit that nodes exchange for Pub/Sub: the messages published, and the subscriber counts changed, in one iteration of the event loop.
+/// A large iteration is split into several batches.
 struct PubSubBatch {
-    /// The batch begins a list of all counts, so the receiver forgets the earlier ones.
+    /// Whether this batch begins a full list of subscriber counts, so that the receiver has to discard the earlier ones.
     private(set) var replacesCounts: Bool = false
     /// How many subscribers these topics now have at the sender.
     private(set) var counts: [TopicCount] = []
     private(set) var publications: [Publication] = []
     private(set) var byteCount: Int = 8
 
-    /// A receiver takes a batch in one step, during which its other loops can't publish.
+    /// The size at which a new batch is started. It is small because a receiver delivers a batch under one lock, during which its other
+    /// event loops can't publish.
     private static let bytesAim: Int = 64 << 10
 
-    /// Returns at least one batch. The counts come first: the receiver of a request then counts the subscriber who waits for the response.
+    /// Packs counts and messages into one or more batches. Counts come first, for clients that subscribe to a response channel and then
+    /// publish a request: the receiving node has then counted that subscriber before the response is published there.
     static func split(counts: [TopicCount], replacesCounts: Bool = false, publications: [Publication] = []) -> [PubSubBatch] {
         var full: [PubSubBatch] = []
         var batch = PubSubBatch(replacesCounts: replacesCounts)

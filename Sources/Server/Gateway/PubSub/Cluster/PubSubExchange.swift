@@ -4,7 +4,11 @@ package import DecreeShardState
 import NIOCore
 import Synchronization
 
-/// Exchanges messages and subscriber counts with the other nodes (docs/internals/pubsub.md). Confined to the first event loop.
+/// Sends this node's published messages and subscriber counts to the other nodes, and receives theirs (docs/internals/pubsub.md).
+///
+/// Both travel in numbered *batches*, which a peer accepts only in order. The sender sends *probes*, and each answer has a *receipt* with
+/// the last batch that arrived, so lost batches are resent. Batches that a limit has dropped are announced as a *gap*. The exchange is
+/// confined to the first event loop.
 package final class PubSubExchange {
     private unowned let gateway: Gateway
     private let node: NodeID
@@ -13,9 +17,9 @@ package final class PubSubExchange {
     private let isOlder: (NodeID) -> Bool
     private let transmit: (Broadcast, NodeID) -> Void
     private var peers: [Peer] = []
-    /// The nodes that this one has streams with.
+    /// The nodes to which the transport has direct streams. They can relay packets to the others.
     private var neighbours: [NodeID] = []
-    /// The messages of this iteration of the event loop.
+    /// The messages published in this iteration of the event loop, which the next flush sends.
     private var publications: [Publication] = []
     private var isFlushScheduled: Bool = false
     private var isTickScheduled: Bool = false
@@ -34,14 +38,15 @@ package final class PubSubExchange {
         }
 
         var isInUse: Bool { outbound.last > 0 || inbound.process != nil }
-        /// While there are streams, the transport reports the peer's end or restart.
+        /// Whether the peer has to be probed at the next tick. An up-to-date peer with direct streams needs no probes, because the
+        /// transport reports when it ends or restarts.
         var needsProbes: Bool { isInUse && (!outbound.isConfirmed || inbound.needsCounts || !route.hasStreams) }
     }
 
     /// - Parameters:
-    ///   - process: differs from that of the node's earlier processes, and from 0.
-    ///   - isOlder: whether a peer is known to run a release without an exchange.
-    ///   - send: may lose the message.
+    ///   - process: a nonzero id of this process, which differs from those of the node's earlier processes.
+    ///   - isOlder: whether a peer is known to run a release without a Pub/Sub exchange.
+    ///   - send: sends a message to a peer. Delivery is not guaranteed.
     package init(
         _ gateway: Gateway, node: NodeID, process: UInt64, limits: PubSubLimits = PubSubLimits(), isOlder: @escaping (NodeID) -> Bool,
         send: @escaping (Broadcast, NodeID) -> Void
@@ -81,7 +86,7 @@ package final class PubSubExchange {
         }
     }
 
-    /// Some peer has answered on a new connection. It may be a new process.
+    /// Probes the peers again after one of them has answered on a new connection, since it may have restarted.
     package func connected() { for peer in peers { recheck(peer) } }
 
     private func recheck(_ peer: Peer) {
@@ -118,7 +123,8 @@ package final class PubSubExchange {
         scheduleFlush()
     }
 
-    /// Has to be called after a change of this node's subscriptions.
+    /// Schedules sending the pending messages and changed subscriber counts to the peers. The gateway calls it after each change of this
+    /// node's subscriptions, which would otherwise stay unsent.
     func scheduleFlush() {
         guard !isFlushScheduled else { return }
         isFlushScheduled = true
@@ -135,7 +141,7 @@ package final class PubSubExchange {
                 peer.outbound.append(entry)
                 if isOlder(peer.id) {
                     for publication in batch.publications { transmit(.published(publication), peer.id) }
-                    // After its upgrade the peer gets a gap, like any new process, and asks for the counts.
+                    // An older peer never confirms batches, so discard them. After its upgrade it gets a gap, and asks for the counts.
                     peer.outbound.remove(through: peer.outbound.last)
                 }
                 sendBatches(to: peer)
@@ -164,7 +170,8 @@ package final class PubSubExchange {
 
     // MARK: Receiving
 
-    /// Drops a packet that is malformed, or names a node that the map lacks.
+    /// Handles a packet from another node, or relays it to its destination. Drops a packet that is malformed, or that names a node which is
+    /// not in the cluster's map.
     func received(_ bytes: Bytes) {
         guard let packet = try? PubSubPacket(bytes: bytes), let peer = peers.first(where: { $0.id == packet.origin }) else { return }
         guard packet.destination == node else {
@@ -179,7 +186,7 @@ package final class PubSubExchange {
         }
         switch packet.body {
         case .batch(let number, let ageMilliseconds, let bytes):
-            // The peer sends a batch again that is refused here.
+            // Ignore a batch that is out of order or can't be delivered now. It stays unconfirmed, so the peer will resend it.
             guard peer.inbound.isNext(number), gateway.takesMessages, let batch = try? PubSubBatch(bytes: bytes) else { break }
             count(peer.inbound.take(batch))
             let publishedAt: NIODeadline? = ageMilliseconds == 0 ? nil : time(before: ageMilliseconds)

@@ -2,13 +2,15 @@ package import NIOCore
 
 /// The limits of Pub/Sub between a node and one peer.
 package struct PubSubLimits: Sendable {
-    /// Beyond this many bytes without a receipt, the oldest batches are dropped. The backlogs of all peers share their memory.
+    /// The limit on unconfirmed bytes for one peer. Beyond it, the oldest batches are dropped. The backlogs of all peers share the batches'
+    /// memory.
     package var backlogBytesMax: Int = 64 << 20
-    /// Older batches are dropped while no route to the peer works.
+    /// While no route to the peer works, batches older than this are dropped.
     package var backlogTimeMax: TimeAmount = .seconds(30)
-    /// Further batches wait while this many bytes are in flight. The messages of replicas queue behind those on the same stream.
+    /// The send window: further batches wait while this many bytes are in flight. It is bounded because Paxos messages share the stream,
+    /// and queue behind them.
     package var windowBytes: Int = 8 << 20
-    /// If the names of the channels with dropped messages take more, every channel counts as affected.
+    /// The limit on the remembered names of channels whose messages were dropped. Beyond it, every channel counts as having lost messages.
     package var lostChannelBytesMax: Int = 256 << 10
 
     package init() {}

@@ -1,48 +1,49 @@
 import DecreePaxos
 import DecreeRows
 
-/// A message between the Pub/Sub exchanges of two nodes. The byte form is in docs/internals/wire-messages.md, "Pub/Sub packets".
+/// A message between the Pub/Sub exchanges of two nodes. Its encoding is in docs/internals/wire-messages.md, "Pub/Sub packets".
 struct PubSubPacket {
     let origin: NodeID
     let destination: NodeID
     /// The third node that passes the packet on. Nil on the direct link.
     let relay: NodeID?
-    /// A random number of the origin's process. Each process numbers its batches from 1.
+    /// The random id of the sending process, by which the receiver detects a restart. Each process numbers its batches from 1.
     let process: UInt64
     let body: Body
 
     enum Body {
-        /// `bytes` is a `PubSubBatch`.
+        /// A numbered batch. `bytes` is an encoded `PubSubBatch`.
         case batch(number: UInt64, ageMilliseconds: UInt32, bytes: Bytes)
         case gap(Gap)
         case probe(Probe, Receipt)
         case answer(Probe, Receipt)
     }
 
-    /// Stands for the batches that the origin no longer has.
+    /// Tells the receiver to skip all batches up to the number `lastBatch`, because the sender no longer has them.
     struct Gap {
         let last: UInt64
-        /// The last of these batches that had subscriber counts.
+        /// The number of the last skipped batch that had subscriber counts.
         let lastWithCounts: UInt64
         let losses: [Loss]
     }
 
-    /// The last batch with a message for a channel that was dropped without a receipt.
+    /// A channel whose messages were dropped unconfirmed, with the number and age of the last dropped batch that had one.
     struct Loss {
-        /// Nil means any channel.
+        /// The channel that lost messages. Nil if any channel may have.
         let channel: Topic?
         let number: UInt64
         let ageMilliseconds: UInt32
     }
 
-    /// What the origin had sent before the probe. The answer repeats it.
+    /// Asks the peer for a receipt, and states how much had been sent before it. The answer echoes the probe, so the sender can compare the
+    /// two.
     struct Probe {
         let round: UInt64
         let lastSent: UInt64
         let sentBytes: UInt64
     }
 
-    /// How far a node has taken the batches of a process.
+    /// Acknowledges all batches that came from the process with the id `process`, up to the number `position`.
     struct Receipt {
         let process: UInt64
         let position: UInt64
