@@ -1,3 +1,4 @@
+import DecreeInvariants
 import NIOCore
 
 /// The recent ACL denials and failed logins of this node, for `ACL LOG`.
@@ -41,6 +42,7 @@ struct ACLLog {
         entry.updatedAt = now
         entries.insert(entry, at: 0)
         if entries.count > Self.countMax { entries.removeLast() }
+        invariant(entries.count <= Self.countMax, "the ACL log stays within its limit")
     }
 
     mutating func removeAll() { entries = [] }

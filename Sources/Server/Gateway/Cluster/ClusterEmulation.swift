@@ -49,7 +49,8 @@ struct ClusterEmulation {
     /// Returns the `MOVED` or `CLUSTERDOWN` error with which a node that can't serve sends a client away. Most libraries ask for a new slot
     /// map only after one of these two errors, or when they can't connect.
     func redirection(of command: CommandSpecification, _ arguments: Arguments) -> Action {
-        guard let map, map.topology.primary.node != map.topology.own.node, let key = command.usedKeys(arguments).uses.first?.key else {
+        guard let map = map, map.topology.primary.node != map.topology.own.node, let key = command.usedKeys(arguments).uses.first?.key
+        else {
             return .lastReply(.error("CLUSTERDOWN this node reaches no majority, or not all shards: nothing has happened"))
         }
         return .lastReply(map.moved(key))
@@ -59,7 +60,7 @@ struct ClusterEmulation {
     /// write only if its slot map is outdated. ioredis then uses any node, and would go on reading stale data until a `MOVED` makes it ask
     /// again.
     func redirection(ofWriteAfterReadonly command: CommandSpecification, _ arguments: Arguments) -> Action? {
-        guard let map, map.topology.isAssigned, let key = command.usedKeys(arguments).uses.first?.key else { return nil }
+        guard let map = map, map.topology.isAssigned, let key = command.usedKeys(arguments).uses.first?.key else { return nil }
         if isAtPrimary { client.readsLocally = false }
         return .reply(map.moved(key))
     }

@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreeRows
 
 /// Finds the subscribed patterns that match a channel, without testing all of them. Patterns are indexed by their literal prefix or suffix,
@@ -45,6 +46,7 @@ private struct PatternsByStart {
         guard patterns[start]?.isEmpty == true else { return }
         patterns[start] = nil
         counts[start.count] -= 1
+        invariant(counts[start.count] >= 0, "each indexed prefix is counted under its length")
     }
 
     func patterns(matching channel: Bytes, start: @autoclosure () -> Bytes) -> [Bytes] {

@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreeRows
 import NIOCore
 
@@ -115,6 +116,7 @@ struct Subscriptions {
         }
         guard subscribers.clients.count != localBefore else { return }
         localTopicCounts[topic.kind, default: 0] += subscribers.clients.count.signum() - localBefore.signum()
+        invariant(localCount(of: topic.kind) >= 0, "each topic with local subscribers is counted")
         changed?.insert(topic)
     }
 }

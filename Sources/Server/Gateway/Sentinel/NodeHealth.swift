@@ -92,7 +92,7 @@ struct NodeHealth {
     /// Guesses which nodes clients should try while this node is cut off, best guess first. The majority must be among the unreachable
     /// peers. If there are more of those than a majority needs, some may be dead, so the guess rotates among them.
     private func beyondCut(_ seen: SentinelObservation, now: NIODeadline) -> [NodeDescription] {
-        guard let lostAt else { return [] }
+        guard let lostAt = lostAt else { return [] }
         let majority: Int = seen.cluster.nodes.count / 2 + 1
         let peers: [NodeDescription] = seen.cluster.nodes.ordered(near: seen.own).filter { $0.id != seen.own.id }
         let silent: [NodeDescription] = peers.filter { !seen.reached.contains($0.id) }

@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreePaxos
 import NIOCore
 
@@ -44,5 +45,6 @@ struct SentinelHosts {
             for entry in ordered.prefix(Self.countMax / 8) { entries[entry.key] = nil }
         }
         body(&entries[host, default: Entry()])
+        invariant(entries.count <= Self.countMax, "the table of hosts stays within its limit")
     }
 }

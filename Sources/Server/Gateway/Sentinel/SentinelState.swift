@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreePaxos
 import DecreeSharding
 import NIOCore
@@ -165,6 +166,7 @@ struct SentinelState {
     private mutating func extendLease(of audience: String) {
         guard leases.count < SentinelHosts.countMax || leases[audience] != nil else { return }
         if leases.updateValue(now + Self.leaseTime, forKey: audience) == nil { effects.changesRoles = true }
+        invariant(leases.count <= SentinelHosts.countMax, "the number of leases stays within its limit")
     }
 
     private mutating func endLeases() {

@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreeRESP
 
 /// How often each command was answered, how long that took, and with which errors: the sections `Commandstats` and `Errorstats` of `INFO`.
@@ -58,6 +59,7 @@ struct CommandTotals {
     var errorFields: [(String, String)] { errors.sorted { $0.key < $1.key }.map { ("errorstat_\($0.key)", "count=\($0.value)") } }
 
     mutating func add(_ other: CommandTotals) {
+        invariant(other.buckets.count == other.totals.count * Self.bucketCount, "each command with totals has a full histogram")
         for (command, total) in other.totals.enumerated() {
             add(nanoseconds: total.nanoseconds, command: command, count: total.count)
             totals[command].rejected += total.rejected

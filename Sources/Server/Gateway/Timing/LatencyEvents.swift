@@ -1,3 +1,5 @@
+import DecreeInvariants
+
 /// The samples that `LATENCY` reports: for each second in which a command reached `latency-monitor-threshold`, the longest duration.
 struct LatencyEvents {
     struct Sample {
@@ -20,5 +22,6 @@ struct LatencyEvents {
         }
         if samples.count == Self.samplesMax { samples.removeFirst() }
         samples.append(Sample(second: second, milliseconds: milliseconds))
+        invariant(samples.count <= Self.samplesMax, "the number of samples stays within its limit")
     }
 }

@@ -22,7 +22,7 @@ struct InboundBatches {
     /// counts.
     mutating func follow(_ next: UInt64) -> [TopicCount] {
         let changes: [TopicCount] = forgetCounts()
-        if let process { otherProcesses.append((process, position)) }
+        if let process = process { otherProcesses.append((process, position)) }
         process = next
         position = otherProcesses.first { $0.process == next }?.position ?? 0
         otherProcesses = Array(otherProcesses.filter { $0.process != next }.suffix(Self.otherProcessesMax))

@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreeRows
 import DequeModule
 import NIOCore
@@ -92,6 +93,7 @@ struct OutboundBatches {
     @discardableResult private mutating func removeFirst() -> Entry {
         let entry: Entry = backlog.removeFirst()
         backlogBytes -= entry.weight
+        invariant(backlogBytes >= 0, "the size of the backlog includes each of its batches")
         lastRemoved += 1
         if entry.hasCounts { lastRemovedWithCounts = lastRemoved }
         return entry
@@ -114,6 +116,8 @@ struct OutboundBatches {
     }
 
     mutating func probe() -> PubSubPacket.Probe {
+        invariant(lastSent <= last, "only batches that exist count as sent")
+        invariant(answeredBytes <= sentBytes, "no more bytes are answered than were sent")
         probedBytes = sentBytes
         return PubSubPacket.Probe(round: round, lastSent: lastSent, sentBytes: sentBytes)
     }

@@ -118,6 +118,7 @@ package final class PubSubExchange {
     // MARK: Sending
 
     func publish(_ publication: Publication) {
+        gateway.eventLoop.assertInEventLoop()
         guard !peers.isEmpty else { return }
         publications.append(publication)
         scheduleFlush()
@@ -173,6 +174,7 @@ package final class PubSubExchange {
     /// Handles a packet from another node, or relays it to its destination. Drops a packet that is malformed, or that names a node which is
     /// not in the cluster's map.
     func received(_ bytes: Bytes) {
+        gateway.eventLoop.assertInEventLoop()
         guard let packet = try? PubSubPacket(bytes: bytes), let peer = peers.first(where: { $0.id == packet.origin }) else { return }
         guard packet.destination == node else {
             if packet.relay == node, neighbours.contains(packet.destination) { transmit(.pubSub(bytes), packet.destination) }
