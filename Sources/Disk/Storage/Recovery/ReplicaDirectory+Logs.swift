@@ -1,12 +1,14 @@
 import DecreeSQLite
 
-/// Checks write-ahead logs, and rewrites them in place, before SQLite opens their databases. Only the sync of a table's log comes later. SQLite
-/// holds its locks on other files, so opening and closing a `-wal` file without SQLite drops none.
+/// Checks the write-ahead logs and rewrites them in place, before SQLite opens their databases. Only the sync of a table's log happens
+/// later, in the background. That is safe although closing a file drops the process's locks on it, because SQLite takes no locks on a
+/// `-wal` file.
 extension ReplicaDirectory {
-    /// Makes the ledger's write-ahead log durable. Throws if SQLite would lose synced commits from it. Returns whether the log has a torn tail.
+    /// Rewrites and syncs the ledger's write-ahead log. Throws if SQLite would lose synced commits from it. Returns whether the log has a
+    /// torn tail.
     ///
-    /// An earlier process may have ended at a failed sync. The page cache then holds the whole log, with its pages marked clean, but the file on the
-    /// disk has a hole. Once the log is rewritten it has none, whatever happens to the next process.
+    /// An earlier process may have ended at a failed sync. The page cache then holds the whole log, with its pages marked clean, but the
+    /// file on the disk has a hole that another sync would not fill. Rewriting the log fills it.
     static func renewLog(of ledgerPath: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         let logPath = ledgerPath + "-wal"
         var log = WriteAheadLog()
@@ -16,8 +18,9 @@ extension ReplicaDirectory {
         return log.hasTornTail
     }
 
-    /// Has SQLite make the `-shm` again from the log. By itself it does so only if no other program has the file open, and an outdated
-    /// index would hide commits. This process has no connection yet, and so no lock on the `-shm` to lose.
+    /// Zeroes the checksum of the WAL index (`-shm`), so that SQLite rebuilds the index from the log. By itself SQLite does so only if no
+    /// other program has the file open, and an outdated index would hide commits. Opening the `-shm` here drops no lock, since this process
+    /// has no connection yet.
     private static func invalidateIndex(of path: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         let headerChecksum: Range<UInt64> = 40..<48
         guard try fileSystem.byteCount(of: path + "-shm") ?? 0 >= headerChecksum.upperBound else { return }
@@ -45,10 +48,10 @@ extension ReplicaDirectory {
         return written != copied
     }
 
-    /// Reads a table's write-ahead log. If SQLite would lose commits from it, the table's file may have pages that are newer than the commits that
-    /// remain.
+    /// Rewrites a table's write-ahead log in place, and returns what its frames show. The caller needs that to detect lost commits, after
+    /// which the table's file may have pages that are newer than the commits that remain.
     ///
-    /// The sync runs on `executor` meanwhile. Nothing relies on it before a checkpoint, which syncs the log again.
+    /// The sync runs in the background on `executor`. Nothing relies on it before a checkpoint, which syncs the log again.
     static func renewedLog(
         ofTable path: String, _ fileSystem: any StorageFileSystem, executor: any StorageExecutor,
         failed: @escaping @Sendable (StorageError) -> Void

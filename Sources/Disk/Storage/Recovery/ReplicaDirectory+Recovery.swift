@@ -3,7 +3,8 @@ package import DecreeSQLite
 import DecreeShardState
 
 extension ReplicaDirectory {
-    /// How often, in slots, a replica reports the hash of its table. The hash needs a read of every session.
+    /// A replica reports the hash of its table once in this many slots. It does so no more often because the hash needs a read of every
+    /// session.
     package static let hashEvery: UInt64 = 1024
 
     /// Opens the replica, creates it if there is none, and counts the boot. The calling thread does the work.
@@ -12,7 +13,7 @@ extension ReplicaDirectory {
     /// - With a ledger but without a table that fits it, the table is made again: from one of the replica's own snapshots, from the log, or else,
     ///   later, from a peer's snapshot.
     ///
-    /// `nodeNames` are those of the cluster file. Without `readerExecutor`, long reads share that of the snapshots.
+    /// `nodeNames` are the nodes' names in the cluster file. Without a `readerExecutor`, long reads run on `snapshotExecutor`.
     package func open(
         ledgerExecutor: any StorageExecutor, tableExecutor: any StorageExecutor, writerExecutor: any StorageExecutor,
         snapshotExecutor: any StorageExecutor, readerExecutor: (any StorageExecutor)? = nil, handlers: StorageHandlers,
@@ -22,7 +23,7 @@ extension ReplicaDirectory {
         DiskSpace(directory: nodeDirectory, environment).freeSpaceToOpen()
         try environment.fileSystem.makeDirectory(path)
         let files = TableFiles(path, environment.fileSystem)
-        // SQLite would delete the write-ahead log of a file that it creates.
+        // Check this before SQLite opens the ledger: it would create the missing file, and delete the write-ahead log that is left.
         guard try !Self.hasLostLedger(path, environment.fileSystem) else { throw .lostLedger(Self.ledgerPath(path)) }
         let hasTornTail = try Self.renewLog(of: Self.ledgerPath(path), environment.fileSystem)
         let fresh = LedgerFile.Fresh(
@@ -38,22 +39,23 @@ extension ReplicaDirectory {
             handlers: handlers)
         let recovered = try recovery.recover(&ledger)
         files.link(to: ledger.acceptor.tableGeneration, noticed: handlers.noticed)
-        // An old table may be all that is left of a group, unless this replica is a member and has a complete one.
+        // Delete the tables of other generations only if this replica is a member and its own table is complete. Otherwise an old table may
+        // be the group's last copy of the data.
         if ledger.acceptor.stage == .bootstrapped, recovered.leastSlot == nil {
             try files.delete { [current = ledger.acceptor.tableGeneration] in $0 != current }
         }
         let memory = recovered.replayed.memory
-        let rest = recovered.rest
+        let postponed = recovered.rest
         let applied = AppliedTable(
-            path: recovered.file.path, checksums: recovered.file.checksums, recovered.replayed, rest: rest, environment: environment,
+            path: recovered.file.path, checksums: recovered.file.checksums, recovered.replayed, rest: postponed, environment: environment,
             hashEvery: hashEvery)
-        let appliedUpTo = rest.last?.slot ?? memory.state.appliedUpTo
+        let appliedUpTo = postponed.last?.slot ?? memory.state.appliedUpTo
         let state = try startState(ledger, memory.state, appliedUpTo: appliedUpTo, leastSlot: recovered.leastSlot)
         let file = recovered.file
         let tableState = file.state
         ledger.connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
         file.connection.setBusyTimeout(milliseconds: Int32(Database.busySliceMilliseconds))
-        // Most of these pages are not needed again, and the next replica can use their memory.
+        // Recovery has filled the page cache with pages that are mostly not needed again. Free them for the next replica to open.
         file.connection.releaseCache()
         if environment.limits.closesAtStart { ledger.connection.releaseCache() }
         let ledgerStore = LedgerStore(

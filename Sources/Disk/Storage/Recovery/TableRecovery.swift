@@ -2,8 +2,11 @@ import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
 
-/// Opens or rebuilds a replica's table at a start. Unless there is damage, it reads the end of the log and what SQLite reads to open a file, and
-/// never all rows.
+/// Brings a replica's table up to date at a start. It opens the table that the ledger names and *rolls it forward*: it applies the chosen
+/// log entries that the file lacks. A missing or damaged table is *rebuilt* under a new generation, from a snapshot or from the log
+/// (docs/internals/start.md).
+///
+/// Unless there is damage, it reads only the end of the log and what SQLite reads to open a file, and never all rows.
 struct TableRecovery: Sendable {
     let directory: String
     let owner: ReplicaOwner
@@ -12,25 +15,24 @@ struct TableRecovery: Sendable {
     var folder: SnapshotFolder
     let writerExecutor: any StorageExecutor
     let handlers: StorageHandlers
-    /// The table that was opened last.
+    /// The path and page checksums of the table that was opened last, kept to see whether an error came from a checksum mismatch.
     var current: (path: String, checksums: PageChecksums)?
 
     private var files: TableFiles { TableFiles(directory, environment.fileSystem) }
 
     struct Recovered: ~Copyable {
-        /// The table's file.
         let file: TableFile
-        /// What was applied over the file.
+        /// The changes of the replayed entries that are still in memory, and not yet written to the file.
         let replayed: AppliedTable.Replayed
-        /// The last entries, which are not applied yet. Each needs a look-up in a file that is in no cache, and meanwhile the group can elect a
-        /// leader.
+        /// The last chosen entries, which the replica applies once it runs. Each needs a look-up in a file that is not cached yet, so they
+        /// are slow, and the group can elect a leader meanwhile.
         let rest: [SlottedEntry]
-        /// Set if the log could not roll the table forward. A snapshot at this slot or above then has to replace the table.
+        /// The lowest slot of a peer's snapshot that can replace the table. Nil unless the log lacks entries to roll the table forward.
         let leastSlot: Slot?
     }
 
-    /// Opens the table that the ledger names, and rolls it forward: it applies the log's rows up to what is known to be chosen, except for the last
-    /// ones.
+    /// Opens the table that the ledger names, and applies the chosen entries that it lacks, except for the postponed ones at the end. After
+    /// a page checksum mismatch it marks the table as suspect and tries once more, which checks all rows.
     mutating func recover(_ ledger: inout LedgerFile) throws(StorageError) -> sending Recovered {
         do throws(StorageError) {
             return try rollForward(&ledger)
@@ -41,14 +43,15 @@ struct TableRecovery: Sendable {
         return try rollForward(&ledger)
     }
 
-    /// Whether the error shows that the table is damaged. After a mismatch its sums may be wrong instead.
+    /// Whether the error proves that the table is damaged. A page checksum mismatch does not, since the stored checksums may be wrong
+    /// instead.
     private func isDamage(_ error: StorageError) -> Bool { error.kind == .damaged && current?.checksums.mismatch == nil }
 
     private mutating func rollForward(_ ledger: inout LedgerFile) throws(StorageError) -> sending Recovered {
         var table = try table(&ledger)
         var leastSlot: Slot?
-        var isMadeAgain = false
-        var rest: [SlottedEntry] = []
+        var isRebuilt = false
+        var postponed: [SlottedEntry] = []
         let chosenUpTo = ledger.acceptor.chosenUpTo
         while table.applied.appliedUpTo < chosenUpTo {
             let applied = table.applied.appliedUpTo
@@ -58,12 +61,12 @@ struct TableRecovery: Sendable {
                 break
             }
             if last.slot == chosenUpTo {
-                let lateCount = lateCount(of: entries, isMemoryFull: table.applied.isFull)
-                guard lateCount < entries.count else {
-                    rest = entries
+                let postponedCount = lateCount(of: entries, isMemoryFull: table.applied.isFull)
+                guard postponedCount < entries.count else {
+                    postponed = entries
                     break
                 }
-                entries.removeLast(lateCount)
+                entries.removeLast(postponedCount)
             }
             do throws(StorageError) {
                 if table.applied.isFull {
@@ -72,15 +75,18 @@ struct TableRecovery: Sendable {
                     try table.replayUntilFull(entries[...])
                 }
             } catch {
-                guard isDamage(error), !isMadeAgain else { throw error }
-                isMadeAgain = true
+                guard isDamage(error), !isRebuilt else { throw error }
+                isRebuilt = true
                 table = try rebuild(&ledger, instead: error.description)
             }
         }
-        return Recovered(file: table.file, replayed: table.applied.replayed, rest: rest, leastSlot: leastSlot)
+        return Recovered(file: table.file, replayed: table.applied.replayed, rest: postponed, leastSlot: leastSlot)
     }
 
-    /// A crash under load leaves up to two batches unwritten. If the second is the last piece, the replica writes the first while it serves.
+    /// Reads the next chunk of chosen entries to replay. The log's last entries come as one chunk, so that they can be postponed.
+    ///
+    /// A crash under load leaves up to two batches unwritten. If the first fills the memory and the rest fits one batch, that rest is the
+    /// last chunk. The replica can then write the first batch while it already serves.
     private func nextEntries(after applied: Slot, in ledger: borrowing LedgerFile, isMemoryFull: Bool) throws(StorageError)
         -> [SlottedEntry]
     {
@@ -97,7 +103,7 @@ struct TableRecovery: Sendable {
         ).entries
     }
 
-    /// How many of the log's last entries may be left to the running replica. The limits count each command of a shared entry.
+    /// How many of the log's last entries may be postponed until the replica runs. An entry with several commands counts once for each.
     private func lateCount(of entries: [SlottedEntry], isMemoryFull: Bool) -> Int {
         var entriesLeft = max(isMemoryFull ? environment.limits.unwrittenEntriesMax : 0, environment.limits.replayEntriesMax)
         var count = 0
@@ -108,7 +114,8 @@ struct TableRecovery: Sendable {
         return count
     }
 
-    /// Call it if the row above `slot` is missing or damaged. Returns the lowest slot at which a snapshot can replace what could not be applied.
+    /// Handles a log that lacks an intact entry right after `slot`. Returns the lowest slot at which a peer's snapshot bridges the gap, and
+    /// throws if the group has no peer.
     private func slotOfNeededSnapshot(_ ledger: borrowing LedgerFile, above slot: Slot) throws(StorageError) -> Slot {
         if try isAlone(ledger) { throw .onlyCopy("\(ledger.path) has no sound row at slot \(slot.next)", inReplica: directory) }
         let damage = try ledger.newestChosenDamage(above: slot)
@@ -118,12 +125,13 @@ struct TableRecovery: Sendable {
         return least
     }
 
-    /// The ledger's own table. If it can't be used, a new one replaces it: from one of the replica's own snapshots, or empty.
+    /// Opens the table that the ledger names. If it can't be used, a new one replaces it: a copy of one of the replica's own snapshots, or
+    /// an empty one.
     private mutating func table(_ ledger: inout LedgerFile) throws(StorageError) -> sending OpenTable {
         let generation = ledger.acceptor.tableGeneration
         let path = ReplicaDirectory.tablePath(directory, generation: generation)
         let exists = try files.generations().contains(generation)
-        // The replica is new, or has come no further than that: an earlier start may have ended before it made the file.
+        // No table is lost if nothing was ever chosen: the replica is new, or its first start ended before it created the file.
         if !exists, ledger.acceptor.chosenUpTo == .none, try files.nextGeneration(above: 0) <= generation {
             return try create(expected(generation, ledger))
         }
@@ -143,11 +151,12 @@ struct TableRecovery: Sendable {
         }
         try refuseOlderLedger(ledger, appliedUpTo: table.applied.appliedUpTo, of: path)
         if table.applied.appliedUpTo < ledger.acceptor.compactedUpTo, try !awaitsPeer(table.applied.appliedUpTo, ledger) {
-            let place = "it stands at slot \(table.applied.appliedUpTo), and the log begins behind slot \(ledger.acceptor.compactedUpTo)"
-            return try rebuild(&ledger, instead: "\(path) is too old: \(place)")
+            let positions =
+                "it stands at slot \(table.applied.appliedUpTo), and the log begins behind slot \(ledger.acceptor.compactedUpTo)"
+            return try rebuild(&ledger, instead: "\(path) is too old: \(positions)")
         }
-        // The checkpoint restarts the log. Otherwise the next start could mistake this process's frames for damage, because of the old frames after
-        // them.
+        // After a torn tail, checkpoint to restart the write-ahead log. Otherwise old frames would remain after this process's new ones,
+        // and the next start could mistake that for damage.
         if log.hasTornTail { _ = try table.file.checkpoint(isWanted: true) }
         return table
     }
@@ -173,22 +182,24 @@ struct TableRecovery: Sendable {
         TableState(owner: owner, incarnation: ledger.identity.incarnation, generation: generation)
     }
 
-    /// Makes another table, under a new name. The old table's write-ahead log, or a shell that has the old table open, must not meet the new file.
+    /// Creates a replacement for the table, from one of the replica's own snapshots or else empty. It gets a new file name, so that neither
+    /// the old table's write-ahead log nor an `sqlite3` shell that has the old table open can affect it.
     private mutating func rebuild(_ ledger: inout LedgerFile, instead reason: String) throws(StorageError) -> sending OpenTable {
         if let slot = try adoptOwnSnapshot(&ledger) {
             handlers.noticed("\(reason); it is made again from this replica's own snapshot at slot \(slot)")
             return try open(expected(ledger.acceptor.tableGeneration, ledger), WriteAheadLog())
         }
-        let isWhole = ledger.acceptor.compactedUpTo == .none
-        // The ledger keeps the table's name, so that an operator can put a missing file back.
-        if !isWhole, try isAlone(ledger) { throw .onlyCopy(reason, inReplica: directory) }
+        let hasWholeLog = ledger.acceptor.compactedUpTo == .none
+        // Throw before the ledger names a new generation, so that an operator can still put the missing file back.
+        if !hasWholeLog, try isAlone(ledger) { throw .onlyCopy(reason, inReplica: directory) }
         let generation = try files.nextGeneration(above: ledger.acceptor.tableGeneration)
         try ledger.setTable(generation: generation)
-        handlers.noticed("\(reason); it is made again, \(isWhole ? "from the log" : "from a peer's snapshot")")
+        handlers.noticed("\(reason); it is made again, \(hasWholeLog ? "from the log" : "from a peer's snapshot")")
         return try create(expected(generation, ledger))
     }
 
-    /// Adopts the newest snapshot that a quorum has agreed on and that the log continues. Other snapshots may have the same fault as the table.
+    /// Makes a table of the newest snapshot that the log can roll forward and that a quorum has agreed on. Returns its slot, or nil if
+    /// there is none. A snapshot without agreement is not used, since it may have the same fault as the table.
     private mutating func adoptOwnSnapshot(_ ledger: inout LedgerFile) throws(StorageError) -> Slot? {
         let least = max(ledger.acceptor.compactedUpTo, Slot(1))
         while let offer = folder.newestAgreed(atLeast: least) {
@@ -210,7 +221,8 @@ struct TableRecovery: Sendable {
         return nil
     }
 
-    /// Nil if this replica can't use the snapshot.
+    /// Copies the snapshot to `adoptingPath`, and returns the copy's verified contents. Returns nil if it is damaged, or of another shard
+    /// or slot.
     private func copy(_ offer: SnapshotOffer) throws(StorageError) -> SnapshotContents? {
         try folder.clearAdopting()
         guard try environment.fileSystem.copy(folder.filePath(offer.slot), to: folder.adoptingPath) else { return nil }
@@ -228,18 +240,19 @@ struct TableRecovery: Sendable {
         try GroupRecord.read(ledger.connection).isAlone
     }
 
-    /// Whether a rebuild would only replace an empty table with another one, at each start until a peer's snapshot has come.
+    /// Whether the table is an empty one that waits for a peer's snapshot. Rebuilding it would only make another empty table at each start.
     private func awaitsPeer(_ appliedUpTo: Slot, _ ledger: borrowing LedgerFile) throws(StorageError) -> Bool {
         guard appliedUpTo == .none, folder.newestAgreed(atLeast: ledger.acceptor.compactedUpTo) == nil else { return false }
         return try !isAlone(ledger)
     }
 
-    /// An older copy of the ledger may name a table that has been replaced since. Without peers, only the newer table reveals that.
+    /// Throws if a newer table than the one that the ledger names is ahead of the log. The ledger is then an older copy that was put back.
+    /// Peers would detect that, so this check is only for a group of one member.
     private func refuseNewerTable(_ ledger: borrowing LedgerFile) throws(StorageError) {
         guard let newest = try files.generations().max(), newest > ledger.acceptor.tableGeneration, try isAlone(ledger) else { return }
         let path = ReplicaDirectory.tablePath(directory, generation: newest)
         var state: TableState?
-        // A damaged table says nothing of the ledger.
+        // Ignore a damaged table, which can't show whether the ledger is outdated.
         do { state = try TableState.read(Database.connect(path, .readOnly, vfs: environment.vfs)) } catch {
             guard error.isOfContents else { throw error }
         }

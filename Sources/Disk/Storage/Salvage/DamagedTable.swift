@@ -1,21 +1,22 @@
 import DecreePaxos
 package import DecreeSQLite
 
-/// The file of a table, a snapshot or a backup that a salvage reads. Any of its bytes may be wrong, and it stays as it is.
+/// The input of a salvage: the file of a table, a snapshot or a backup, with what could be read of its `state` row. Any of its bytes may be
+/// wrong. The file is never changed.
 package struct DamagedTable {
     private typealias Found = (state: TableState, isIntact: Bool, machineHash: Int64?)
 
     package let path: String
     let pages: RawPages
-    /// The slot of the state row. Without a sound one, the last slot that has written a key.
+    /// The slot that the table has applied, according to its state row. If that row is damaged, the last slot that has written a key.
     let slot: Slot
-    /// Nil if the row is lost, or does not match its checksum.
+    /// The table's state row. Nil if it is lost, or does not match its checksum.
     let state: TableState?
-    /// No checksum covers the owner.
+    /// The cluster, node and shard that the state row names. No checksum covers them, so they are read even from a damaged row.
     package let owner: ReplicaOwner?
-    /// Even a damaged row vouches for keys that have this hash.
+    /// The state row's hash of all keys. It is read even from a damaged row: if the salvaged keys have this hash, they are complete.
     let rowsHash: UInt64?
-    /// Nil before release 0.6.0.
+    /// The state row's hash of the sessions, libraries and other small tables. Nil in files from before release 0.6.0.
     let machineHash: Int64?
     let isOfWitness: Bool
 
@@ -30,7 +31,8 @@ package struct DamagedTable {
         var pages = file
         try pages.addLog(of: path)
         var found = try Self.state(in: pages)
-        // What is left of a damaged log may end before what a checkpoint has copied. It would put older pages over newer ones.
+        // Ignore the write-ahead log if the file alone has a later slot. The intact part of a damaged log may end before what a checkpoint
+        // has copied, and would then put older pages over newer ones.
         if let logged = found, let copied = try Self.state(in: file), copied.isIntact, copied.state.appliedUpTo > logged.state.appliedUpTo {
             pages = file
             found = copied
@@ -50,7 +52,7 @@ package struct DamagedTable {
         owner = found?.state.owner
         rowsHash = found?.state.rowsHash
         machineHash = found?.machineHash
-        // The count guards against a bad bit in the incarnation.
+        // Also require zero keys, so that one flipped bit in the incarnation does not make a table with data pass for a witness's.
         isOfWitness = found.map { $0.state.incarnation.isWitness && $0.state.keyCount == 0 } ?? false
         slot = found.flatMap { $0.isIntact ? $0.state.appliedUpTo : nil } ?? Slot(lastWrite)
     }
@@ -63,7 +65,8 @@ package struct DamagedTable {
         return nil
     }
 
-    /// Puts the record into a table with the columns of its release, so that `TableState` can read and check it.
+    /// Decodes a raw state record by inserting it into an in-memory SQL table with as many columns, so that `TableState` can read and check
+    /// it.
     private static func state(of record: RawRecord) throws(StorageError) -> Found? {
         let names = stateColumns.prefix(record.columns.count)
         let connection = try Database.connect(":memory:", .readWrite, vfs: nil)

@@ -1,19 +1,19 @@
 import DecreeSQLite
 
-/// Which pages of a damaged file are free. Their rows match their checksums, but have been deleted or overwritten.
-/// A file says it twice: in its freelist, and in the pointer map of `auto_vacuum`.
+/// Determines which pages of a damaged file are free. A salvage has to skip them: their rows match their checksums, but have been deleted
+/// or overwritten. SQLite records free pages twice, in the freelist and in the pointer map of `auto_vacuum`, and either may be damaged.
 struct FreePages {
     enum Verdict { case used, free, disputed, unknown }
 
     private enum Entry: UInt8 { case root = 1, free, firstOverflow, laterOverflow, child }
 
     private let pages: RawPages
-    /// Nil if the freelist is damaged.
+    /// The pages on SQLite's freelist. Nil if the freelist is damaged.
     private let list: PageNumbers?
     private var map: (number: Int, bytes: [UInt8]) = (0, [])
 
     private static let entryBytes = 5
-    /// SQLite keeps its locks at 1 GiB, and never uses that page.
+    /// The number of the page at offset 1 GiB. SQLite places its file locks there, and never stores anything in it.
     private static let lockPage = (1 << 30) / RawPages.size + 1
 
     init(_ pages: RawPages) throws(StorageError) {

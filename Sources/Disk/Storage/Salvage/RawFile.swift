@@ -1,7 +1,7 @@
 import DecreeSQLite
 import Glibc
 
-/// Reads a file whose disk may have bad sectors. These read as zeros, and so does all behind the file's end.
+/// Reads a file whose disk may have bad sectors. An unreadable sector reads as zeros, and so does anything beyond the end of the file.
 final class RawFile {
     static let sectorBytes = 512
 
@@ -9,7 +9,7 @@ final class RawFile {
     private let path: String
     private let descriptor: Int32
 
-    /// Nil if there is no such file.
+    /// Opens the file for reading. Returns nil if it does not exist.
     init?(_ path: String) throws(StorageError) {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         if descriptor < 0, errno == ENOENT { return nil }
@@ -33,7 +33,7 @@ final class RawFile {
             if got > 0 {
                 done += got
             } else if errno != EINTR {
-                // File systems with checksums of their own report a bad one in several ways.
+                // These errors mean a bad sector. File systems with checksums of their own differ in which of them they report.
                 guard [EIO, EBADMSG, EUCLEAN, EILSEQ, ENODATA].contains(errno) else { throw FileSystem.failure("read", path) }
                 if hasFailed { done += wanted }
                 hasFailed = true
@@ -44,14 +44,14 @@ final class RawFile {
 }
 
 extension [UInt8] {
-    /// A big-endian number. Bytes beyond the end count as zeros.
+    /// Reads a big-endian integer of `width` bytes. Bytes beyond the end count as zeros.
     func number(at offset: Int, width: Int) -> Int {
         var number = 0
         for index in offset..<offset + width { number = number << 8 | (index < count ? Int(self[index]) : 0) }
         return number
     }
 
-    /// Reads one of SQLite's variable-length integers, and moves `offset` behind it. Nil if the bytes end before it does.
+    /// Reads one of SQLite's variable-length integers, and advances `offset` past it. Returns nil if the bytes end within the integer.
     func varint(at offset: inout Int) -> Int? {
         let last = offset + 8
         var number = 0

@@ -1,19 +1,19 @@
 import DecreeSQLite
 import Glibc
 
-/// The pages of a database, read without SQLite, which gives up at the first bad one. They count from 1.
-/// Format: <https://www.sqlite.org/fileformat2.html>.
+/// Reads the pages of a database file directly, because SQLite gives up at the first bad one. Page numbers start at 1. Format:
+/// <https://www.sqlite.org/fileformat2.html>.
 struct RawPages {
     static let size = DatabaseKind.pageBytes
 
     private let file: RawFile?
     private var log: RawFile?
-    /// Where the write-ahead log has the newest committed content of a page.
+    /// For each page number, the offset of that page's newest committed version in the write-ahead log.
     private var logOffsets: [Int: Int] = [:]
-    /// The pages of the file that belong to the database.
+    /// How many of the file's pages belong to the database. A commit in the write-ahead log may have truncated it.
     private var filePageCount: Int
 
-    /// The file alone. A missing one has no pages.
+    /// Opens the database file without its write-ahead log. A missing file has no pages.
     init(path: String) throws(StorageError) {
         file = try RawFile(path)
         filePageCount = file.map { ($0.byteCount - 1) / Self.size + 1 } ?? 0
@@ -22,14 +22,14 @@ struct RawPages {
     var hasLog: Bool { !logOffsets.isEmpty }
     var countMax: Int { filePageCount + logOffsets.count }
 
-    /// Ascending.
+    /// The numbers of all pages in the file or its write-ahead log, ascending.
     var numbers: some Sequence<Int> {
         ([1..<filePageCount + 1] + logOffsets.keys.filter { $0 > filePageCount }.sorted().map { $0..<$0 + 1 }).joined()
     }
 
-    /// Adds the commits that SQLite would accept of the write-ahead log beside `path`.
+    /// Lays the write-ahead log of `path` over the file's pages. Like SQLite, it takes only whole commits before the first bad frame.
     mutating func addLog(of path: String) throws(StorageError) {
-        // Like SQLite, follow a link first.
+        // Resolve symbolic links first, since SQLite puts the `-wal` beside the real file.
         let resolved = realpath(path, nil)
         defer { free(resolved) }
         guard let log = try RawFile((resolved.map { String(cString: $0) } ?? path) + "-wal") else { return }
@@ -54,15 +54,15 @@ struct RawPages {
 
     func contains(_ number: Int) -> Bool { number >= 1 && number <= filePageCount || logOffsets[number] != nil }
 
-    /// A page that is not there has only zeros.
+    /// Returns the newest content of a page, or zeros if there is no such page.
     func read(_ number: Int) throws(StorageError) -> [UInt8] {
-        if let log, let offset = logOffsets[number] { return try log.read(at: offset, count: Self.size) }
+        if let log = log, let offset = logOffsets[number] { return try log.read(at: offset, count: Self.size) }
         guard let file, contains(number) else { return [UInt8](repeating: 0, count: Self.size) }
         return try file.read(at: (number - 1) * Self.size, count: Self.size)
     }
 }
 
-/// Page numbers, in a few bits each.
+/// A set of page numbers, stored as a sparse bitmap.
 struct PageNumbers {
     private var words: [Int: UInt64] = [:]
 

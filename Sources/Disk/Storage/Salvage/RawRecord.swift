@@ -9,24 +9,25 @@ struct RawRecord {
         fileprivate let range: Range<Int>
     }
 
-    /// Nil in an index, and in a table without rowids.
+    /// The record's rowid. Nil in an index, and in a `WITHOUT ROWID` table.
     let rowID: Int?
     let columns: [Column]
     let payload: [UInt8]
 
-    /// The longest value, with its key and its numbers.
+    /// The size of the largest valid record: a value of 512 MiB, with its key and its integer columns.
     static let bytesMax = 513 << 20
     private static let headerBytesMax = 127
     private static let integerBytes = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0]
 
-    /// Reads the header at `start`. Nil unless its columns fill exactly `byteCount` bytes, which random bytes seldom do.
+    /// Parses the record header at `start`, and returns its columns. Returns nil unless they fill exactly `byteCount` bytes, which rules
+    /// out most random bytes.
     static func columns(in page: [UInt8], at start: Int, byteCount: Int) -> [Column]? {
         var offset = start
         guard let headerBytes = page.varint(at: &offset), headerBytes > 1, headerBytes <= headerBytesMax else { return nil }
         var columns: [Column] = []
         var end = headerBytes
         while offset < start + headerBytes {
-            // No table has a floating-point number, and the types 10 and 11 are reserved.
+            // Reject type 7, since no table of Decree has a floating-point column, and the types 10 and 11, which SQLite reserves.
             guard let type = page.varint(at: &offset), type >= 0, type != 7, type != 10, type != 11 else { return nil }
             let size = type < 12 ? integerBytes[type] : (type - 12) / 2
             guard size <= byteCount - end else { return nil }
@@ -37,12 +38,12 @@ struct RawRecord {
         return offset == start + headerBytes && end == byteCount ? columns : nil
     }
 
-    /// The letters of the columns. A column that is the rowid is stored as NULL. Text counts as a blob, since one bad bit turns a blob
-    /// into text with the same bytes.
+    /// The column types as one letter each, such as `nbi` for NULL, blob, integer. SQLite stores a column that is the rowid as NULL. Text
+    /// counts as a blob, since one flipped bit turns a blob into text with the same bytes.
     var shape: String { String(columns.map { $0.letter == "t" ? "b" : $0.letter }) }
     var id: UInt64 { UInt64(truncatingIfNeeded: rowID ?? 0) }
 
-    /// A row lacks the columns that a migration has added since it was written.
+    /// Whether the column is NULL or absent. A row lacks the columns that a migration has added since it was written.
     func isNull(_ index: Int) -> Bool { index >= columns.count || columns[index].letter == "n" }
 
     func isText(_ index: Int) -> Bool { index < columns.count && columns[index].letter == "t" }

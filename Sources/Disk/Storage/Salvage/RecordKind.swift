@@ -1,12 +1,13 @@
 import DecreeRows
 import DecreeShardState
 
-/// What a record is, by the types of its columns and its checksum. Its page can't tell: the schema may be lost, or the page misplaced.
+/// Which SQL table or index a raw record belongs to, judged by its column types and its checksum. The page in which it was found can't
+/// tell: the schema may be lost, or the page misplaced.
 enum RecordKind: Equatable {
     case key, damagedKey, indexEntry, element, longValue, state, migration, users
     case machine(MachineRow)
 
-    /// Nil for a record that is damaged, or that a salvage does not need.
+    /// Classifies a record. Returns nil if it is damaged (except for a key's row), or if a salvage does not need it.
     init?(_ record: RawRecord) {
         switch (record.rowID != nil, record.shape) {
         case (true, "nbbiiini"), (true, "nbbiiiii"): self = record.keyChecksum == record.unsigned(7) ? .key : .damagedKey
@@ -14,7 +15,7 @@ enum RecordKind: Equatable {
         case (false, "ibbi"), (false, "ibbin"):
             guard Element.checksum(record.bytes(1), record.bytes(2)) == record.unsigned(3) else { return nil }
             self = .element
-        // An element and its long value are checked once both have been copied.
+        // This element's value is in `long_values`, so its checksum can be verified only after both rows have been copied.
         case (false, "ibbii"): self = .element
         case (true, "nb") where !record.isText(1): self = .longValue
         case (true, let shape) where shape.hasPrefix("nbbibibiiiiii"): self = .state
@@ -28,7 +29,7 @@ enum RecordKind: Equatable {
     }
 }
 
-/// The rows of the state machine beside its keys, by the names of their tables.
+/// The state machine's SQL tables other than those of keys and elements. Each raw value is a table's name.
 enum MachineRow: String, CaseIterable {
     case session = "sessions"
     case library = "function_libraries"
@@ -38,7 +39,7 @@ enum MachineRow: String, CaseIterable {
     case part = "transaction_parts"
     case floor = "transaction_floor"
 
-    /// What an operator has to know if such rows are damaged.
+    /// The warning that the operator gets if this table is damaged.
     var warning: String {
         switch self {
         case .session: "its sessions may be damaged, so the writes that only the log has MAY BE LOST"
@@ -88,6 +89,6 @@ extension RawRecord {
             expiresAt: isNull(6) ? nil : unsigned(6))
     }
 
-    /// The slot that has last written a row of `key_values`. It is 0 if that was in another shard.
+    /// For a row of `key_values`, the slot that last wrote it. It is 0 if that write happened in another shard, before the key moved here.
     var modifiedSlot: UInt64 { unsigned(5) < 1 << 62 ? unsigned(5) : 0 }
 }

@@ -2,10 +2,12 @@ import DecreeSQLite
 
 /// Finds the records of a damaged table's file: first along its b-trees, and then in the used pages that no tree reaches any more.
 struct RecordScan {
-    /// `tree` names the table or index in whose page the record stands. It is nil if that is unknown.
+    /// Receives each record that the scan finds. `tree` names the table or index whose page holds the record, and is nil if that is
+    /// unknown.
     typealias Visit = (_ record: RawRecord, _ tree: String?) throws(StorageError) -> Void
 
-    /// The first migration makes these trees, so they have the same roots in every file.
+    /// The names of b-trees by their root pages. The first migration creates these, so they have the same roots in every file, and can be
+    /// found without the schema.
     static let firstRoots = [3: "migrations", stateRoot: "state", 5: "key_values", 6: "sqlite_autoindex_key_values_1", 7: "sessions"]
     static let stateRoot = 4
     private static let rootsMax = 1000
@@ -15,7 +17,7 @@ struct RecordScan {
     private var roots = firstRoots
     private var visited = PageNumbers()
     private var malformed = PageNumbers()
-    /// These pages may be free.
+    /// Pages that no b-tree reaches and that may be free, so that their records may be deleted ones.
     private var doubtful = PageNumbers()
     private var brokenTrees: Set<String?> = []
 
@@ -40,7 +42,7 @@ struct RecordScan {
             let verdict = try free.verdict(on: number)
             guard verdict != .free else { continue }
             let page = try TreePage(number, of: pages)
-            // Most of these are overflow pages.
+            // Skip what is not a b-tree page. Most pages that the walks have not visited are overflow pages.
             guard try free.isInTree(number) || page.isWellFormed else { continue }
             if verdict == .used {
                 try read(page, number, of: nil, visit)
@@ -51,7 +53,8 @@ struct RecordScan {
         }
     }
 
-    /// Passes on what `visitUsedPages` has left out, since it may have been deleted or overwritten.
+    /// Visits the records of malformed pages, and of pages that may be free. They are doubtful, since they may have been deleted or
+    /// overwritten. `visitUsedPages` finds those pages, so it has to run first.
     func visitDoubtfulRecords(_ visit: (RawRecord) throws(StorageError) -> Void) throws(StorageError) {
         for number in pages.numbers where malformed.contains(number) || doubtful.contains(number) {
             let page = try TreePage(number, of: pages)

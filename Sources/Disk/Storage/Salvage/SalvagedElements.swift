@@ -1,8 +1,8 @@
 import DecreeRows
 import DecreeSQLite
 
-/// Copies the elements of collections into a fresh table. A collection stays only if its elements are those that its key's row sums up:
-/// its counts, ranks and groups would not fit a part of them.
+/// Copies the elements of collections into a fresh table. A collection is kept only if its elements' checksums add up to the hash in its
+/// key's row. An incomplete one is dropped, since its counts, ranks and groups would not match the remaining elements.
 struct SalvagedElements: ~Copyable {
     private let insert: Statement
     private let insertLong: Statement
@@ -34,28 +34,29 @@ struct SalvagedElements: ~Copyable {
         try insertLong.run()
     }
 
-    /// Deletes the elements that are not the collection's own. Returns whether it is whole then.
+    /// Deletes stray elements, if the collection's elements do not match its hash. Returns whether they match it afterwards.
     func trim(_ collection: Collection, _ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard case let excess = try excess(of: collection), excess != 0 else { return true }
         let delete = "DELETE FROM element_rows WHERE collection = ?1 AND"
-        // No checksum covers an element's collection, so a bad bit can move it to another one.
+        // Delete an element whose checksum is exactly the excess. No checksum covers an element's collection id, so a flipped bit can have
+        // moved it here from another collection.
         if let excess { try connection.prepare("\(delete) checksum = ?2").run(with: collection.id, excess) }
         guard try self.excess(of: collection) != 0 else { return true }
         try connection.prepare("\(delete) place IN (SELECT place FROM doubtful_elements WHERE collection = ?1)").run(with: collection.id)
         return try self.excess(of: collection) == 0
     }
 
-    /// Drops the keys that are not whole, and the elements that nothing owns. `drafts` are the whole collections of long commands.
-    /// Returns the largest number of a collection.
+    /// Drops the keys whose collections are incomplete, and the elements that belong to no key. `drafts` are the complete collections that
+    /// long commands are building, which are kept too. Returns the largest id of a kept collection.
     func settle(drafts: [Collection], lost: inout TableLosses.Keys, _ connection: borrowing Connection) throws(StorageError) -> UInt64 {
         let keep = try connection.prepare("INSERT OR IGNORE INTO kept_collections VALUES (?1)")
         let drop = try connection.prepare("DELETE FROM key_values WHERE id = ?1")
         let rows = try connection.prepare("SELECT id, key, value FROM key_values WHERE kind > 0 ORDER BY modified_slot DESC, id")
         while try rows.step() {
-            // Which kind it is makes no difference here.
+            // Only the collection's id and hash are needed, so any kind will do for decoding it.
             if let own = Collection(kind: .set, bytes: rows.bytes(2)), try trim(drafts.first { $0.id == own.id } ?? own, connection) {
                 try keep.bind(own.id, at: 1)
-                // An older page may have the same collection under the name that it had before.
+                // Keep a collection only under its newest key. An outdated page may still have it under a name from before a rename.
                 if try keep.runCounting() > 0 { continue }
             }
             lost.add(rows.bytes(1))
@@ -71,7 +72,8 @@ struct SalvagedElements: ~Copyable {
         return UInt64(clamping: try connection.integer("SELECT max(collection) FROM kept_collections") ?? 0)
     }
 
-    /// By how much the elements' checksums exceed the collection's hash. Nil if an element is damaged.
+    /// Returns the sum of the elements' checksums minus the collection's hash, which is 0 if they match. Returns nil if an element is
+    /// damaged.
     private func excess(of collection: Collection) throws(StorageError) -> UInt64? {
         defer { select.reset() }
         try select.bind(collection.id, at: 1)

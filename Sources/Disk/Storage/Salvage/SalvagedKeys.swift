@@ -1,19 +1,21 @@
 import DecreeSQLite
 
-/// Copies the rows of keys into a fresh table, and finds out which are missing or too old. The state row's hash and count are one witness
-/// of that, and the index of keys is another.
+/// Copies the rows of keys into a fresh table, and finds out which keys are missing or outdated. It has two sources of evidence: the hash
+/// and key count in the state row, and SQLite's index of the keys.
 struct SalvagedKeys: ~Copyable {
     private let insert: Statement
     private let list: Statement
     /// The sum of the copied rows' checksums.
     private(set) var hash: UInt64 = 0
     private(set) var lastWrite: UInt64 = 0
-    /// The sums of the damaged rows' checksums. The damage has hit either the stored one, or what it is computed of.
+    /// The damaged rows' checksums added up, both as stored and as recomputed. The damage has hit either the stored checksum or the row's
+    /// data, so one of the two totals may explain the difference from the state row's hash.
     private var damaged: (stored: UInt64, computed: UInt64) = (0, 0)
-    /// Two used pages have the same key, so they are of different times.
+    /// Whether a key was found in two used pages, which shows that the file mixes pages of different ages.
     private var hasTwoVersions = false
 
-    /// The index has no checksums. So for a row of a used page, an entry with its key or with its id is enough.
+    /// The SQL condition for a row that the index of keys (`listed`) does not have. Index entries have no checksums, and may be damaged. So
+    /// a row from a used page counts as listed if either its key or its id is there, while a doubtful row needs both.
     private static let isUnlisted = """
         NOT EXISTS (SELECT 1 FROM listed WHERE listed.key = key_values.key AND listed.id = key_values.id)
         AND (id IN doubtful_keys OR key NOT IN (SELECT key FROM listed) AND id NOT IN (SELECT id FROM listed))
@@ -32,7 +34,7 @@ struct SalvagedKeys: ~Copyable {
         self.list = list
     }
 
-    /// Of two rows with the same key or id, the later one stays.
+    /// Copies a key's row. Of two rows with the same key or id, the one that was written at the later slot stays.
     mutating func add(_ row: RawRecord, isDoubtful: Bool, _ connection: borrowing Connection) throws(StorageError) {
         try row.bind(to: insert)
         if try insert.runCounting() == 0 {
@@ -58,7 +60,8 @@ struct SalvagedKeys: ~Copyable {
 
     func note(indexEntry entry: RawRecord) throws(StorageError) { try list.run(with: entry.bytes(0), entry.integer(1)) }
 
-    /// Drops the keys that were deleted. With `hasDestroyedRows`, a missing key may be one whose checksum is gone with it.
+    /// Compares the copied keys with the state row and the index, drops those that had been deleted, and returns the losses.
+    /// `hasDestroyedRows` says that pages of keys are unreadable, so the checksums of missing keys may be unknown.
     mutating func settle(statedHash: UInt64?, statedCount: Int?, hasDestroyedRows: Bool, _ connection: borrowing Connection)
         throws(StorageError) -> TableLosses
     {
@@ -75,13 +78,14 @@ struct SalvagedKeys: ~Copyable {
         losses.lost.count = max(losses.lost.count, missingCount)
         guard hash &+ damaged.stored != statedHash, hash &+ damaged.computed != statedHash else { return losses }
         try losses.doubtful.add(selectedBy: "SELECT key FROM doubtful_keys JOIN key_values USING (id)", connection)
-        // The checksums of destroyed rows are gone. So the hash can't show that they are all that differs.
+        // The hash still differs. The checksums of destroyed rows are unknown, so nothing proves that the other rows are current.
         losses.mayBeOutdated = true
         losses.isCountExact = isIndexWhole || hasDestroyedRows && missingCount > 0 && !hasTwoVersions && losses.deleted.count == 0
         return losses
     }
 
-    /// Returns those that stood in used pages. It is no news that the remains of a deleted row lie elsewhere.
+    /// Deletes the keys that the index does not have, and returns those that came from used pages. The others are not worth reporting:
+    /// remains of deleted rows are normal in free space.
     private mutating func dropUnlisted(_ connection: borrowing Connection) throws(StorageError) -> TableLosses.Keys {
         var deleted = TableLosses.Keys()
         let rows = try connection.prepare("SELECT key, checksum, id IN doubtful_keys FROM key_values WHERE \(Self.isUnlisted)")

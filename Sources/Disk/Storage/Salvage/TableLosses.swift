@@ -2,12 +2,12 @@ import DecreeSQLite
 
 /// What a salvage could not save of one table.
 package struct TableLosses: Equatable, Sendable {
-    /// A number of keys, and the first of those whose names are known.
+    /// A count of keys, with the names of up to `namesMax` of them for the report.
     package struct Keys: Equatable, Sendable {
         package static let namesMax = 100
 
         package internal(set) var count = 0
-        /// As they are stored, with their databases.
+        /// The keys' names in their stored form, which includes the number of the database.
         package private(set) var names: [[UInt8]] = []
 
         mutating func add(_ key: [UInt8]) {
@@ -26,11 +26,11 @@ package struct TableLosses: Equatable, Sendable {
     package internal(set) var isCountExact = true
     /// These keys are kept, but their rows may have been overwritten or deleted.
     package internal(set) var doubtful = Keys()
-    /// These keys have sound rows, and are left out since the index of keys shows that they were deleted.
+    /// These keys have intact rows, but are left out because the index of keys shows that they were deleted.
     package internal(set) var deleted = Keys()
-    /// Whether any key may have an earlier value.
+    /// Whether any of the kept keys may have an earlier value than its last one.
     package internal(set) var mayBeOutdated = false
-    /// One line for each loss that is not of keys.
+    /// One message for each loss of something other than keys, such as sessions or function libraries.
     package internal(set) var warnings: [String] = []
 
     package init() {}

@@ -4,18 +4,20 @@ import DecreeRows
 package import DecreeSQLite
 import DecreeShardState
 
-/// Fills a fresh table with the sound rows of a damaged one (docs/internals/salvage.md).
+/// Salvages a damaged table that has no other copy: it reads the pages without SQLite, and inserts every intact row into a fresh table
+/// (docs/internals/salvage.md). A record is *doubtful* if it comes from a malformed page or one that may be free, since it may have been
+/// deleted or overwritten. The hashes in the table's state row then show what is missing or outdated.
 package struct TableRepair: ~Copyable {
     package struct Outcome {
         package let losses: TableLosses
-        /// The unchecked text of the users, which only a backup in one file has.
+        /// The ACL users as JSON, not validated. Only a single-file backup stores them in its table.
         package let users: String?
     }
 
-    /// What other files say of the table's slot.
+    /// What other files, such as a ledger or a backup's manifest, say about the slot that the table has applied.
     package enum KnownSlot {
         case exactly(Slot)
-        /// This counts only if the state row does not.
+        /// A lower bound, which is used only if the table's own state row can't be trusted.
         case atLeast(Slot)
     }
 
@@ -28,7 +30,7 @@ package struct TableRepair: ~Copyable {
     package static func run(from source: DamagedTable, to path: String, as owner: ReplicaOwner, slot: KnownSlot) throws(StorageError)
         -> Outcome
     {
-        // The lists of keys may be larger than memory.
+        // The working lists of keys go into a scratch database, since they may be larger than memory.
         let notes = (path.hasPrefix("/") ? "" : "./") + path + "-notes"
         try FileSystem().delete(notes)
         defer { try? FileSystem().delete(notes) }
@@ -54,7 +56,7 @@ package struct TableRepair: ~Copyable {
         self.elements = elements
     }
 
-    /// Nil also if the row's page is older than the keys.
+    /// The damaged table's state row. Nil if it is damaged, or outdated: a salvaged key was written at a later slot.
     private var stated: TableState? { source.state.flatMap { $0.appliedUpTo.rawValue >= keys.lastWrite ? $0 : nil } }
 
     private mutating func fill(slot: KnownSlot, _ connection: borrowing Connection) throws(StorageError) -> Outcome {
@@ -62,14 +64,16 @@ package struct TableRepair: ~Copyable {
         try scan.visitUsedPages { (record, tree) throws(StorageError) in try take(record, in: tree, connection) }
         damaged.formUnion(MachineRow.allCases.filter { scan.isBroken($0.rawValue) })
         try scan.visitDoubtfulRecords { (record) throws(StorageError) in try take(doubtful: record, connection) }
-        // An older file beneath a newer log has broken trees too, and outdated rows with them.
+        // With a write-ahead log, a broken tree does not prove that rows were destroyed. An older file beneath a newer log has broken trees
+        // too, and its rows are outdated.
         let hasDestroyedRows = scan.isBroken("key_values") && !source.pages.hasLog
         let statedCount = stated.map { Int($0.keyCount) }
         var losses = try keys.settle(statedHash: source.rowsHash, statedCount: statedCount, hasDestroyedRows: hasDestroyedRows, connection)
         try compareMachineHash(hasOlderKeys: losses.mayBeOutdated, connection)
         let drafts = try settleLongCommands(connection)
         let lastCollection = try elements.settle(drafts: drafts, lost: &losses.lost, connection)
-        // With a part of these rows the table would disown keys. Without any, it claims all that it has.
+        // Drop all key transfers if some may be lost. With only some, the table could deny owning keys that it has. With none, it owns them
+        // all.
         if damaged.contains(.transfer) { try TransferTable.write([], connection) }
         losses.warnings = MachineRow.allCases.filter(damaged.contains).map(\.warning)
         if try writeState(slot: slot, lastCollection: lastCollection, connection) != stated?.appliedUpTo {
@@ -84,7 +88,7 @@ package struct TableRepair: ~Copyable {
         switch kind {
         case .key: try keys.add(record, isDoubtful: false, connection)
         case .damagedKey: try keys.note(damaged: record, connection)
-        // The index of the libraries' names has the same columns as that of the keys.
+        // Skip the index of the libraries' names, whose entries look like those of the keys' index.
         case .indexEntry: if tree != "sqlite_autoindex_function_libraries_1" { try keys.note(indexEntry: record) }
         case .element: try elements.add(record, isDoubtful: false, connection)
         case .longValue: try elements.add(longValue: record)
@@ -101,7 +105,7 @@ package struct TableRepair: ~Copyable {
         case .element: try elements.add(record, isDoubtful: true, connection)
         case .longValue: try elements.add(longValue: record)
         case .machine(let row):
-            // A finished command or transaction that came back would be applied twice.
+            // Take doubtful rows only for sessions and libraries. A finished command or transaction that came back would be applied twice.
             if damaged.contains(row), row == .session || row == .library { try Self.insert(record, as: row, connection) }
         case .users: if users == nil, record.text(0).hasPrefix("{") { users = record.text(0) }
         case .damagedKey, .indexEntry, .migration, .state, nil: break
@@ -115,16 +119,18 @@ package struct TableRepair: ~Copyable {
         try insert.run()
     }
 
-    /// The rows of a newer release would pass for damage. A migration's name repeats its number, so one bad bit does not look like one.
+    /// Throws if this row of `migrations` is from a newer release, whose rows a salvage would mistake for damage. The number in the
+    /// migration's name has to match its id, so that one flipped bit does not look like a newer release.
     private func refuse(ifNewer migration: RawRecord) throws(StorageError) {
         guard migration.id > Migration.table.count, UInt64(migration.text(1).dropFirst().prefix(4)) == migration.id else { return }
         throw StorageError(.newerVersion, "\(source.path) is of a newer release: salvage it with decree \(migration.text(4)) or newer")
     }
 
-    /// The hash clears all these tables of suspicion. It also reveals an older page, but not of which table.
+    /// Checks the sessions, libraries and other small tables against the hash in the state row. A match proves all of them intact. A
+    /// mismatch without known damage reveals an outdated page, but not in which table, so all count as damaged.
     private mutating func compareMachineHash(hasOlderKeys: Bool, _ connection: borrowing Connection) throws(StorageError) {
         guard stated != nil, let expected = source.machineHash else {
-            // Nothing shows that the libraries are newer than the keys.
+            // Without the hash, the function libraries may be as outdated as the keys.
             if hasOlderKeys { damaged.insert(.library) }
             return
         }
@@ -135,7 +141,8 @@ package struct TableRepair: ~Copyable {
         }
     }
 
-    /// Returns the collections that long commands are building. If a command can't go on, all are dropped, since they have an order.
+    /// Returns the collections that unfinished long commands are building. If one of the commands can't be resumed, all are dropped, since
+    /// each may depend on those before it.
     private mutating func settleLongCommands(_ connection: borrowing Connection) throws(StorageError) -> [Collection] {
         if let drafts = try DeferredTable.rows(connection)?.drafts {
             var wholeCount = 0
@@ -143,12 +150,13 @@ package struct TableRepair: ~Copyable {
             if wholeCount == drafts.count { return drafts }
         }
         damaged.insert(.deferred)
-        // The outcomes and the clock's offset stay.
+        // Delete only the commands. The rows with the other ids hold outcomes and the clock's offset, and stay.
         try connection.execute("DELETE FROM deferred WHERE id % 4 < 2")
         return []
     }
 
-    /// Returns the table's slot. A guess is never too high, and the sessions refuse the entries that the table has applied already.
+    /// Writes the fresh table's state row, and returns its slot. A guessed slot may be too low, but never too high. That is safe, because
+    /// the sessions reject entries that the table has applied already.
     private func writeState(slot: KnownSlot, lastCollection: UInt64, _ connection: borrowing Connection) throws(StorageError) -> Slot {
         guard var state = try TableState.read(connection) else { throw .missingRow(id: 1, of: "state", in: connection.path) }
         switch slot {

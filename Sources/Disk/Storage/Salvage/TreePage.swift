@@ -1,12 +1,13 @@
 import DecreeSQLite
 
-/// What can be read of a b-tree page, whatever its bytes are (<https://www.sqlite.org/fileformat2.html#b_tree_pages>).
+/// Parses a b-tree page that may hold any bytes, and keeps the cells that can be read
+/// (<https://www.sqlite.org/fileformat2.html#b_tree_pages>).
 struct TreePage {
     struct Cell {
         fileprivate let rowID: Int?
         fileprivate let columns: [RawRecord.Column]
         fileprivate let byteCount: Int
-        /// The part of the record that the page itself has.
+        /// The range of the page that holds the start of the record. The rest is in overflow pages.
         fileprivate let local: Range<Int>
 
         fileprivate var end: Int { local.upperBound + (local.count < byteCount ? 4 : 0) }
@@ -16,7 +17,7 @@ struct TreePage {
 
     private(set) var cells: [Cell] = []
     private(set) var children: [Int] = []
-    /// Whether cells and free blocks fill the page's content area exactly. Then no cell is hidden.
+    /// Whether cells and free blocks fill the page's content area exactly, which proves that `cells` misses none.
     private(set) var isWellFormed = false
     private let bytes: [UInt8]
 
@@ -48,13 +49,14 @@ struct TreePage {
         isWellFormed = starts.count == count && contentStart + usedBytes == RawPages.size
     }
 
-    /// Tries each offset, for a page that has lost its cell pointers. The last cell comes first, since the remains of former cells lie
-    /// before the present ones.
+    /// Finds cells by trying to parse one at every offset, for a page that has lost its cell pointers. It returns them from the end of the
+    /// page backwards, because the remains of deleted cells lie before the live ones.
     func carvedCells() -> [Cell] {
         bytes.indices.reversed().filter { bytes[$0] != 0 }.flatMap { offset in [true, false].compactMap { cell(at: offset, hasRowID: $0) } }
     }
 
-    /// Follows the overflow pages. Nil if one is missing or begins with a blank sector. After any other break the rest is zeros.
+    /// Returns the cell's whole record, including its overflow pages. Returns nil if one of those is missing or begins with a blank sector.
+    /// If the chain ends early in any other way, the rest of the record is zeros.
     func record(of cell: Cell, in pages: RawPages) throws(StorageError) -> RawRecord? {
         guard cell.byteCount / RawPages.size <= pages.countMax else { return nil }
         var payload = Array(bytes[cell.local])
@@ -81,7 +83,7 @@ struct TreePage {
         return cell.end <= bytes.count ? cell : nil
     }
 
-    /// The format's rule for how much of a record stays in its page.
+    /// How many bytes of a record stay in its b-tree page instead of overflow pages, by the formula of SQLite's file format.
     private static func localBytes(of byteCount: Int, hasRowID: Bool) -> Int {
         let most = hasRowID ? RawPages.size - 35 : (RawPages.size - 12) * 64 / 255 - 23
         guard byteCount > most else { return byteCount }

@@ -2,17 +2,18 @@ import DecreePaxos
 import DecreeSQLite
 import DecreeShardState
 
-/// The contents of a snapshot's file, which was found sound.
+/// The metadata of a snapshot's file. Creating this value verifies that the file is intact.
 struct SnapshotContents: Sendable {
     let state: TableState
     let group: GroupRecord
     /// The hash of the table, sessions included. Replicas compare it at equal slots.
     let hash: UInt64
 
-    /// Throws `damaged`, `foreign` or `newerVersion` if the file can't be used. No connection may have it open.
+    /// Verifies and reads the snapshot at `path`, which no connection may have open. Throws `damaged`, `foreign` or `newerVersion` if the
+    /// file can't be used.
     ///
-    /// `hasMakersHash` says that the file has the hash that its node gave it. From 0.6.0 on, a node hashes only checked pages, so the rows
-    /// need not be read then.
+    /// `hasMakersHash` says that the file matches the hash computed by the node that made it. From 0.6.0 on, a node hashes only pages that
+    /// it has verified, so the check of all rows is skipped then.
     init(path: String, vfs: String?, checksums: PageChecksums? = nil, hasMakersHash: Bool = false) throws(StorageError) {
         let connection = try Database.connect(path, .immutable, vfs: vfs, checksums: checksums)
         let version = try Schema.check(connection, .table)
@@ -26,7 +27,8 @@ struct SnapshotContents: Sendable {
         hash = try SessionTable.read(connection).reduce(state.rowsHash) { $0 &+ RowChecksum.of($1) }
     }
 
-    /// Replaces the `LogStart` that a witness has received at `path` with a table at its slot.
+    /// For a witness, which receives only a `LogStart` instead of a table: replaces that file at `path` with an empty table at the same
+    /// slot.
     init(replacingLogStartAt path: String, of witness: TableState, _ environment: StorageEnvironment) throws(StorageError) {
         guard let start = LogStart(bytes: try environment.fileSystem.read(path, at: 0, count: SnapshotChunk.bytesMax)) else {
             throw StorageError(.damaged, "\(path) does not say where the log of a witness begins")

@@ -2,10 +2,10 @@ import DecreeInvariants
 import DecreePaxos
 import DecreeSQLite
 
-/// Changes a table's file that no replica uses: to finish a snapshot of a table, or to make a table of a snapshot.
+/// Operations on a table's file that no replica has open. They turn a copy of a table into a snapshot, or a snapshot into a table.
 enum SnapshotFile {
-    /// Makes a backup's copy a file of its own. It gets rid of the write-ahead log and of free pages, and adds what was chosen about the
-    /// group up to the snapshot's slot.
+    /// Turns a copy made by SQLite's backup API into a self-contained snapshot. It removes the write-ahead log and free pages, and adds the
+    /// group's configurations and settings up to the snapshot's slot.
     static func finish(_ path: String, _ group: GroupRecord, vfs: String?, checksums: PageChecksums? = nil) throws(StorageError) {
         let mode = try changing(path, vfs, checksums) { (connection) throws(StorageError) in
             let mode = try connection.text("PRAGMA journal_mode = DELETE")
@@ -14,17 +14,17 @@ enum SnapshotFile {
             try GroupRecord.clear(connection)
             try group.write(connection)
             try transaction.commit()
-            let free = try connection.integer("PRAGMA freelist_count") ?? 0
-            let all = try connection.integer("PRAGMA page_count") ?? 0
-            // `incremental_vacuum` would search the list of free pages for each page, which takes minutes after a large split. A commit in
-            // the full mode goes through that list once.
-            if free > all / 8 { try connection.execute("PRAGMA auto_vacuum = FULL; PRAGMA auto_vacuum = INCREMENTAL") }
+            let freePageCount = try connection.integer("PRAGMA freelist_count") ?? 0
+            let pageCount = try connection.integer("PRAGMA page_count") ?? 0
+            // Drop the free pages by switching to `auto_vacuum = FULL`, whose commit goes through the freelist once. `incremental_vacuum`
+            // would search that list for each page, which takes minutes after a large split.
+            if freePageCount > pageCount / 8 { try connection.execute("PRAGMA auto_vacuum = FULL; PRAGMA auto_vacuum = INCREMENTAL") }
             return mode
         }
         guard mode == "delete" else { throw StorageError(.busy, "\(path) is open in another program") }
     }
 
-    /// Makes a witness's table at `path`, which is free. It holds nothing but its slot.
+    /// Creates a witness's table at `path`, where no file exists yet. The table records `slot`, and has no keys.
     @discardableResult
     static func makeWithoutRows(_ path: String, of witness: TableState, at slot: Slot, _ environment: StorageEnvironment)
         throws(StorageError)
@@ -36,13 +36,13 @@ enum SnapshotFile {
         return state
     }
 
-    /// Makes the file at `path` the table of a shard that has applied nothing, and that belongs to no running replica.
+    /// Replaces any file at `path` with an empty table, which has applied nothing and belongs to no running replica.
     static func replaceWithEmpty(_ path: String, for owner: ReplicaOwner, _ environment: StorageEnvironment) throws(StorageError) {
         try environment.fileSystem.delete(path)
         try makeEmpty(path, TableState(owner: owner, incarnation: Incarnation(random: 1, isWitness: false), generation: 1), environment)
     }
 
-    /// Makes a table at `path`, which is free. The commit syncs the whole file.
+    /// Creates an empty table at `path`, where no file exists yet. The commit syncs the whole file.
     private static func makeEmpty(_ path: String, _ state: TableState, _ environment: StorageEnvironment) throws(StorageError) {
         try environment.fileSystem.write(try DatabaseTemplate.bytes(.table, vfs: environment.vfs), to: path, at: 0)
         try changing(path, environment.vfs) { (connection) throws(StorageError) in
@@ -52,7 +52,8 @@ enum SnapshotFile {
         }
     }
 
-    /// Makes the file the table of this incarnation of the replica. The file keeps its name, and is durable on return.
+    /// Writes the owner, incarnation and generation of `state` into a snapshot's file, so that it can serve as that replica's table. The
+    /// file keeps its name, and is durable on return.
     static func adopt(
         _ path: String, checksums: PageChecksums, as state: TableState, forgetsSessions: Bool = false, _ environment: StorageEnvironment
     ) throws(StorageError) {

@@ -3,23 +3,24 @@ import DecreeReplica
 import DecreeSQLite
 import DecreeShardState
 
-/// The directory `DIR/shard/snapshots/`. It holds whole snapshots, each as `SLOT.sqlite` with its size and hash in `SLOT.hash`, and files that are to
-/// become snapshots.
+/// The directory `DIR/shard/snapshots/`. It holds complete snapshots, each as `SLOT.sqlite` with its size and hash in `SLOT.hash`, and the
+/// temporary files of a snapshot that is being made or installed.
 ///
-/// `SLOT.hash` also says whether a quorum had the same rows at the slot. Only then does the snapshot outlive the process, and may it become this
-/// replica's own table.
+/// `SLOT.hash` also says whether the snapshot is *agreed*: a quorum had the same rows at its slot. Only an agreed snapshot survives a
+/// restart, and may be used to rebuild this replica's own table.
 ///
-/// SQLite opens a file here only to make it or to check it. No file changes once it has its name, but `SnapshotSpace` may delete it at any time.
+/// SQLite opens a file here only to make it or to check it. No snapshot changes once it has its final name, but `SnapshotSpace` may delete
+/// it at any time.
 struct SnapshotFolder: Sendable {
     let path: String
     let fileSystem: any StorageFileSystem
-    /// Newest first.
+    /// The complete snapshots in the folder, newest first.
     private(set) var kept: [SnapshotOffer] = []
     private var uses: [Slot: SnapshotUse] = [:]
 
-    /// A copy of the table that is not complete yet.
+    /// The path of the table's copy while a snapshot is being made.
     var makingPath: String { path + "/making.sqlite" }
-    /// The file that is about to become the table.
+    /// The path of a snapshot while it is being turned into the replica's table.
     var adoptingPath: String { path + "/adopting.sqlite" }
 
     func filePath(_ slot: Slot) -> String { "\(path)/\(slot.rawValue).sqlite" }
@@ -63,7 +64,8 @@ struct SnapshotFolder: Sendable {
         set { uses[slot] = newValue }
     }
 
-    /// A file that can't be looked at counts too. It may be the only copy of its writes.
+    /// Whether the snapshot's file exists. If the lookup fails, the file counts as existing: it may be the only copy of its writes, and
+    /// must not be deleted as missing.
     func exists(_ slot: Slot) -> Bool {
         if fileSystem.fileNumber(of: filePath(slot)) != nil { return true }
         do { return try fileSystem.byteCount(of: filePath(slot)) != nil } catch { return true }
@@ -71,8 +73,8 @@ struct SnapshotFolder: Sendable {
 
     func offer(at slot: Slot) -> SnapshotOffer? { kept.first { $0.slot == slot } }
 
-    /// Makes the synced file at `makingPath` the snapshot of this state; durable on return. Beyond `countMax` it deletes the oldest snapshots, but
-    /// none that is being read, and not the newest that a quorum has agreed on.
+    /// Renames the synced file at `makingPath` to the snapshot at the slot of `state`, durably. If there are more than `countMax` snapshots
+    /// then, it deletes the oldest, except those in transfer and the newest one that a quorum has agreed on.
     mutating func keep(_ state: TableState, byteCount size: UInt64, hash: UInt64, countMax: Int) throws(StorageError) -> SnapshotOffer {
         let slot = state.appliedUpTo
         let rows = TableHash(slot: slot, value: state.rowsHash, isCopy: state.isCopy)
@@ -94,13 +96,13 @@ struct SnapshotFolder: Sendable {
 
     /// Records that a quorum had the same rows at the snapshot's slot.
     mutating func agree(on slot: Slot) throws(StorageError) {
-        guard let place = kept.firstIndex(where: { $0.slot == slot }), kept[place].rows != nil else { return }
-        let offer = SnapshotOffer(slot: slot, byteCount: kept[place].byteCount, hash: kept[place].hash)
-        // The new line is longer than the old one, and is written over it. Half of it is not a valid line, and the next start would delete the
-        // snapshot.
+        guard let index = kept.firstIndex(where: { $0.slot == slot }), kept[index].rows != nil else { return }
+        let offer = SnapshotOffer(slot: slot, byteCount: kept[index].byteCount, hash: kept[index].hash)
+        // Overwrite the hash file in place: the new line is longer, so nothing of the old one remains. A torn write leaves an invalid line,
+        // and the next start then deletes the snapshot.
         try fileSystem.write(SnapshotLine(offer: offer).bytes, to: hashPath(slot), at: 0)
         try fileSystem.sync(hashPath(slot))
-        kept[place] = offer
+        kept[index] = offer
     }
 
     mutating func delete(_ slot: Slot) throws(StorageError) {
@@ -111,7 +113,7 @@ struct SnapshotFolder: Sendable {
         uses[slot] = nil
     }
 
-    /// Reads the whole file. If the disk has changed it, deletes it and returns false.
+    /// Reads the whole snapshot, and returns whether it still has its size and hash. If not, it also deletes the snapshot.
     mutating func isIntact(_ offer: SnapshotOffer) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: filePath(offer.slot)) == offer.byteCount,
             try SnapshotHash.of(filePath(offer.slot), byteCount: offer.byteCount, fileSystem) == offer.hash
@@ -122,9 +124,9 @@ struct SnapshotFolder: Sendable {
         return true
     }
 
-    /// Returns a piece. Nil if the file turns out to be damaged; it is deleted then.
+    /// Returns the snapshot's chunk at `offset`. If the file turns out to be damaged, deletes it and returns nil.
     mutating func read(_ offer: SnapshotOffer, at offset: UInt64) throws(StorageError) -> [UInt8]? {
-        // A transfer may go on from an earlier process, without an offer.
+        // A peer may resume a transfer that began before a restart. No offer has verified the file then, so verify it here.
         if self[offer.slot].stage == .unused, try !isIntact(offer) { return nil }
         let bytes: [UInt8] = try fileSystem.read(filePath(offer.slot), at: offset, count: SnapshotChunk.bytesMax)
         let end: UInt64 = offset + UInt64(bytes.count)
@@ -136,7 +138,8 @@ struct SnapshotFolder: Sendable {
         return bytes
     }
 
-    /// Deletes the unused snapshots that the log does not continue. Neither a peer, nor a start, nor a restore could go on from them.
+    /// Deletes the long unused snapshots that lie below the start of the log. The entries that follow them are compacted, so neither a
+    /// peer, nor a start, nor a restore could roll them forward. `coveredUpTo` is the slot that the table has reached.
     mutating func review(coveredUpTo: Slot, compactedUpTo: Slot) throws(StorageError) {
         for slot in kept.map(\.slot) {
             self[slot].idleReviews += 1
@@ -145,7 +148,7 @@ struct SnapshotFolder: Sendable {
         }
     }
 
-    /// The snapshots that the table covers, oldest first.
+    /// The snapshots that may be deleted to free disk space, because the table has all their writes. The oldest comes first.
     func expendable(noticed: @escaping @Sendable (String) -> Void) -> [SnapshotSpace.Expendable] {
         kept.reversed().filter { self[$0.slot].isCovered }.map {
             SnapshotSpace.Expendable(
@@ -155,20 +158,21 @@ struct SnapshotFolder: Sendable {
     }
 }
 
-/// The `Checksum` of a snapshot's whole file, read in pieces. Part of the disk and wire formats.
+/// Computes the `Checksum` of a snapshot's whole file, chunk by chunk. The result is part of the disk and wire formats.
 enum SnapshotHash {
-    /// It also checks the pages against `checksums`, or teaches them. The result is of no use if `goesOn` has returned false.
+    /// Returns the file's hash. It also compares each page with `checksums`, which record the pages that they do not know yet. If
+    /// `shouldContinue` returns false, reading stops and the result is meaningless.
     static func of(
         _ path: String, byteCount: UInt64, _ fileSystem: any StorageFileSystem, checksums: PageChecksums? = nil,
-        while goesOn: () -> Bool = { true }
+        while shouldContinue: () -> Bool = { true }
     )
         throws(StorageError) -> UInt64
     {
         var hash = ChecksumStream()
         var offset: UInt64 = 0
-        while offset < byteCount, goesOn() {
+        while offset < byteCount, shouldContinue() {
             let chunk = try fileSystem.read(path, at: offset, count: SnapshotChunk.bytesMax)
-            // The file is shorter than it was. Its hash is wrong, whatever the rest holds.
+            // The file is shorter than expected, so return a hash that will not match.
             guard !chunk.isEmpty else { return ~hash.checksum }
             guard checksums?.check(chunk, at: offset) != false else { throw .damaged(path, "it is not what was written") }
             hash.add(chunk)

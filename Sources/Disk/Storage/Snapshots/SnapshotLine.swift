@@ -13,7 +13,7 @@ struct SnapshotLine {
 
     init(offer: SnapshotOffer) { self.offer = offer }
 
-    /// Nil if the line or its snapshot is missing, or if they do not match.
+    /// Reads `SLOT.hash`. Returns nil if it or its snapshot is missing, if it is malformed, or if its slot or size is not the snapshot's.
     init?(at slot: Slot, in folder: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         let path = "\(folder)/\(slot.rawValue)"
         guard let length = try fileSystem.byteCount(of: path + ".hash"), length < 200,
@@ -24,7 +24,7 @@ struct SnapshotLine {
         guard line.hasSuffix("\n"), 3...4 ~= words.count, UInt64(words[0]) == slot.rawValue, UInt64(words[1]) == size,
             let hash = UInt64(words[2], radix: 16), words.count == 3 || words[3] == Self.agreed
         else { return nil }
-        // The line does not say which rows the snapshot had, so they can't be compared any more.
+        // A non-nil `rows` marks the snapshot as not agreed. The file does not store the hash of the rows, so the value is a placeholder.
         let rows = words.count == 4 ? nil : TableHash(slot: slot, value: 0)
         offer = SnapshotOffer(slot: slot, byteCount: size, hash: hash, rows: rows)
     }

@@ -4,8 +4,8 @@ import DecreeReplica
 import DecreeSQLite
 import DecreeShardState
 
-/// Receives a peer's snapshot piece by piece, into `incoming-SLOT.part`. One line in `incoming-SLOT.line` says what the whole snapshot is, and how
-/// much of it is durable. A transfer that breaks continues from there, even after a restart.
+/// Receives a peer's snapshot chunk by chunk, into `incoming-SLOT.part`. The progress file `incoming-SLOT.line` has the snapshot's slot,
+/// size and hash, and how many bytes are durable. An interrupted transfer resumes from there, even after a restart.
 struct SnapshotReceiver: Sendable {
     private let folder: String
     private let fileSystem: any StorageFileSystem
@@ -22,7 +22,7 @@ struct SnapshotReceiver: Sendable {
     /// A power failure loses at most this much of a transfer.
     private static let bytesBetweenSyncs: UInt64 = 4 << 20
 
-    /// Keeps what an earlier process has received, if its line is valid.
+    /// Resumes the transfer of an earlier process if its progress file is valid, and deletes the files of any other transfer.
     init(folder: String, _ fileSystem: any StorageFileSystem) throws(StorageError) {
         self.folder = folder
         self.fileSystem = fileSystem
@@ -37,7 +37,8 @@ struct SnapshotReceiver: Sendable {
     func partPath(_ slot: Slot) -> String { "\(folder)/incoming-\(slot.rawValue).part" }
     private func linePath(_ slot: Slot) -> String { "\(folder)/incoming-\(slot.rawValue).line" }
 
-    /// Returns how much of the snapshot is stored now. Pieces come in order. One that leaves a gap, or that is there already, changes nothing.
+    /// Appends a chunk, and returns how many bytes of the snapshot are stored now. A chunk that would leave a gap, or that is stored
+    /// already, is ignored.
     mutating func store(_ chunk: SnapshotChunk) throws(StorageError) -> UInt64 {
         let offer = SnapshotOffer(slot: Slot(chunk.slot), byteCount: chunk.byteCount, hash: chunk.hash)
         if incoming?.offer != offer { try begin(offer) }
@@ -55,7 +56,7 @@ struct SnapshotReceiver: Sendable {
         return incoming.stored
     }
 
-    /// Gives the whole file the name `path`. The receiver does not use it any more.
+    /// Moves the completely received file to `path`, and ends the transfer.
     mutating func hand(over slot: Slot, to path: String) throws(StorageError) {
         try fileSystem.rename(partPath(slot), to: path)
         try fileSystem.delete(linePath(slot))
@@ -84,8 +85,8 @@ struct SnapshotReceiver: Sendable {
         }
     }
 
-    /// The line has a fixed length and lies within one sector. So when it is overwritten, the file has the new line or the old one. The line
-    /// ends with its own checksum.
+    /// Overwrites the progress file. Its one line has a fixed length and lies within one sector, so a crash leaves either the new line or
+    /// the old one. The line ends with its own checksum.
     private func writeLine(_ incoming: Incoming) throws(StorageError) {
         let numbers = [incoming.offer.slot.rawValue, incoming.offer.byteCount, incoming.offer.hash, incoming.synced]
         let check = numbers.reduce(UInt64(0)) { Checksum.combine($0, $1) }

@@ -2,17 +2,18 @@ package import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
 
-/// Makes a received snapshot the table, in four steps. The store verifies the snapshot. It makes it this replica's, under the next generation's name.
-/// The ledger names it in one synced transaction. Only then does the new table replace the old one.
+/// Replaces the table with a snapshot received from a peer, in four steps. First the snapshot is verified. Then it gets this replica's
+/// identity and the file name of the next table generation. The ledger records that generation in one synced transaction. Only then does
+/// the new table replace the old one.
 ///
 /// A crash before that transaction leaves the old table, and a file that the next start deletes. A crash after it leaves the new table.
 extension SnapshotStore {
     package func install(slot: Slot, replayThrough: Slot) {
         executor.enqueue { [self] in
-            let received: Result<Installation, StorageError>? = desk.perform { (desk) throws(StorageError) in
+            let received: Result<Installation, StorageError>? = state.perform { (state) throws(StorageError) in
                 do throws(StorageError) {
-                    let (contents, checksums) = try verified(slot, &desk)
-                    desk.isInstalling = true
+                    let (contents, checksums) = try verified(slot, &state)
+                    state.isInstalling = true
                     return .success(Installation(slot: slot, replayThrough: replayThrough, contents: contents, checksums: checksums))
                 } catch {
                     guard error.kind != .inputOutput else { throw error }
@@ -31,23 +32,24 @@ extension SnapshotStore {
         let slot: Slot
         let replayThrough: Slot
         let contents: SnapshotContents
-        /// The sums of the bytes that had the peer's hash.
+        /// The file's page checksums, computed in the same pass that verified the peer's hash.
         let checksums: PageChecksums
     }
 
-    /// Moves the received file to where the next start would delete it, and checks that it is what the peer made.
-    private func verified(_ slot: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) -> (SnapshotContents, PageChecksums) {
-        let path = desk.folder.adoptingPath
-        guard let incoming = desk.receiver.incoming, incoming.offer.slot == slot, incoming.isWhole else {
+    /// Checks that the received file is what the peer made, and is of this shard and slot. It moves the file to `adoptingPath`, where the
+    /// next start would delete it after a crash.
+    private func verified(_ slot: Slot, _ state: inout SnapshotStoreState) throws(StorageError) -> (SnapshotContents, PageChecksums) {
+        let path = state.folder.adoptingPath
+        guard let incoming = state.receiver.incoming, incoming.offer.slot == slot, incoming.isWhole else {
             throw StorageError(.other, "the snapshot at slot \(slot) is incomplete")
         }
         let offer = incoming.offer
         var checksums = PageChecksums(PageMap(unknownBytes: offer.byteCount))
         guard
-            try SnapshotHash.of(desk.receiver.partPath(slot), byteCount: offer.byteCount, environment.fileSystem, checksums: checksums)
+            try SnapshotHash.of(state.receiver.partPath(slot), byteCount: offer.byteCount, environment.fileSystem, checksums: checksums)
                 == offer.hash
         else { throw StorageError(.damaged, "the snapshot at slot \(slot) is not what the peer sent: its hash is another") }
-        try desk.receiver.hand(over: slot, to: path)
+        try state.receiver.hand(over: slot, to: path)
         let contents: SnapshotContents
         if expected.incarnation.isWitness {
             contents = try SnapshotContents(replacingLogStartAt: path, of: expected, environment)
@@ -56,8 +58,8 @@ extension SnapshotStore {
             contents = try SnapshotContents(path: path, vfs: environment.vfs, checksums: checksums, hasMakersHash: true)
         }
         let found = contents.state.owner
-        let own = expected.owner
-        guard found.cluster == own.cluster, found.shard == own.shard, found.shardName == own.shardName else {
+        let expectedOwner = expected.owner
+        guard found.cluster == expectedOwner.cluster, found.shard == expectedOwner.shard, found.shardName == expectedOwner.shardName else {
             throw StorageError(.foreign, "the snapshot at slot \(slot) is that of shard \(found.shardName) of cluster \(found.cluster)")
         }
         guard contents.state.appliedUpTo == slot else {
@@ -66,14 +68,14 @@ extension SnapshotStore {
         return (contents, checksums)
     }
 
-    private func refuse(_ slot: Slot, _ line: String) {
-        let isOpen: Void? = desk.perform { (desk) throws(StorageError) in
-            try dropIncoming(&desk)
-            try desk.folder.clearAdopting()
-            desk.isInstalling = false
+    private func refuse(_ slot: Slot, _ reason: String) {
+        let isOpen: Void? = state.perform { (state) throws(StorageError) in
+            try dropIncoming(&state)
+            try state.folder.clearAdopting()
+            state.isInstalling = false
         }
         guard isOpen != nil else { return }
-        handlers.completed(.snapshotRefused(slot: slot, line))
+        handlers.completed(.snapshotRefused(slot: slot, reason))
         make()
     }
 
@@ -92,18 +94,19 @@ extension SnapshotStore {
     private func makeOwn(_ installation: Installation) {
         var copy = expected
         copy.isCopy = true
-        let adopted = desk.attempt { [copy] (desk) throws(StorageError) -> (TableState, PageChecksums)? in
+        let adopted = state.attempt { [copy] (state) throws(StorageError) -> (TableState, PageChecksums)? in
             do throws(StorageError) {
                 let files = TableFiles(directory, environment.fileSystem)
-                let state = try files.adopt(desk.folder.adoptingPath, checksums: installation.checksums, as: copy, environment)
-                let path = ReplicaDirectory.tablePath(directory, generation: state.generation)
+                let tableState = try files.adopt(state.folder.adoptingPath, checksums: installation.checksums, as: copy, environment)
+                let path = ReplicaDirectory.tablePath(directory, generation: tableState.generation)
                 return (
-                    state,
-                    try TableChecksums(path: path, environment: environment).open(as: state, WriteAheadLog(), noticed: handlers.noticed)
+                    tableState,
+                    try TableChecksums(path: path, environment: environment).open(
+                        as: tableState, WriteAheadLog(), noticed: handlers.noticed)
                 )
             } catch {
                 guard error.kind == .damaged else { throw error }
-                // The table is paused, and only an opening ends that.
+                // The table is paused for the installation, and only reopening the replica resumes it. Reporting damage causes that.
                 table.damage.suspect("the snapshot that was to replace it is damaged: \(error)")
                 return nil
             }
@@ -111,40 +114,40 @@ extension SnapshotStore {
         switch adopted {
         case nil, .success(nil): return
         case .failure: executor.enqueue(after: Self.retryInterval) { [self] in makeOwn(installation) }
-        case .success(let (state, checksums)?): changeOver(installation, to: state, checksums)
+        case .success(let (tableState, checksums)?): changeOver(installation, to: tableState, checksums)
         }
     }
 
-    private func changeOver(_ installation: Installation, to state: TableState, _ checksums: PageChecksums) {
+    private func changeOver(_ installation: Installation, to tableState: TableState, _ checksums: PageChecksums) {
         let contents = installation.contents
         let adoption = Adoption(
-            slot: installation.slot, stamp: contents.state.stamp, group: contents.group, generation: state.generation,
+            slot: installation.slot, stamp: contents.state.stamp, group: contents.group, generation: tableState.generation,
             isOfPeer: true)
         ledger.perform(
             { (file) throws(StorageError) in try file.attempt { (file) throws(StorageError) in try file.adopt(adoption) } },
             then: { [self] stallCause in
                 if stallCause == nil {
-                    let path = ReplicaDirectory.tablePath(directory, generation: state.generation)
-                    table.switchOver(to: path, checksums: checksums, state) { [self] in
-                        executor.enqueue { [self] in deleteTables(before: state) }
+                    let path = ReplicaDirectory.tablePath(directory, generation: tableState.generation)
+                    table.switchOver(to: path, checksums: checksums, tableState) { [self] in
+                        executor.enqueue { [self] in deleteTables(before: tableState) }
                         replay(installation, from: installation.slot)
                     }
                 } else {
-                    executor.enqueue(after: Self.retryInterval) { [self] in changeOver(installation, to: state, checksums) }
+                    executor.enqueue(after: Self.retryInterval) { [self] in changeOver(installation, to: tableState, checksums) }
                 }
             })
     }
 
-    private func deleteTables(before state: TableState) {
-        _ = desk.perform { (desk) throws(StorageError) in
-            TableFiles(directory, environment.fileSystem).link(to: state.generation, noticed: handlers.noticed)
-            try TableFiles(directory, environment.fileSystem).delete { $0 < state.generation }
-            desk.isInstalling = false
+    private func deleteTables(before tableState: TableState) {
+        _ = state.perform { (state) throws(StorageError) in
+            TableFiles(directory, environment.fileSystem).link(to: tableState.generation, noticed: handlers.noticed)
+            try TableFiles(directory, environment.fileSystem).delete { $0 < tableState.generation }
+            state.isInstalling = false
         }
         make()
     }
 
-    /// The replay reads this many rows at a time, so that commits can come in between.
+    /// The replay after an installation reads at most this many log rows at a time, so that the ledger can commit in between.
     private static let rowsMax = 4096
 
     private func replay(_ installation: Installation, from slot: Slot) {

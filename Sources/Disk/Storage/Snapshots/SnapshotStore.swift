@@ -3,18 +3,22 @@ package import DecreeReplica
 import DecreeSQLite
 import DecreeShardState
 
-/// A replica's snapshots on the disk, with an executor of their own. Most are copies of the table, made for others. One may be a peer's, received to
-/// become the table.
+/// Manages a replica's snapshot files, on an executor of their own so that the table does not wait for them. It copies the table into
+/// snapshots for peers and backups, and it receives a peer's snapshot to replace a table that has fallen behind the log.
+///
+/// An *offer* names a finished snapshot by its slot, size and hash. A snapshot is *agreed* once a quorum had the same rows at its slot, and
+/// *covered* once this replica's table has reached that slot (docs/internals/snapshot-files.md).
 package final class SnapshotStore: SnapshotPort, Sendable {
     let executor: any StorageExecutor
     let handlers: StorageHandlers
     let environment: StorageEnvironment
     let table: TableStore
     let ledger: LedgerStore
-    /// The owner and incarnation that a received snapshot gets when it becomes the table. The generation here is that of no table.
+    /// The owner and incarnation that a received snapshot gets when it becomes the table. Its generation is that of the table at the start,
+    /// and is not updated: an installed snapshot gets a higher one.
     let expected: TableState
     let directory: String
-    let desk: GuardedFile<SnapshotStoreState>
+    let state: GuardedFile<SnapshotStoreState>
 
     var space: SnapshotSpace { table.writer.snapshotSpace }
 
@@ -22,7 +26,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     static let retryInterval = TimeSpan.milliseconds(500)
 
     init(
-        _ desk: SnapshotStoreState, directory: String, expected: TableState, table: TableStore, ledger: LedgerStore,
+        _ state: SnapshotStoreState, directory: String, expected: TableState, table: TableStore, ledger: LedgerStore,
         environment: StorageEnvironment,
         executor: any StorageExecutor, handlers: StorageHandlers
     ) {
@@ -33,10 +37,10 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         self.ledger = ledger
         self.expected = expected
         self.directory = directory
-        var desk: SnapshotStoreState = desk
-        let hasFiles: Bool = desk.hasFiles
-        desk.isReviewPlanned = hasFiles
-        self.desk = GuardedFile(desk, failed: handlers.failed)
+        var state: SnapshotStoreState = state
+        let hasFiles: Bool = state.hasFiles
+        state.isReviewPlanned = hasFiles
+        self.state = GuardedFile(state, failed: handlers.failed)
         guard hasFiles else { return }
         review()
         watchTransfer()
@@ -45,10 +49,10 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     package func offer(atLeast: Slot, isFresh: Bool) {
         executor.enqueue { [self] in
             guard !expected.incarnation.isWitness else { return handlers.completed(.snapshotOffered(nil)) }
-            // Offers are answered in order, so none overtakes one that waits.
-            let found: SnapshotOffer?? = desk.perform { (desk) throws(StorageError) in
-                if !isFresh, desk.waiting.isEmpty, let offer = try intactOffer(atLeast: atLeast, &desk) { return offer }
-                desk.waiting.append(atLeast)
+            // Requests for offers are answered in order, so an existing snapshot is offered only if no earlier request waits.
+            let found: SnapshotOffer?? = state.perform { (state) throws(StorageError) in
+                if !isFresh, state.waiting.isEmpty, let offer = try intactOffer(atLeast: atLeast, &state) { return offer }
+                state.waiting.append(atLeast)
                 return nil
             }
             guard let found else { return }
@@ -58,9 +62,9 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 
     package func read(_ request: ChunkRequest) {
         executor.enqueue { [self] in
-            let chunk: SnapshotChunk?? = desk.perform { (desk) throws(StorageError) in
-                guard let offer = desk.folder.offer(at: request.slot), request.offset < offer.byteCount,
-                    let bytes = try use(offer, &desk, { (desk) throws(StorageError) in try desk.folder.read(offer, at: request.offset) })
+            let chunk: SnapshotChunk?? = state.perform { (state) throws(StorageError) in
+                guard let offer = state.folder.offer(at: request.slot), request.offset < offer.byteCount,
+                    let bytes = try use(offer, &state, { (state) throws(StorageError) in try state.folder.read(offer, at: request.offset) })
                 else { return nil }
                 return SnapshotChunk(
                     slot: offer.slot.rawValue, byteCount: offer.byteCount, hash: offer.hash, offset: request.offset, bytes: bytes)
@@ -71,12 +75,12 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 
     package func judge(_ slot: Slot, _ judgement: SnapshotJudgement) {
         executor.enqueue { [self] in
-            // On a full disk the snapshot stays without its agreement.
-            let isOpen: Result<Void, StorageError>? = desk.attempt { (desk) throws(StorageError) in
+            // A full disk is not fatal here: the snapshot just stays unmarked, as if no quorum had agreed on it.
+            let isOpen: Result<Void, StorageError>? = state.attempt { (state) throws(StorageError) in
                 switch judgement {
-                case .isRight: try desk.folder.agree(on: slot)
-                case .isDisputed, .isWrong: try desk.folder.delete(slot)
-                case .isDoubted: try checkRows(at: slot, &desk)
+                case .isRight: try state.folder.agree(on: slot)
+                case .isDisputed, .isWrong: try state.folder.delete(slot)
+                case .isDoubted: try checkRows(at: slot, &state)
                 }
             }
             if isOpen != nil, judgement == .isWrong {
@@ -85,68 +89,72 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         }
     }
 
-    /// Ends the work under way, then closes what is open.
+    /// Closes the store after the work that is already enqueued, and releases its claims on disk space.
     package func close() {
-        desk.beginClosing()
+        state.beginClosing()
         executor.enqueue { [self] in
-            _ = desk.perform { (desk) throws(StorageError) in
-                space.setExpendable([], in: desk.folder.path)
-                space.release(desk.folder.adoptingPath)
-                space.release(desk.folder.makingPath)
+            _ = state.perform { (state) throws(StorageError) in
+                space.setExpendable([], in: state.folder.path)
+                space.release(state.folder.adoptingPath)
+                space.release(state.folder.makingPath)
             }
-            desk.close()
+            state.close()
         }
     }
 
-    private func intactOffer(atLeast: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) -> SnapshotOffer? {
-        while let offer = desk.folder.newestAgreed(atLeast: atLeast) {
-            if try offerAgain(offer, &desk) { return offer }
+    private func intactOffer(atLeast: Slot, _ state: inout SnapshotStoreState) throws(StorageError) -> SnapshotOffer? {
+        while let offer = state.folder.newestAgreed(atLeast: atLeast) {
+            if try offerAgain(offer, &state) { return offer }
         }
         return nil
     }
 
-    /// Checks a kept snapshot for its next reader. If it is damaged, deletes it and returns false.
-    private func offerAgain(_ offer: SnapshotOffer, _ desk: inout SnapshotStoreState) throws(StorageError) -> Bool {
+    /// Verifies an existing snapshot before it is offered to another reader. If it is damaged, deletes it and returns false.
+    private func offerAgain(_ offer: SnapshotOffer, _ state: inout SnapshotStoreState) throws(StorageError) -> Bool {
         let slot: Slot = offer.slot
-        let isOffered: Bool? = try use(offer, &desk) { (desk) throws(StorageError) in
-            guard try desk.folder.isIntact(offer) else { return nil }
-            // An older release may have copied damage from its table, which the hash does not show.
-            let isInherited = desk.folder[slot].stage == .unused && desk.folder[slot].isCovered
-            if isInherited, try damage(in: desk.folder.filePath(slot), hasMakersHash: true) != nil { return nil }
-            desk.folder[slot].stage = .offered
+        let isOffered: Bool? = try use(offer, &state) { (state) throws(StorageError) in
+            guard try state.folder.isIntact(offer) else { return nil }
+            // A snapshot from an earlier process may be by an older release, which could copy damage from its table. The file's hash does
+            // not show such damage, so check the contents too.
+            let isInherited = state.folder[slot].stage == .unused && state.folder[slot].isCovered
+            if isInherited, try damage(in: state.folder.filePath(slot), hasMakersHash: true) != nil { return nil }
+            state.folder[slot].stage = .offered
             return true
         }
         return isOffered != nil
     }
 
-    /// Runs `body`, which reads a kept snapshot, and returns nil if it has deleted it as damaged. The result is also nil if the file is gone.
+    /// Runs `body`, which reads a snapshot's file, and returns its result. `body` returns nil to report damage. In that case, or if the
+    /// file is gone, this deletes the snapshot and returns nil.
     private func use<Value>(
-        _ offer: SnapshotOffer, _ desk: inout SnapshotStoreState, _ body: (inout SnapshotStoreState) throws(StorageError) -> Value?
+        _ offer: SnapshotOffer, _ state: inout SnapshotStoreState, _ body: (inout SnapshotStoreState) throws(StorageError) -> Value?
     ) throws(StorageError) -> Value? {
-        defer { publish(&desk) }
+        defer { publish(&state) }
         do throws(StorageError) {
-            if desk.folder.exists(offer.slot) {
-                if let value = try body(&desk) { return value }
+            if state.folder.exists(offer.slot) {
+                if let value = try body(&state) { return value }
                 handlers.noticed(
-                    "\(desk.folder.filePath(offer.slot)) is not what was written, and is gone: a new snapshot will be made when needed")
+                    "\(state.folder.filePath(offer.slot)) is not what was written, and is gone: a new snapshot will be made when needed")
             }
         } catch {
-            if desk.folder.exists(offer.slot) {
-                // The error ends this process. The file must not end the next one too.
-                if desk.folder[offer.slot].isCovered { try? desk.folder.delete(offer.slot) }
+            if state.folder.exists(offer.slot) {
+                // This error ends the process. Delete the file if the table has all its writes, so that it does not end the next process
+                // too.
+                if state.folder[offer.slot].isCovered { try? state.folder.delete(offer.slot) }
                 throw error
             }
         }
-        try desk.folder.delete(offer.slot)
+        try state.folder.delete(offer.slot)
         return nil
     }
 
-    /// Bad memory or a bug may have changed a page before it got its sum. A snapshot with its hash then has the table's own damage.
-    private func checkRows(at slot: Slot, _ desk: inout SnapshotStoreState) throws(StorageError) {
-        guard let offer = desk.folder.offer(at: slot) else { return }
-        _ = try use(offer, &desk) { (desk) throws(StorageError) -> Bool? in
-            guard try desk.folder.isIntact(offer) else { return nil }
-            guard let damage = try damage(in: desk.folder.filePath(slot)) else { return true }
+    /// Reads all rows of a snapshot in which a backup has found damage. Bad memory or a bug may have changed a page before it got its
+    /// checksum. So if the file matches its hash and still has damaged rows, they came from the table, which is then checked too.
+    private func checkRows(at slot: Slot, _ state: inout SnapshotStoreState) throws(StorageError) {
+        guard let offer = state.folder.offer(at: slot) else { return }
+        _ = try use(offer, &state) { (state) throws(StorageError) -> Bool? in
+            guard try state.folder.isIntact(offer) else { return nil }
+            guard let damage = try damage(in: state.folder.filePath(slot)) else { return true }
             table.damage.suspect("its copy is damaged: \(damage)")
             return nil
         }
@@ -164,13 +172,14 @@ package final class SnapshotStore: SnapshotPort, Sendable {
 
     // MARK: Making
 
-    /// Call it on the executor. It makes one snapshot at a time, and requests that come meanwhile get the same one.
+    /// Starts copying the table if a request waits for a snapshot, and none is being made or installed. Requests that arrive during the
+    /// copy are answered with the same snapshot.
     func make() {
-        let path: String?? = desk.perform { (desk) throws(StorageError) in
-            guard !desk.isMaking, !desk.waiting.isEmpty, !desk.isInstalling else { return nil }
-            desk.isMaking = true
-            try desk.folder.clearMaking()
-            return desk.folder.makingPath
+        let path: String?? = state.perform { (state) throws(StorageError) in
+            guard !state.isMaking, !state.waiting.isEmpty, !state.isInstalling else { return nil }
+            state.isMaking = true
+            try state.folder.clearMaking()
+            return state.folder.makingPath
         }
         guard let path, let path else { return }
         table.makeSnapshot(at: path) { [self] result in
@@ -185,9 +194,9 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     }
 
     private func finish(_ copy: TableCopy, _ group: GroupRecord) {
-        let outcome = desk.attempt { (desk) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> in
+        let outcome = state.attempt { (state) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> in
             do throws(StorageError) {
-                return try keep(copy, group, &desk)
+                return try keep(copy, group, &state)
             } catch {
                 guard error.kind == .damaged else { throw error }
                 if copy.checksums.mismatch == nil { table.damage.suspect("its copy is damaged: \(error)") }
@@ -202,13 +211,13 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     }
 
     private func keep(
-        _ copy: TableCopy, _ group: GroupRecord, _ desk: inout SnapshotStoreState
+        _ copy: TableCopy, _ group: GroupRecord, _ state: inout SnapshotStoreState
     ) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> {
-        let state = copy.state
-        let path: String = desk.folder.makingPath
-        // The table is still the same. Keep the old file, since a transfer may be reading it.
-        if let offer = desk.folder.offer(at: state.appliedUpTo), try offerAgain(offer, &desk) {
-            try desk.folder.clearMaking()
+        let tableState = copy.state
+        let path: String = state.folder.makingPath
+        // A snapshot at this slot exists already. Keep that file and discard the copy, since a transfer may be reading it.
+        if let offer = state.folder.offer(at: tableState.appliedUpTo), try offerAgain(offer, &state) {
+            try state.folder.clearMaking()
             return .success(offer)
         }
         try SnapshotFile.finish(path, group, vfs: environment.vfs, checksums: copy.checksums)
@@ -223,14 +232,14 @@ package final class SnapshotStore: SnapshotPort, Sendable {
         }
         if let shortage { return .failure(.lacksSpace(shortage)) }
         try environment.fileSystem.sync(path)
-        let offer: SnapshotOffer = try desk.folder.keep(state, byteCount: size, hash: hash, countMax: environment.limits.snapshotsMax)
-        desk.folder[offer.slot].stage = .offered
-        publish(&desk)
+        let offer: SnapshotOffer = try state.folder.keep(tableState, byteCount: size, hash: hash, countMax: environment.limits.snapshotsMax)
+        state.folder[offer.slot].stage = .offered
+        publish(&state)
         return .success(offer)
     }
 
     private func giveUp(_ failure: SnapshotFailure) {
-        _ = desk.perform { (desk) throws(StorageError) in try desk.folder.clearMaking() }
+        _ = state.perform { (state) throws(StorageError) in try state.folder.clearMaking() }
         switch failure {
         case .lacksSpace(let shortage): handlers.completed(.snapshotLacksSpace(shortage))
         case .other(let error):
@@ -241,30 +250,30 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     }
 
     private func answer(_ offer: SnapshotOffer?) {
-        let waiting = desk.perform { (desk) throws(StorageError) in
-            defer { desk.waiting = [] }
-            desk.isMaking = false
-            space.release(desk.folder.makingPath)
-            return desk.waiting
+        let waiting = state.perform { (state) throws(StorageError) in
+            defer { state.waiting = [] }
+            state.isMaking = false
+            space.release(state.folder.makingPath)
+            return state.waiting
         }
-        // If the table is below the slot that was asked for, its snapshot is of no use there.
+        // A request for a higher slot than the snapshot's gets nil, since the snapshot is of no use to it.
         for atLeast in waiting ?? [] { handlers.completed(.snapshotOffered(offer.flatMap { $0.slot >= atLeast ? $0 : nil })) }
     }
 }
 
-/// The state of a snapshot store.
+/// The mutable state of a `SnapshotStore`: its files, and the copy, transfer or installation in progress.
 struct SnapshotStoreState: Sendable {
     var folder: SnapshotFolder
     var receiver: SnapshotReceiver
-    /// Chunks that are not stored yet, in order. The sender limits how many there are.
+    /// Received chunks that are not written to the disk yet, in order. The sender limits how many there are.
     var chunks: [SnapshotChunk] = []
     var isMaking = false
     var isInstalling = false
-    /// The lowest slot that each unanswered request for an offer accepts.
+    /// One element for each request that waits for a snapshot: the lowest slot at which a snapshot is of use to it.
     var waiting: [Slot] = []
     var isReviewPlanned: Bool = false
     var isWatchPlanned: Bool = false
-    /// How often the incoming transfer was checked since its last piece was stored.
+    /// How many periodic checks of the incoming transfer have run since its last chunk was stored.
     var idleChecks: Int = 0
 
     var hasFiles: Bool { !folder.kept.isEmpty || receiver.incoming != nil }

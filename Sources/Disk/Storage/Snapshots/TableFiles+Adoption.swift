@@ -1,8 +1,9 @@
 import DecreeSQLite
 
 extension TableFiles {
-    /// Makes the file at `path`, which no connection has open, the next generation's table. On return it is durable under its name. The ledger does
-    /// not name it yet. `checksums` are those of the file as it was checked.
+    /// Turns the snapshot at `path`, which no connection has open, into the table file of the next generation. On return the file is
+    /// durable under its new name, but the ledger does not refer to it yet. `checksums` are the page checksums of the file as it was
+    /// verified.
     func adopt(
         _ path: String, checksums: PageChecksums, as expected: TableState, forgetsSessions: Bool = false, _ environment: StorageEnvironment
     ) throws(StorageError) -> TableState {

@@ -3,38 +3,38 @@ import DecreeReplica
 import DecreeRows
 package import DecreeSQLite
 
-/// Chosen entries of one shard without a gap, in a plain SQLite file or in `LogSegments`. A file is open only during a call, and only a
-/// page of entries is in memory.
+/// A backup's copy of one shard's log: consecutive chosen entries, in a plain SQLite file or in `LogSegments`. A file is open only during a
+/// call, and only one page (a few megabytes) of entries is in memory.
 ///
-/// Its owner knows up to which slot it counts. Rows behind that are written over.
+/// The caller keeps track of the last valid slot, and passes it when it opens the log. Stored entries beyond that slot are overwritten.
 package final class BackupLog {
     private let path: String
     private let environment: StorageEnvironment
     private let isDurable: Bool
     private var segments: LogSegments?
-    /// The slot that the entries follow.
+    /// The slot just before the log's first entry.
     package let start: Slot
     package private(set) var last: Slot
-    /// The stamp of the last entry that this value has appended.
+    /// The stamp of the last entry appended through this instance, or zero if there is none.
     package private(set) var lastStamp: Stamp = .zero
 
     private static let pageBytesMax: Int = 4 << 20
-    /// A restore may read while a follower writes.
+    /// How long to wait for SQLite's lock, since a restore may read the file while the backup follower writes it.
     private static let busyMilliseconds: Int32 = 30_000
-    /// The columns of a ledger's table, where `place` is the slot.
+    /// The same columns as a ledger's `log_rows`. Here the row id, `place`, is simply the slot.
     private static let schema: String = """
         CREATE TABLE IF NOT EXISTS log_rows (
             place INTEGER PRIMARY KEY, slot INTEGER NOT NULL, ballot_round INTEGER NOT NULL, ballot_node INTEGER NOT NULL,
             stamp INTEGER NOT NULL, kind INTEGER NOT NULL, payload BLOB NOT NULL, checksum INTEGER NOT NULL)
         """
 
-    /// The file has the entries up to `last` already.
+    /// Opens a log in one SQLite file, which already has the entries up to `last`. Without `last`, the log is empty.
     package init(path: String, after start: Slot, through last: Slot? = nil, isDurable: Bool = false, environment: StorageEnvironment) {
         (self.path, self.environment, self.isDurable, self.start, self.last) = (path, environment, isDurable, start, last ?? start)
     }
 
-    /// A durable log that may be copied while it grows. A copy of a SQLite file could have pages of different transactions.
-    /// When `copyCount` has changed, further entries go into a new file.
+    /// Opens a durable log in append-only segment files, which may be copied while they grow. A copy of a SQLite file could mix pages of
+    /// different transactions. `copyCount` returns how many copies of the directory have begun, and each change starts a new segment.
     package convenience init(
         segments prefix: String, after start: Slot, through last: Slot, environment: StorageEnvironment,
         copyCount: @escaping () -> Int = { 0 }
@@ -43,7 +43,8 @@ package final class BackupLog {
         segments = LogSegments(prefix, environment.fileSystem, copyCount: copyCount)
     }
 
-    /// Adds an answer of `DECREE LOG READ`, and returns up to which slot that node has entries. Nil if the bytes are no page that follows `last`.
+    /// Appends the entries in a reply to `DECREE LOG READ`, and returns up to which slot the replying node has entries. Returns nil if the
+    /// reply is malformed, or does not begin right after `lastSlot`.
     package func append(page bytes: [UInt8]) throws(StorageError) -> Slot? {
         guard let page = try? LogPage(bytes: bytes) else { return nil }
         guard let first = page.entries.first else { return min(page.availableUpTo, last) }
@@ -52,7 +53,7 @@ package final class BackupLog {
         return page.availableUpTo
     }
 
-    /// The entries follow `last`.
+    /// Appends consecutive entries, the first of which has to come right after `lastSlot`.
     package func append(_ entries: [SlottedEntry]) throws(StorageError) {
         guard let end = entries.last else { return }
         if let segments { try segments.append(entries) } else { try insert(entries) }
@@ -70,7 +71,7 @@ package final class BackupLog {
         try transaction.commit()
     }
 
-    /// It replaces those that begin at the same slot or later.
+    /// Stores a correction of entries' times. It replaces the stored corrections that begin at the same slot or later.
     package func add(_ correction: EntryTimes.Correction) throws(StorageError) {
         if let segments { return try segments.add(correction) }
         let connection: Connection = try connect()
@@ -96,7 +97,7 @@ package final class BackupLog {
             })
     }
 
-    /// Passes the entries behind `first` and up to `end` to `body`, in their order.
+    /// Passes the entries after `first` and up to `end` to `body`, in order, one page at a time.
     package func forEachPage(after first: Slot = .none, through end: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void)
         throws(StorageError)
     {
@@ -109,7 +110,8 @@ package final class BackupLog {
         }
     }
 
-    /// The last entry that the files have without a gap. `damage` is nil if they just end there.
+    /// Returns the last entry that can be read without a gap, and the damage that stopped the reading. `damage` is nil if the files just
+    /// end there.
     package func lastStored() throws(StorageError) -> (row: SlottedEntry?, damage: StorageError?) {
         var found: SlottedEntry?
         do throws(StorageError) {
@@ -121,7 +123,7 @@ package final class BackupLog {
         return (found, nil)
     }
 
-    /// Throws if a file is gone, or the first or the last entry.
+    /// A cheap check of the log: throws if a segment file, the first entry or the last entry is missing.
     package func checkEnds() throws(StorageError) {
         try segments?.checkPresence()
         for slot in [start.next, last] where slot > start { try forEachPage(after: slot.advanced(by: -1), through: slot) { _ in } }
@@ -144,7 +146,8 @@ package final class BackupLog {
         return page
     }
 
-    /// A reader too has to roll back what a killed follower has left. SQLite opens a protected file for reading only.
+    /// Opens the file read-write even for reading, because SQLite may have to roll back the transaction of a killed backup follower. If the
+    /// file is write-protected, SQLite falls back to read-only.
     private func connect() throws(StorageError) -> Connection {
         try Database.connect(path, .readWrite, busyTimeout: Self.busyMilliseconds, vfs: environment.vfs)
     }

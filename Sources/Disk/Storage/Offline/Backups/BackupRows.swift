@@ -9,13 +9,13 @@ package final class BackupRows {
     private var machine: StateMachine
     private var rows: OverlaidRows
 
-    /// Each may have megabytes.
+    /// Elements are read in small batches, since each may have megabytes.
     private static let elementsPerBatch: Int = 64
 
     package var transfers: KeyTransfers { machine.transfers }
     package var libraries: [FunctionLibrary] { machine.libraries.all }
 
-    /// The file of an earlier release is migrated in a copy at `scratchPath`, which goes with this value.
+    /// Opens the backup at `path`. If an earlier release wrote it, a temporary copy at `scratchPath` is migrated and read instead.
     package init(path: String, scratchPath: String) throws(StorageError) {
         let state: TableState = try SnapshotContents(path: path, vfs: nil).state
         let isCurrent: Bool =
@@ -27,7 +27,7 @@ package final class BackupRows {
             try SnapshotFile.upgrade(scratchPath, nil)
         }
         let current: String = isCurrent ? path : scratchPath
-        // The open connection keeps the copy.
+        // The copy can be unlinked right away, since the open connection can still read it.
         defer { if !isCurrent { try? fileSystem.delete(scratchPath) } }
         self.path = path
         machine = try TableFile.machine(Database.connect(current, .immutable, vfs: nil))
@@ -35,7 +35,7 @@ package final class BackupRows {
         rows = OverlaidRows(OverlaidRows.Memory(state, machine), over: stored, cachedBytesMax: 8 << 20)
         do {
             try stored.holdPresentState()
-            // The backup may have been taken in the middle of a long command.
+            // Finish, in memory, any long command that was running when the backup was taken.
             var slot: UInt64 = state.appliedUpTo.rawValue
             while machine.deferred.wantsStep {
                 slot += 1
@@ -47,10 +47,10 @@ package final class BackupRows {
         }
     }
 
-    /// The log's time, in milliseconds since 1970.
+    /// The time by which the backup's keys expire: the log's clock at the backup's slot, in milliseconds since 1970.
     package var time: UInt64 { rows.time }
 
-    /// Passes the rows of the keys in these ranges to `body`, as a split would send them. They include what has expired.
+    /// Passes the rows of the keys in these ranges to `body`, in the form in which a shard's split sends them. Expired keys are included.
     package func forEachRow(in ranges: [KeyBounds], _ body: (Key, TransferredRow) throws -> Void) throws {
         let time: UInt64 = rows.time
         rows.forgetTime()
@@ -70,7 +70,7 @@ package final class BackupRows {
         }
     }
 
-    /// Keys that have expired may come.
+    /// Calls `body` for each key that `isWanted` accepts. Expired keys may be among them.
     package func forEachKey(where isWanted: (Key) -> Bool, _ body: (Key, any ReadableRows) throws -> Void) throws {
         var after: UInt64 = 0
         while case let page = try rows.keys(after: after, limit: 1000), let last = page.last {

@@ -3,10 +3,13 @@ import DecreeRows
 package import DecreeSQLite
 package import DecreeShardState
 
-/// A backup's copy of a table, which no other program has open. It goes on through the state machine, as a replica's table does. The file is
-/// open only during a call, so that a backup of many shards has one of them in memory at a time.
+/// A backup's copy of a table, which no other program has open. Shards are copied at different moments, so a backup *rolls each copy
+/// forward* by applying a `BackupLog` with the replicas' state machine. It then *settles* the copy: it finishes or drops the commands and
+/// transactions that are still open (docs/internals/backups.md).
+///
+/// The file is open only during a call, so that a backup of many shards has one of them in memory at a time.
 package struct BackupTable: Sendable {
-    /// What a tool wants to learn while entries are applied.
+    /// Optional callbacks through which a tool observes the entries that are applied.
     package struct Observer {
         package var watch: KeyWatch?
         package var onRefusal: ((Slot, RefusedCommands) -> Void)?
@@ -23,7 +26,7 @@ package struct BackupTable: Sendable {
         self.environment = environment
     }
 
-    /// Makes the file of a shard that has applied nothing.
+    /// Replaces the file with an empty table, which has applied nothing.
     package func makeEmpty(for owner: ReplicaOwner) throws(StorageError) {
         try SnapshotFile.replaceWithEmpty(path, for: owner, environment)
     }
@@ -41,10 +44,10 @@ package struct BackupTable: Sendable {
         try SnapshotFile.finish(path, group, vfs: environment.vfs)
     }
 
-    /// Reads all pages and rows, as a restore does. Throws `damaged` if that would refuse the file.
+    /// Verifies all pages and rows. Throws `damaged` if a restore would refuse the file.
     package func check() throws(StorageError) { _ = try SnapshotContents(path: path, vfs: environment.vfs) }
 
-    /// The last entry that it has applied, and how many keys it has.
+    /// Returns the slot and stamp of the last entry that the table has applied, and its number of keys.
     package func position() throws(StorageError) -> (slot: Slot, stamp: Stamp, keyCount: UInt64) {
         guard let state = try TableState.read(reader()) else { throw StorageError(.damaged, "\(path) has no state row") }
         return (state.appliedUpTo, state.stamp, state.keyCount)
@@ -59,10 +62,10 @@ package struct BackupTable: Sendable {
 
     package func transfers() throws(StorageError) -> KeyTransfers { try KeyTransfers(TransferTable.read(reader())) }
 
-    /// The transactions across shards that have a part in it.
+    /// Returns the open transactions across shards in which this shard is a participant.
     package func parts() throws(StorageError) -> [OpenTransaction] { try PartTable.read(reader()).all.map(\.open) }
 
-    /// Applies the entries of `log` up to `end`. The table is at one of its slots, or at its start.
+    /// Applies the entries of `log` up to `end`. The log has to have all entries after the table's current slot.
     package func rollForward(_ log: BackupLog, through end: Slot, _ observer: Observer = Observer()) throws(StorageError) {
         let start: Slot = try position().slot
         guard end > start || observer.watch != nil else { return }
@@ -70,21 +73,23 @@ package struct BackupTable: Sendable {
             try log.forEachPage(after: start, through: end) { (entries) throws(StorageError) in
                 for entry in entries { group.take(entry) }
                 try table.replay(entries)
-                // No replica takes these reports, and they would pile up.
+                // Discard the reports of changed transactions. Only a running replica consumes them, so they would pile up here.
                 _ = table.applied.takePartChanges()
                 observer.onProgress?(table.applied.appliedUpTo)
             }
         }
     }
 
-    /// Applies what `settle` has returned for another copy of the table, if that stood at the same slot.
+    /// Applies the entries that `settle` has returned for another copy of the table. Does nothing unless this copy is at the slot where
+    /// that one was.
     package func repeatSettling(_ entries: [SlottedEntry], _ observer: Observer) throws(StorageError) {
         guard try entries.first?.slot == position().slot.next else { return }
         try change(observer) { (table, _) throws(StorageError) in try table.replay(entries) }
     }
 
-    /// Finishes the long commands, cancels the writes that wait for locks, commits the parts that `commits` names, and drops all other parts.
-    /// That takes entries which no log of the cluster has. Returns them.
+    /// Leaves nothing open in the table: finishes the long commands, cancels the writes that wait for locks, commits the transactions
+    /// across shards that `commits` names, and aborts the others. It does so by applying entries of its own, which the cluster's log does
+    /// not have, and returns them.
     package func settle(committing commits: [TransactionID: [PreparedSlot]]) throws(StorageError) -> [SlottedEntry] {
         guard !Self.nextMutations(try TableFile.machine(reader()).deferred, commits).isEmpty else { return [] }
         var added: [SlottedEntry] = []
@@ -97,7 +102,7 @@ package struct BackupTable: Sendable {
         return added
     }
 
-    /// Like `settle`, but keeps the parts that `commits` does not name, for an operator to look at.
+    /// Like `settle`, but leaves open the transactions that `commits` does not name, for an operator to look at.
     package func finish(committing commits: [TransactionID: [PreparedSlot]], _ observer: Observer = Observer()) throws(StorageError) {
         try change(observer) { (table, _) throws(StorageError) in
             while let mutation = Self.nextMutations(table.applied.deferred, commits).first(where: Self.keepsParts) {
@@ -123,7 +128,8 @@ package struct BackupTable: Sendable {
 
     private static func nextMutations(_ deferred: DeferredCommands, _ commits: [TransactionID: [PreparedSlot]]) -> [Mutation] {
         if deferred.wantsStep { return [.step(workMax: .max)] }
-        // A write that waits for a lock may yet be refused by the cluster, so no decision of the backup may let it through.
+        // Cancel the writes that wait for locks before any decision releases those. The cluster may yet refuse such a write, so the backup
+        // must not apply it.
         if case let writes = deferred.waitingWrites, !writes.isEmpty { return [.cancel(writes)] }
         let parts: [OpenTransaction] = deferred.parts.all.map(\.open)
         let decisions: [Mutation] = parts.filter { $0.state != .committed }.map { part in
@@ -142,13 +148,13 @@ package struct BackupTable: Sendable {
         return connection
     }
 
-    /// Afterwards the file is like a snapshot again. The caller syncs it.
+    /// Opens the file as a table, runs `body`, and turns the file back into a snapshot, without a write-ahead log. The caller syncs it.
     private func change(_ observer: Observer = Observer(), _ body: (inout OpenTable, inout GroupRecord) throws(StorageError) -> Void)
         throws(StorageError)
     {
         guard let state = try TableState.read(reader()) else { throw StorageError(.damaged, "\(path) has no state row") }
         var group = try GroupRecord.read(reader())
-        // The table has to be closed before its write-ahead log can go.
+        // This nested function closes the table on return. Only then can its write-ahead log be removed.
         func apply() throws(StorageError) {
             let checksums = PageChecksums(PageMap(unknownBytes: try environment.fileSystem.byteCount(of: path) ?? 0))
             var table = try OpenTable(path: path, checksums: checksums, environment: environment, expected: state, hashEvery: .max)

@@ -1,9 +1,10 @@
 package import DecreePaxos
 
-/// When the entries of a followed log were written. That is their stamp, unless the follower has seen it lie in the future. Stamps never go
-/// back, so one leader whose clock was ahead spoils those of all its successors.
+/// Tells when each entry in a continuous backup's log was written, for a point-in-time restore. That is the entry's stamp, unless the stamp
+/// lay in the future when the backup follower fetched it. Stamps never decrease, so one leader whose clock was ahead also spoils the stamps
+/// of its successors.
 package struct EntryTimes {
-    /// None of these entries was acknowledged before `time`.
+    /// A time that replaces the stamps of the entries in `slots`, which lay in the future. None of them was acknowledged before `time`.
     package struct Correction {
         package let slots: ClosedRange<Slot>
         package let time: UInt64
@@ -14,14 +15,15 @@ package struct EntryTimes {
         }
     }
 
-    /// A stamp that is further ahead of the nodes' clocks says nothing of its entry.
+    /// How far a stamp may be ahead of the nodes' clocks and still be trusted as its entry's time.
     package static let skewMillisecondsMax: UInt64 = 1_000
 
-    /// Ascending.
+    /// The corrections, ascending by slot.
     private let corrections: [Correction]
     /// For each correction, the earliest time of it and all later ones.
     private let earliestTimes: [UInt64]
-    /// The last stamp was still ahead of the clocks in the follower's last round. Otherwise they may have been behind for a while, and not ahead.
+    /// Whether the log's last stamp was still ahead of the clocks when the backup follower last polled. Only then does `time(of:)` use
+    /// `upperBound(of:)`. Otherwise the clocks may just have been behind for a while, and the stamps right.
     package var endsAhead: Bool = false
 
     init(corrections: [Correction]) {
@@ -44,14 +46,15 @@ package struct EntryTimes {
         return low
     }
 
-    /// Nil unless the nodes' clocks have gone back since the entry was fetched. If they are right since, it was written before the result.
+    /// Returns the latest time at which the entry can have been written, given that the nodes' clocks were set back after it was fetched
+    /// and have been right since. Returns nil if they were not set back.
     package func upperBound(of row: SlottedEntry) -> UInt64? {
         let time: UInt64 = correction(of: row.slot)?.time ?? row.entry.stamp.rawValue
         guard let later = earliestTimes.dropFirst(count(upTo: row.slot)).first else { return nil }
         return time > later && time - later > Self.skewMillisecondsMax ? later : nil
     }
 
-    /// In milliseconds since 1970.
+    /// Returns the best estimate of when the entry was written, in milliseconds since 1970.
     package func of(_ row: SlottedEntry) -> UInt64 {
         (endsAhead ? upperBound(of: row) : nil) ?? correction(of: row.slot)?.time ?? row.entry.stamp.rawValue
     }

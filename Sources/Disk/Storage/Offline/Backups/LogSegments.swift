@@ -5,17 +5,19 @@ import DecreeReplica
 import DecreeRows
 import DecreeSQLite
 
-/// The files `PREFIX.SLOT.log` of a followed log. They only grow, so a copy has a valid beginning of each, whenever it was taken.
+/// The segment files `PREFIX.SLOT.log` in which a continuous backup keeps a shard's log. They are append-only, so a copy taken at any
+/// moment has a valid prefix of each.
 ///
-/// A segment has the entries from its slot on, and counts up to where the next one begins. It is a series of frames: the last slot u64, the
-/// length of the body u64, its checksum u64, and the body. That is a `LogPage`. With the slot 0 it is an `EntryTimes.Correction`: three u64.
+/// A segment has the entries from its slot on, and is valid up to where the next one begins. It is a series of frames, each with three u64
+/// (last slot, length of the body, checksum of the body) and then the body, a `LogPage`. If the slot is 0, the body is instead an
+/// `EntryTimes.Correction`, as three u64.
 final class LogSegments {
     private struct Frame {
         let last: Slot
         let checksum: UInt64
         let bytes: ArraySlice<UInt8>
 
-        /// Nil if the frame is damaged.
+        /// The frame's body, or nil if it does not match its checksum.
         var body: [UInt8]? {
             let body: [UInt8] = Array(bytes)
             return Checksum.of(body, seed: last.rawValue) == checksum ? body : nil
@@ -28,23 +30,25 @@ final class LogSegments {
     /// The result of `copyCount` at the last append.
     private var lastCopyCount: Int = 0
     private var listed: [Slot]?
-    /// The segment that this value has begun. An earlier process may have left half a frame in its own.
+    /// The segment that appends go to. It is always one that this instance has created, since an earlier process may have left half a frame
+    /// at the end of its last one.
     private var current: (path: String, byteCount: UInt64)?
 
     private static let segmentBytes: UInt64 = 4 << 20
     private static let headerBytes: Int = 24
 
-    /// `prefix` has a directory.
+    /// `prefix` is the segments' path without `.SLOT.log`, and has to include a directory. `copyCount` returns how many copies of that
+    /// directory have begun.
     init(_ prefix: String, _ fileSystem: any StorageFileSystem, copyCount: @escaping () -> Int) {
         self.prefix = prefix
         self.fileSystem = fileSystem
         self.copyCount = copyCount
     }
 
-    /// The bytes are durable on return, and the names after the next sync of the directory.
+    /// Appends consecutive entries. They are durable on return, but the name of a new segment only after the next sync of the directory.
     ///
-    /// Segments that a killed follower has left behind its last round are written again. If they were deleted, a copy could keep them, and
-    /// they would hide later entries there.
+    /// A killed backup follower may have left segments beyond its last recorded slot. Those are rewritten under the same names, and not
+    /// just deleted: a copy of the directory could keep a deleted one, which would hide later entries there.
     func append(_ entries: [SlottedEntry]) throws(StorageError) {
         var rest: ArraySlice<SlottedEntry> = entries[...]
         while let first = rest.first?.slot {
@@ -53,7 +57,7 @@ final class LogSegments {
             let page: [SlottedEntry] = Array(rest.prefix { $0.slot < next })
             let last: Slot = first.advanced(by: page.count - 1)
             let frame: [UInt8] = Self.frame(LogPage(page, availableUpTo: last).bytes, last: last)
-            // This comes just before the write, so that a copy can hardly begin in between.
+            // Check for a new copy of the directory as late as possible, so that one can hardly begin between the check and the write.
             let copies: Int = copyCount()
             if copies != lastCopyCount || current?.byteCount ?? .max >= Self.segmentBytes || all.contains(first) {
                 try fileSystem.delete(path(first))
@@ -71,7 +75,8 @@ final class LogSegments {
         try write(Self.frame(body, last: .none))
     }
 
-    /// The entries that one segment has of this range. Empty if the files end before it, and an error if its first frame is damaged.
+    /// Returns the entries after `reached` and up to `end`, as far as one segment has them. The result is empty if the files end before
+    /// that range. Throws if the first frame that is needed is damaged.
     func page(after reached: Slot, through end: Slot) throws(StorageError) -> [SlottedEntry] {
         let all: [Slot] = try firstSlots()
         guard let first = all.last(where: { $0 <= reached.next }) else { return [] }
@@ -90,7 +95,7 @@ final class LogSegments {
         return page
     }
 
-    /// Ascending. It reads all segments up to `end`.
+    /// Returns the stored corrections of entries' times, ascending by slot. It reads all segments up to `end` for that.
     func corrections(through end: Slot) throws(StorageError) -> [EntryTimes.Correction] {
         var all: [EntryTimes.Correction] = []
         for first in try firstSlots() where first <= end {
@@ -103,7 +108,7 @@ final class LogSegments {
         return all
     }
 
-    /// Throws if a segment is gone that this value has seen.
+    /// Throws if a segment that this instance has listed or written no longer exists.
     func checkPresence() throws(StorageError) {
         for first in try firstSlots() where try fileSystem.byteCount(of: path(first)) == nil { throw .damaged(path(first), "it is gone") }
     }
@@ -111,7 +116,7 @@ final class LogSegments {
     private func path(_ first: Slot) -> String { "\(prefix).\(first.rawValue).log" }
 
     private func firstSlots() throws(StorageError) -> [Slot] {
-        if let listed { return listed }
+        if let listed = listed { return listed }
         let slash: String.Index = prefix.lastIndex(of: "/") ?? prefix.startIndex
         let stem: String = "\(prefix[slash...].dropFirst())."
         let names: [String] = try fileSystem.names(in: String(prefix[..<slash])).filter { $0.hasPrefix(stem) && $0.hasSuffix(".log") }
@@ -133,7 +138,7 @@ final class LogSegments {
         current = (path, offset + UInt64(frame.count))
     }
 
-    /// Leaves out a last frame that is cut short.
+    /// Reads the frames of the segment that begins at slot `first`, without a last frame that is cut short.
     private func frames(of first: Slot) throws(StorageError) -> [Frame] {
         guard let byteCount = try fileSystem.byteCount(of: path(first)), byteCount > 0 else { return [] }
         var rest: ArraySlice<UInt8> = try fileSystem.read(path(first), at: 0, count: Int(byteCount))[...]

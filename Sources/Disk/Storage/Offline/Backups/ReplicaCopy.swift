@@ -2,19 +2,20 @@ import DecreeInvariants
 import DecreePaxos
 package import DecreeSQLite
 
-/// What a restore takes from a stopped replica: the sound end of its log, and the oldest sound table that this log continues.
+/// What a restore takes from a stopped replica: its log after the last damaged entry, and the oldest intact snapshot or table that this
+/// part of the log can roll forward.
 package struct ReplicaCopy {
     package let replica: StoredReplica
-    /// The slot that the sound end of the log follows.
+    /// The slot after which the log is complete and intact.
     private let start: Slot
-    /// The file of a snapshot or of the table. Nil if the log begins at slot 1.
+    /// The path of the snapshot or table to roll forward. Nil if the log begins at slot 1, so that an empty table will do.
     private let base: String?
 
-    /// Throws `damaged` if the files can't give all that the replica knows to be chosen.
+    /// Chooses the files to copy. Throws `damaged` if they can't reproduce every slot that the replica knows to be chosen.
     package init(of replica: StoredReplica) throws(StorageError) {
-        // The table's own damage counts only if the table is needed.
+        // Ignore an unreadable table here, since a snapshot or the log alone may be enough.
         let damage = try replica.log.scan(appliedUpTo: (try? replica.table())?.appliedUpTo ?? .none)
-        // An open row may have gone to the place of a chosen one, where only a scan of the whole log finds it.
+        // The scan covers the whole log, because damage may have moved the row of an open slot to the row id of a chosen one.
         if let slot = damage.open.first?.lowerBound { throw .damaged(replica.ledgerPath, "it has no sound row at slot \(slot)") }
         self.replica = replica
         start = damage.chosen.last?.upperBound ?? replica.compactedUpTo
@@ -31,40 +32,44 @@ package struct ReplicaCopy {
         return table.path
     }
 
-    /// The log includes the entries that the replica or the `others` of its group have accepted without learning their fate, since those may
-    /// have been acknowledged. A slot without one gets no operation. That is what a leader would do with the promises of these replicas.
+    /// Copies the table to `table` and the log to `logPath`, and returns that log. It includes the entries that this replica or the
+    /// `others` of its group have accepted but do not know to be chosen, since those may have been acknowledged. Gaps between them get
+    /// no-operations, as a new leader would fill them after phase 1.
     package func write(to table: BackupTable, logPath: String, with others: [StoredReplica]) throws(StorageError) -> BackupLog {
-        if let base { try table.copy(from: base) } else { try table.makeEmpty(for: replica.owner) }
+        if let base = base { try table.copy(from: base) } else { try table.makeEmpty(for: replica.owner) }
         return try writeLog(to: logPath, with: others)
     }
 
-    /// Like `write`, but copies rows instead of pages. The check has not read the free pages and the views, which may be damaged too.
+    /// Like `write`, but copies the table row by row instead of page by page. That leaves behind any damage in free pages and views, which
+    /// the check of the rows has not read.
     package func salvage(to table: BackupTable, logPath: String, with others: [StoredReplica]) throws(StorageError) -> (
         BackupLog, TableLosses
     ) {
-        guard let base else { return (try write(to: table, logPath: logPath, with: others), TableLosses()) }
+        guard let base = base else { return (try write(to: table, logPath: logPath, with: others), TableLosses()) }
         let outcome = try TableRepair.run(from: DamagedTable(path: base), to: table.path, as: replica.owner, slot: .atLeast(start))
         return (try writeLog(to: logPath, with: others), outcome.losses)
     }
 
     private func writeLog(to logPath: String, with others: [StoredReplica]) throws(StorageError) -> BackupLog {
         invariant(others.allSatisfy { $0.genesis == replica.genesis }, "only the logs of one group are merged")
-        let known = max(start, replica.chosenUpTo)
+        let chosenUpTo = max(start, replica.chosenUpTo)
         var open: [Slot: SlottedEntry] = [:]
-        func take(_ rows: [SlottedEntry]) {
-            for row in rows where row.slot > known && row.entry.ballot >= open[row.slot]?.entry.ballot ?? .zero { open[row.slot] = row }
+        func keepHighestBallots(_ rows: [SlottedEntry]) {
+            for row in rows where row.slot > chosenUpTo && row.entry.ballot >= open[row.slot]?.entry.ballot ?? .zero {
+                open[row.slot] = row
+            }
         }
-        // `meetsEveryQuorum` does not count another replica whose rows are damaged.
-        for other in others { _ = try other.log.scan(after: known, take) }
+        // Damage in the others' logs is ignored here, since `intersectsEveryQuorum` does not count such a replica.
+        for other in others { _ = try other.log.scan(after: chosenUpTo, keepHighestBallots) }
         let log = BackupLog(path: logPath, after: start, environment: .operatingSystem())
         try replica.log.forEachPage(after: start) { (rows) throws(StorageError) in
-            take(rows)
-            try log.append(rows.filter { $0.slot <= known })
+            keepHighestBallots(rows)
+            try log.append(rows.filter { $0.slot <= chosenUpTo })
         }
-        let chosenSomewhere = others.map(\.chosenUpTo).reduce(known, max)
+        let chosenSomewhere = others.map(\.chosenUpTo).reduce(chosenUpTo, max)
         var tail: [SlottedEntry] = []
         for row in open.values.sorted(by: { $0.slot < $1.slot }) {
-            var next = (tail.last?.slot ?? known).next
+            var next = (tail.last?.slot ?? chosenUpTo).next
             guard row.slot == next || next > chosenSomewhere else { break }
             while next < row.slot {
                 tail.append(SlottedEntry(slot: next, entry: Entry(ballot: .zero, stamp: row.entry.stamp, content: .noOperation)))

@@ -4,11 +4,12 @@ import DecreeShardState
 
 /// Creates a replica's directory from a backup, while the node is stopped.
 ///
-/// The replica gets a new incarnation. It has promised nothing, and votes only once all first members of its group hold the same backup. It has the
-/// backup's keys but not its sessions, because no client of the old cluster continues one. A witness takes only the origin from the backup.
+/// The replica gets a new incarnation. It has promised nothing, and votes only once all first members of its group hold the same backup. It
+/// has the backup's keys but not its sessions, because no client of the old cluster continues one. A witness takes only the backup's slot
+/// and hash, its `Origin`.
 package enum ReplicaRestore {
-    /// `backup` is a snapshot's file, which stays unchanged. The directory of `replica` is still empty. On return everything is durable. A failed
-    /// attempt leaves files that are not a replica: the node's `RestoreMark` is still there.
+    /// Restores the snapshot file `backup`, which stays unchanged, into the empty directory of `replica`. On return everything is durable.
+    /// After a failure the node's `RestoreMark` is still there, so the leftover files are never opened as a replica.
     package static func restore(
         _ backup: String, to replica: ReplicaDirectory, environment: StorageEnvironment = .operatingSystem(), random: () -> UInt64
     ) throws(StorageError) -> Origin {
@@ -34,7 +35,7 @@ package enum ReplicaRestore {
         let checksums = try TableChecksums(path: copy, environment: environment).compute()
         let table = try TableFiles(replica.path, fileSystem).adopt(
             copy, checksums: checksums, as: expected, forgetsSessions: true, environment)
-        // The first start reports a link that can't be made.
+        // Ignore a failure to link to the table. The first start tries again, and reports it.
         TableFiles(replica.path, fileSystem).link(to: table.generation) { _ in }
         // The ledger comes last: without one, the directory is not a replica.
         let fresh = LedgerFile.Fresh(
@@ -48,8 +49,8 @@ package enum ReplicaRestore {
 }
 
 extension StorageFileSystem {
-    /// Copies a file that no connection has open, piece by piece. The caller syncs the copy when it renames it. Returns false if the file is empty,
-    /// or shrinks meanwhile.
+    /// Copies a file that no connection has open, chunk by chunk, without syncing the copy. Returns false if the file is empty, or shrinks
+    /// meanwhile.
     @discardableResult package func copy(_ path: String, to other: String) throws(StorageError) -> Bool {
         guard let byteCount = try byteCount(of: path) else { throw StorageError(.other, "\(path) is missing") }
         var offset: UInt64 = 0

@@ -1,23 +1,24 @@
 package import DecreePaxos
 package import DecreeSQLite
 
-/// What `decree restore --salvage` takes from a damaged replica: the sound rows of its newest table, and the sound entries that follow.
-/// It needs no ledger. The replica's files stay as they are.
+/// What `decree restore --salvage` takes from a damaged replica: the intact rows of its newest table, and the intact log entries after that
+/// table's slot. It works even without a ledger, and never changes the replica's files.
 package struct ReplicaSalvage {
-    /// How far the newest table and the sound entries behind it reach.
+    /// The last slot that the salvage reaches, with the newest table and the intact entries after it.
     package let lastSlot: Slot
     private let directory: String
-    /// The replica's own log and those of its group, with the slots behind which they begin.
+    /// The logs of this replica and of the others in its group, each with the slot up to which it is compacted.
     private let logs: [(log: StoredLog, start: Slot)]
-    /// The tables and snapshots, newest first.
+    /// The replica's tables and snapshots, newest first.
     private let tables: [(slot: Slot, path: String)]
 
-    /// `members` are replicas of the shard with sound ledgers. They lend their logs.
+    /// Finds the tables and logs to salvage. `members` are replicas of the shard with intact ledgers, whose logs can fill gaps in this
+    /// one's.
     package init(directory: String, members: [StoredReplica] = []) throws(StorageError) {
         let replica = try? StoredReplica(directory: directory)
         var files = StoredReplica.snapshots(in: directory)
         for generation in try TableFiles(directory, FileSystem()).generations().sorted() {
-            // The ledger compacts only what the table has.
+            // The table has reached at least `compactedUpTo`, since the ledger compacts only entries that the table has.
             files.append((replica?.compactedUpTo ?? .none, ReplicaDirectory.tablePath(directory, generation: generation)))
         }
         var tables: [(slot: Slot, path: String)] = []
@@ -36,7 +37,7 @@ package struct ReplicaSalvage {
         lastSlot = last
     }
 
-    /// Passes the entries that follow `first` without a gap. Of several at one slot, the highest ballot counts, as for a new leader.
+    /// Passes the consecutive entries after `first` to `body`. If several logs have a slot, the highest ballot wins, as for a new leader.
     private static func forEachPage(
         of logs: [(log: StoredLog, start: Slot)], after first: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void
     ) throws(StorageError) {
@@ -52,7 +53,8 @@ package struct ReplicaSalvage {
         try body(merged)
     }
 
-    /// Takes the replica that loses least. A slot that it lacks counts as much as a lost key.
+    /// Salvages the replica that loses least, into `table` and a log at `logPath`. Each slot by which a replica lags counts as one lost
+    /// key.
     package static func write(bestOf replicas: [ReplicaSalvage], to table: BackupTable, logPath: String, as owner: ReplicaOwner)
         throws(StorageError) -> (BackupLog, TableLosses)
     {
@@ -101,7 +103,8 @@ package struct ReplicaSalvage {
         return explained(TableLosses(), at: .none, skipped)
     }
 
-    /// A table that is sound in itself may still be too old for the log.
+    /// Returns `losses` with the warnings about skipped files added. It also warns if the log begins after the table's slot, since even an
+    /// intact table then lacks the writes in between.
     private func explained(_ losses: TableLosses, at slot: Slot, _ skipped: [String]) -> TableLosses {
         var losses = losses
         losses.warnings += skipped

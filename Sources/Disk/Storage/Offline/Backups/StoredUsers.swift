@@ -4,18 +4,19 @@ import DecreeRows
 package import DecreeSQLite
 import DecreeShardState
 
-/// The text that `ACL SETUSER` has made, where a table's file holds it.
+/// Reads and writes the users that `ACL SETUSER` has defined. They are one JSON text, kept in the cluster map's table or in a single-file
+/// backup.
 package enum StoredUsers {
-    /// The key in the map's table.
+    /// The key under which the cluster map's table stores the users.
     package static let key: String = "users"
 
-    /// `path` is the table of a replica of the map, or its snapshot.
+    /// Returns the users' JSON from the cluster map's table or snapshot at `path`, or nil if it has none.
     package static func text(inMap path: String) throws(StorageError) -> String? {
         try StoredTable.ifPresent(path)?.value(of: Array(key.utf8)).map { String(decoding: $0, as: UTF8.self) }
     }
 
-    /// The texts that these entries of the map's log propose. Each is a compare-and-swap that raises the version, so the first text with a
-    /// version is the one that won.
+    /// Returns each JSON text of the users that these entries of the cluster map's log try to write. Each write is a compare-and-swap that
+    /// raises the version, so of several texts with one version, the first has won.
     package static func texts(in entries: [SlottedEntry]) -> [String] {
         var texts: [String] = []
         for case .command(let bytes) in entries.map(\.entry.content) {
@@ -33,14 +34,15 @@ package enum StoredUsers {
         } ?? nil
     }
 
-    /// A backup in one file has no other place for them.
+    /// Stores the users in an extra SQL table of a single-file backup, which has no `users.json` for them.
     package static func add(_ text: String, toBackup path: String) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: nil)
         try connection.execute("CREATE TABLE saved_users (json TEXT NOT NULL)")
         try connection.prepare("INSERT INTO saved_users VALUES (?1)").run(with: text)
     }
 
-    /// A replica would pass them on to each of its snapshots.
+    /// Erases the users from a backup's copy before it becomes a replica's table. Otherwise each of that replica's snapshots would contain
+    /// them.
     static func remove(fromCopy path: String, vfs: String?) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: vfs)
         try connection.execute("PRAGMA secure_delete = ON; DROP TABLE IF EXISTS saved_users")

@@ -2,11 +2,12 @@ import DecreeHashing
 import DecreePaxos
 package import DecreeSQLite
 
-/// Identifies the rows of a backup's table. An index, a view, `ANALYZE` or `VACUUM` changes the file's hash, and none of its rows.
+/// A fingerprint of the rows in a backup's table. Adding an index or a view, `ANALYZE` and `VACUUM` change the file's hash but not its
+/// rows, so the seal lets a restore accept a file that was edited in these ways.
 package struct TableSeal: Codable, Hashable, Sendable {
     /// The table's slot, the hash of its rows, and the hash of their schema.
     private let rows: String
-    /// The counter in SQLite's header, which each commit raises. Damage hardly does.
+    /// The file change counter in SQLite's header. Each commit raises it and damage hardly ever does, so it tells edits from damage.
     private let commits: Int
 
     init(_ connection: borrowing Connection) throws(StorageError) {
@@ -19,10 +20,10 @@ package struct TableSeal: Codable, Hashable, Sendable {
         try connection.readFile(at: 24, count: 4).reduce(0) { $0 << 8 | Int($1) }
     }
 
-    /// Whether SQLite has written the file since.
+    /// Whether SQLite has committed to the file at `path` since this seal was taken.
     package func isEdited(_ path: String) -> Bool { (try? Self.commitCount(Database.connect(path, .immutable, vfs: nil))) ?? 0 > commits }
 
-    /// Reads all rows, and throws if they are damaged. False if they are those of another table, or their schema has changed.
+    /// Returns whether the file at `path` has the sealed rows and schema. It reads all rows, and throws if any is damaged.
     package func hasSameRows(_ path: String) throws(StorageError) -> Bool {
         _ = try SnapshotContents(path: path, vfs: nil)
         let connection = try Database.connect(path, .immutable, vfs: nil)

@@ -4,11 +4,11 @@ package import DecreeSQLite
 
 /// A temporary SQLite file with the view `writes`, which `decree sql` fills from the logs.
 package final class WritesFile {
-    /// One command. Its text is stored once, however many keys it has.
+    /// One logged command with the keys that it writes. Its text is stored once, however many keys it has.
     package struct Row {
         package enum Keys {
             case named([(database: UInt8, name: [UInt8])])
-            /// Nil stands for all databases.
+            /// The command flushes this database, or all databases if it is nil.
             case flushed(database: UInt8?)
         }
 
@@ -32,7 +32,8 @@ package final class WritesFile {
     }
 
     private let path: String
-    /// The shard that is being added, and for each database the last row of `logged_keys` that its next flush does not concern.
+    /// The shard whose rows are being added, and for each database the last rowid of `logged_keys` at its latest flush, or when the shard
+    /// began. The database's next flush lists the keys after that rowid.
     private var flushes: (shard: String, lastRows: [Int64])?
 
     package init(path: String) throws(StorageError) {
@@ -52,7 +53,7 @@ package final class WritesFile {
             """)
     }
 
-    /// The shards come one after the other.
+    /// Adds commands from a shard's log. All commands of one shard have to be added before those of the next.
     package func add(_ rows: [Row], of shard: String) throws(StorageError) {
         let connection: Connection = try Database.connect(path, .readWrite, vfs: nil)
         try connection.execute("PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF")
@@ -79,7 +80,8 @@ package final class WritesFile {
         try transaction.commit()
     }
 
-    /// A flush has a row without a key, and one for each key that the log has written since the flush before.
+    /// Adds the rows of a flush to `logged_keys`: one without a key, and one for each key that the log has written since the previous
+    /// flush.
     private func addFlush(_ id: Int64, of database: UInt8?, _ connection: borrowing Connection) throws(StorageError) {
         try connection.execute("INSERT INTO logged_keys (id) VALUES (\(id))")
         for (number, last) in (flushes?.lastRows ?? []).enumerated() where database == nil || database == UInt8(number) {

@@ -1,21 +1,21 @@
 package import DecreeSQLite
 
-/// What the first bytes of a file say of it (<https://www.sqlite.org/fileformat2.html#the_database_header>).
+/// Identifies a file by its SQLite header (<https://www.sqlite.org/fileformat2.html#the_database_header>).
 package struct FileHeader {
     package enum Kind {
         case ledger
         case table
-        /// An SQLite file that names no application.
+        /// An SQLite file without an application id, and so not one of Decree's.
         case foreign
-        /// It may be a damaged file of Decree.
+        /// Not an SQLite file, or one with an unknown application id. It may be a damaged file of Decree.
         case unknown
     }
 
     package let kind: Kind
-    /// True for a node's own files. Snapshots and backups have no write-ahead log.
+    /// Whether the file is in WAL mode. A node's ledgers and tables are, while snapshots and backups are not.
     package let usesWAL: Bool
 
-    /// No connection of this process has the file open.
+    /// Reads the header. No connection of this process may have the file open, since closing it here would drop that connection's locks.
     package init(path: String) throws(StorageError) {
         let bytes = try FileSystem().read(path, at: 0, count: 72)
         let isSQLite = bytes.starts(with: "SQLite format 3".utf8) && bytes.count == 72

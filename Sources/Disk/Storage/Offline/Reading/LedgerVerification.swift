@@ -3,7 +3,7 @@ import DecreeSQLite
 
 /// Reads a whole ledger and reports all damage, where opening it would stop at the first. It changes nothing.
 package enum LedgerVerification {
-    /// `directory` is the replica's (`DIR/shard`). Unless its node `isRunning`, the caller holds the node's `LOCK`.
+    /// Verifies the ledger in a replica's directory (`DIR/shard`). Unless its node `isRunning`, the caller holds the node's `LOCK`.
     package static func findings(inReplica directory: String, isRunning: Bool = false) -> [Finding] {
         let path = ReplicaDirectory.ledgerPath(directory)
         var findings: [Finding] = []
@@ -15,7 +15,8 @@ package enum LedgerVerification {
                 if !findings.contains(finding) { findings.append(finding) }
             }
         }
-        // The files of a running node change between two reads. Its start has checked that they fit together.
+        // Compare files with each other only if the node is stopped. A running node changes them between two reads, and has made these
+        // checks at its start.
         if !isRunning { check { () throws(StorageError) in try walFindings(path) } }
         check { () throws(StorageError) in try pageFindings(path) }
         check { () throws(StorageError) in
@@ -52,7 +53,7 @@ package enum LedgerVerification {
             + (damage.open.isEmpty ? [] : [Finding(.damaged, path, open)])
     }
 
-    /// Names the first slots, and counts the rest.
+    /// Formats slots for a message: lists the first few, and counts the rest.
     private static func text(_ ranges: [ClosedRange<Slot>]) -> String {
         let numbers = ranges.map { $0.lowerBound.rawValue...$0.upperBound.rawValue }
         let names = numbers.joined().prefix(slotsNamedMax).map(\.description).joined(separator: ", ")

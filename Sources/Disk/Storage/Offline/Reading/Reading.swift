@@ -1,36 +1,40 @@
 import DecreeSQLite
 
-/// Reads a file without leaving a trace.
+/// Lets tools read a ledger, table or snapshot without changing or creating any file, whether its node runs or not. The `Stored…` and
+/// `…Verification` types of this folder are built on it.
 ///
-/// A file with a write-ahead log is opened read-only. SQLite locks it as for every reader, and such a connection can't checkpoint the log, or delete
-/// it when it closes. A file without a log is not in use, since a running node always has one. Opening it in the usual way would create a log, so it
-/// is read as immutable.
+/// A file with a write-ahead log is opened read-only. SQLite locks it as for every reader, and such a connection can't checkpoint the log,
+/// or delete it when it closes. A file without a log is not in use, since a running node always has one. Opening it in the usual way would
+/// create a log, so it is read as immutable.
 enum Reading {
     private static let attemptsMax = 10
 
-    /// `body` sees the file as of one moment. Returns nil if there is no file, or an empty one.
+    /// Runs `body` in one read transaction on the file, and returns its result. Returns nil if the file is missing or empty.
     static func file<Result>(
         _ path: String, _ kind: DatabaseKind, _ body: (borrowing Connection) throws(StorageError) -> Result
     ) throws(StorageError) -> Result? {
         for _ in 0..<attemptsMax {
-            // SQLite would delete the write-ahead log of an empty file.
+            // Do not open an empty file, since SQLite would delete its write-ahead log.
             guard try FileSystem().byteCount(of: path) ?? 0 > 0 else { return nil }
             if hasLog(path) { return try read(path, .readOnly, kind, body) }
-            // A node that has started meanwhile may have changed the file during the read. Then neither a result nor an error means anything.
+            // An immutable read takes no locks. If a log has appeared since, a node has started and may have changed the file during the
+            // read, so discard the result or error and try again.
             let outcome = Swift.Result { () throws(StorageError) in try read(path, .immutable, kind, body) }
             if !hasLog(path) { return try outcome.get() }
         }
         throw StorageError(.busy, "\(path): the node starts and stops too often for it to be read")
     }
 
-    /// The write-ahead log of a database whose node is stopped. SQLite would not report what comes after a bad frame.
+    /// Scans the write-ahead log of a database whose node is stopped. It does so without SQLite, which silently ignores all after a bad
+    /// frame.
     static func writeAheadLog(of path: String) throws(StorageError) -> WriteAheadLog {
         var log = WriteAheadLog()
         if hasLog(path) { try FileSystem.readChunks(of: path + "-wal") { log.read($0) } }
         return log
     }
 
-    /// An empty `-wal` without its `-shm` is that of a stopped node's copy. On a read-only disk, SQLite could not open it as a log.
+    /// Whether the database has a write-ahead log. An empty `-wal` without a `-shm`, as in a copy of a stopped node, does not count: on a
+    /// read-only disk, SQLite could not open it as a log.
     static func hasLog(_ path: String) -> Bool {
         FileLookup.mayExist(path + "-wal") && (FileLookup.mayExist(path + "-shm") || (try? FileSystem().byteCount(of: path + "-wal")) != 0)
     }

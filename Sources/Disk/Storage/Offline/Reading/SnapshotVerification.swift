@@ -4,15 +4,15 @@ import DecreeSQLite
 
 /// Checks the snapshots that a replica keeps: their bytes against their hash, and their contents. It changes nothing.
 package enum SnapshotVerification {
-    /// `directory` is the replica's (`DIR/shard`). Returns one finding for each snapshot that is kept.
+    /// Returns one finding for each snapshot in a replica's directory (`DIR/shard`).
     package static func findings(inReplica directory: String) -> [Finding] {
         let folder = ReplicaDirectory.snapshotsPath(directory)
         do { _ = try FileLookup.names(in: folder) } catch { return [Finding(.unchecked, folder, error.description)] }
-        // A running node may delete one meanwhile.
+        // Drop the findings of files that are gone, since a running node may delete a snapshot during the check.
         return StoredReplica.snapshots(in: directory).map { finding($0.slot, folder) }.filter { FileLookup.mayExist($0.path) }
     }
 
-    /// Checks the file of a backup or a snapshot. The findings say why it can't be used.
+    /// Checks the file of a backup or a snapshot. Returns one finding: that it is intact, or why it can't be used.
     package static func findings(inSnapshot path: String) -> [Finding] {
         do throws(StorageError) {
             let contents = try SnapshotContents(path: path, vfs: nil)
@@ -22,7 +22,7 @@ package enum SnapshotVerification {
         }
     }
 
-    /// Whether the snapshot is intact, and a quorum has agreed on it. A start deletes the others.
+    /// Whether a start could rebuild the table from this snapshot: it is intact, and a quorum has agreed on it. A start deletes the others.
     static func canBecomeTable(at slot: Slot, inReplica directory: String) -> Bool {
         let folder = ReplicaDirectory.snapshotsPath(directory)
         return (try? SnapshotLine(at: slot, in: folder, FileSystem()))?.isAgreed == true && finding(slot, folder).severity == .intact

@@ -4,7 +4,7 @@ import DecreeRows
 package import DecreeSQLite
 package import DecreeShardState
 
-/// Which keys a replica's files or a backup hold. It reads through SQLite only, so the replica may be open.
+/// Looks up whether a replica's files or a backup hold keys in given ranges. It reads through SQLite only, so the replica may be running.
 package struct StoredKeys: Sendable {
     package let transfers: KeyTransfers
     private let files: Files
@@ -14,7 +14,7 @@ package struct StoredKeys: Sendable {
         case backup(path: String)
     }
 
-    /// Reads no file until it is asked for a key.
+    /// Takes the `transfers` from the caller, and so reads no file until a key is looked up.
     package init(replica directory: String, transfers: KeyTransfers) {
         self.transfers = transfers
         files = .replica(directory: directory)
@@ -29,14 +29,15 @@ package struct StoredKeys: Sendable {
         files = .backup(path: path)
     }
 
-    /// A key of the table in one of these ranges; nil if there is none.
+    /// Returns any key of the table that lies in one of these ranges, or nil if there is none.
     package func key(in ranges: [KeyBounds]) throws(StorageError) -> [UInt8]? { ranges.isEmpty ? nil : try table()?.key(in: ranges) }
 
-    /// The same for keys that the log writes after the slot of the table's file. After a crash they may be acknowledged, and in no table yet.
+    /// Returns any key in these ranges that the log writes after the slot of the table's file. After a crash, such a write may have been
+    /// acknowledged and be in no table yet.
     package func loggedKey(in ranges: [KeyBounds]) throws(StorageError) -> [UInt8]? {
         guard !ranges.isEmpty, case .replica(let directory) = files else { return nil }
         var found: [UInt8]?
-        // The replica's own start deals with damaged rows.
+        // Ignore damaged log rows here. The replica handles them when it starts.
         _ = try StoredLog(path: ReplicaDirectory.ledgerPath(directory)).scan(after: try table()?.appliedUpTo ?? .none) { entries in
             for row in entries where found == nil {
                 guard case .command(let bytes) = row.entry.content, let command = try? SessionCommand(bytes: bytes) else { continue }
@@ -46,7 +47,8 @@ package struct StoredKeys: Sendable {
         return found
     }
 
-    /// Leaves out what is only watched or deleted: release 0.2.0 has logged watched keys of other shards.
+    /// Returns the keys that a mutation may store. Keys that it only watches or deletes are left out, since release 0.2.0 logged watched
+    /// keys of other shards.
     private static func keys(writtenBy mutation: Mutation) -> [[UInt8]] {
         switch mutation {
         case .transaction(let transaction):

@@ -1,13 +1,14 @@
 package import DecreePaxos
 package import DecreeSQLite
 
-/// Reads the log of a ledger from outside, whether its node runs or not. It checks each row, and where the row lies.
+/// Reads a ledger's log for a tool, whether its node runs or not. It verifies each row's checksum, and that the row id is the one for its
+/// slot.
 package struct StoredLog: Sendable {
     /// The slots whose rows are missing, or are not what was written.
     package struct Damage {
-        /// Ascending. A peer or the table may have what these rows had.
+        /// The damaged slots that are known to be chosen, ascending. A peer or the table may still have their contents.
         package fileprivate(set) var chosen: [ClosedRange<Slot>] = []
-        /// These rows may be the only record of what the replica has accepted.
+        /// The damaged slots that are not known to be chosen. Their rows may have been the only record of what the replica accepted.
         package fileprivate(set) var open: [ClosedRange<Slot>] = []
     }
 
@@ -15,7 +16,7 @@ package struct StoredLog: Sendable {
 
     private static let pageBytesMax = 4 << 20
 
-    /// Passes the entries behind `first` to `body`, ascending, and throws if any is damaged.
+    /// Passes the entries after `first` to `body`, ascending, and throws if any is damaged.
     package func forEachPage(after first: Slot = .none, _ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
         let damage = try scan(after: first, body)
         guard let slot = (damage.chosen + damage.open).first?.lowerBound else { return }
@@ -23,8 +24,9 @@ package struct StoredLog: Sendable {
         throw StorageError(.damaged, "\(path) lacks slot \(slot), or its row is damaged; ask another node, \(advice)")
     }
 
-    /// Passes the sound entries behind `first` to `body`, ascending. A read transaction stays open only for one page. A table at
-    /// `appliedUpTo` shows that those slots had rows, also where the ledger does not know yet that they are chosen.
+    /// Passes the intact entries after `first` to `body`, ascending, and returns the damage found. A read transaction stays open only for
+    /// one page of entries. `appliedUpTo` is the table's slot: a missing row up to there is damage, even if the ledger does not know yet
+    /// that the slot is chosen.
     package func scan(
         after first: Slot = .none, appliedUpTo: Slot = .none, _ body: ([SlottedEntry]) throws(StorageError) -> Void = { _ in }
     ) throws(StorageError) -> Damage {
@@ -41,7 +43,8 @@ package struct StoredLog: Sendable {
         return damage
     }
 
-    /// A running node compacts its log and uses the places again, so each page reads anew where the rows lie.
+    /// Reads one page of entries, and returns the slot at which the next page begins. It rereads the segment map each time, because a
+    /// running node compacts its log and reuses the row ids.
     private func page(from: Slot, appliedUpTo: Slot, _ connection: borrowing Connection, _ damage: inout Damage) throws(StorageError)
         -> (entries: [SlottedEntry], next: Slot?)
     {
@@ -73,8 +76,8 @@ package struct StoredLog: Sendable {
         return (entries, nil)
     }
 
-    /// For a ledger whose other tables may be damaged. Passes the entries that follow `first` without a gap to `body`, wherever they
-    /// lie. Each row's checksum covers its slot.
+    /// Passes the consecutive intact entries after `first` to `body`, using nothing but `log_rows`, for a ledger whose other SQL tables may
+    /// be damaged. Row ids can be ignored, since each row's checksum covers its slot.
     func salvage(after first: Slot, _ body: ([SlottedEntry]) throws(StorageError) -> Void) throws(StorageError) {
         var page: [SlottedEntry] = []
         do throws(StorageError) {

@@ -1,7 +1,7 @@
 package import DecreePaxos
 package import DecreeSQLite
 
-/// A replica's files as every tool reads them, whether its node runs or not. It checks what it reads, and writes nothing there.
+/// A read-only view of a replica's files for the command-line tools, whether its node runs or not. It verifies what it reads.
 package struct StoredReplica: Sendable {
     package let directory: String
     /// The newest slot that the log has, or has compacted.
@@ -10,7 +10,7 @@ package struct StoredReplica: Sendable {
     package let firstMembers: [Configuration.Member]
     private let header: LedgerHeader
 
-    /// `directory` is the replica's (`DIR/shard`).
+    /// Reads the header of the ledger in a replica's directory (`DIR/shard`).
     package init(directory: String) throws(StorageError) {
         let path = ReplicaDirectory.ledgerPath(directory)
         let found = try Reading.file(path, .ledger) { (connection) throws(StorageError) in try StoredReplica(connection, in: directory) }
@@ -18,7 +18,7 @@ package struct StoredReplica: Sendable {
         self = found
     }
 
-    /// Also throws if the ledger has lost something that it had synced, as far as the files of a stopped node show that.
+    /// Like `init(directory:)`, for a stopped node. It also throws if the files show that the ledger has lost something that it had synced.
     package init(stopped directory: String) throws(StorageError) {
         let path = ReplicaDirectory.ledgerPath(directory)
         try ReplicaDirectory.check(Reading.writeAheadLog(of: path), ofLedger: path, FileSystem())
@@ -32,7 +32,8 @@ package struct StoredReplica: Sendable {
         self.directory = directory
         self.header = header
         lastSlot = max(try header.segmentMap.newestSlot(connection), header.acceptor.compactedUpTo)
-        // Only a first member has the table `genesis`. A later one has got the first configuration with its snapshot.
+        // Only a founding member has rows in the SQL table `genesis`. A member that joined later got the first configuration with its
+        // snapshot, so look there first.
         let genesis = try Members.genesis(connection)
         firstMembers = header.group.configurations.first { $0.slot == .none }?.configuration.members ?? genesis
     }
@@ -46,24 +47,26 @@ package struct StoredReplica: Sendable {
     package var configurations: [ChosenConfiguration] { header.group.configurations }
     package var ledgerPath: String { ReplicaDirectory.ledgerPath(directory) }
     package var tablePath: String { ReplicaDirectory.tablePath(directory, generation: header.acceptor.tableGeneration) }
-    /// If false, no node uses the ledger, and it can be read as immutable.
+    /// Whether the ledger has a write-ahead log. If not, no node uses it, and it can be read as immutable.
     package var hasWAL: Bool { Reading.hasLog(ledgerPath) }
     package var log: StoredLog { StoredLog(path: ledgerPath) }
 
-    /// Whether the replica waits for the other first members, or has not met its group.
+    /// Whether the replica has yet to finish bootstrap: it waits for the other first members, or has not met its group.
     package var isUnborn: Bool { stage == .bootstrapping || stage == .ready }
-    /// False for a witness, and for a replica that has never been part of its group.
+    /// Whether the replica holds a copy of its shard's keys. A witness does not, nor does a replica that has never been part of its group.
     package var hasKeys: Bool { hasJoined && !identity.incarnation.isWitness }
-    /// Identifies the group: a restore or a recovery makes another one. Empty if the replica has never been part of any.
+    /// The group's first members, which identify the group: a restore or a recovery gives it other ones. Empty if the replica has never
+    /// been part of any group.
     package var genesis: [Configuration.Member] { hasJoined ? firstMembers : [] }
     /// Whether the replica has bootstrapped its group, and still votes.
     package var isFirstMember: Bool { genesis.contains { $0.memberID == voter } }
     var isAlone: Bool { header.group.isAlone }
     private var hasJoined: Bool { stage == .bootstrapped || chosenUpTo > .none }
-    /// Nil if the replica does not vote. An older copy, for example, has forgotten what it accepted.
+    /// The member id under which the replica votes, or nil if it does not vote. A directory that was put back to an earlier state does not,
+    /// for example, since it has forgotten what it accepted.
     private var voter: MemberID? { stage == .bootstrapped ? identity.memberID : nil }
 
-    /// Throws unless the table is this ledger's own, and the log continues it.
+    /// Returns the replica's table. Throws if it belongs to another ledger, or if the log has compacted entries that the table lacks.
     package func table() throws(StorageError) -> StoredTable {
         let table = try StoredTable(path: tablePath)
         let expected = TableState(owner: owner, incarnation: identity.incarnation, generation: header.acceptor.tableGeneration)
@@ -74,18 +77,20 @@ package struct StoredReplica: Sendable {
         return table
     }
 
-    /// Throws if a table has applied more than the log has. An older copy of the ledger may name a table that has been replaced since.
+    /// Throws if the ledger is an older copy, which shows in a table that has applied more than the log has. Such a ledger may name a table
+    /// that has been replaced since, so the newest table is checked if the named one is missing.
     func checkIsNotOlder() throws(StorageError) {
         let newest = try TableFiles(directory, FileSystem()).generations().max() ?? 0
         let path = FileLookup.mayExist(tablePath) ? tablePath : ReplicaDirectory.tablePath(directory, generation: newest)
         var table: StoredTable?
-        // A damaged table says nothing of the ledger, and a bad page may look like most errors.
+        // Ignore a damaged table, which can't show whether the ledger is outdated. A bad page can cause almost any kind of error, so only
+        // I/O errors and locks are passed on.
         do { table = try StoredTable(path: path) } catch { if error.kind == .inputOutput || error.kind == .busy { throw error } }
         guard let table, table.state.incarnation == identity.incarnation else { return }
         if table.appliedUpTo > lastSlot { throw .olderLedger(ledgerPath, lastSlot: lastSlot, than: path, at: table.appliedUpTo) }
     }
 
-    /// The names are only for people, and have no checksum.
+    /// Returns the nodes' names that the ledger has recorded. They have no checksum, so they are only for display.
     package func nodeNames() throws(StorageError) -> [NodeID: String] {
         let rows = try Reading.file(ledgerPath, .ledger) { (connection) throws(StorageError) -> [(NodeID, String)] in
             guard try connection.hasTable("nodes") else { return [] }
@@ -96,8 +101,9 @@ package struct StoredReplica: Sendable {
         return Dictionary(rows ?? []) { $1 }
     }
 
-    /// Whether every quorum that may have chosen a slot behind `chosenUpTo` includes this replica or one of the `others` of its group.
-    /// A change of members counts once one of them has accepted it, since the new members may have gone on without them.
+    /// Whether every quorum that may have chosen a slot after `chosenUpTo` includes this replica or one of the `others` of its group. If
+    /// so, their logs together have every chosen entry. A new configuration counts once one of them has accepted it, since its members may
+    /// have gone on without them.
     package func meetsEveryQuorum(with others: [StoredReplica]) throws(StorageError) -> Bool {
         let alpha = UInt64(header.group.settings.last?.settings.alpha ?? Settings().alpha)
         let governing = configurations.lastIndex { $0.slot.rawValue &+ alpha <= chosenUpTo.rawValue &+ 1 }
@@ -112,7 +118,8 @@ package struct StoredReplica: Sendable {
         return !open.isEmpty && open.allSatisfy { $0.voterCount - voters.count(where: $0.isVoter) < $0.quorum }
     }
 
-    /// Copies what it takes to go back in the log into a new replica's directory. The node may run.
+    /// Copies the ledger into `folder`, laid out as a replica's directory, so that a restore can go back to an earlier slot. If the log is
+    /// compacted, the snapshots and the table are copied too. The node may be running.
     package func copyPast(to folder: String) throws(StorageError) {
         try FileSystem().makeDirectory(ReplicaDirectory.snapshotsPath(folder))
         let tables = compactedUpTo == .none ? [] : Self.snapshots(in: directory).map(\.path) + [tablePath]

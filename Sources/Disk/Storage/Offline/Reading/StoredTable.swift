@@ -3,14 +3,14 @@ import DecreeRows
 package import DecreeSQLite
 package import DecreeShardState
 
-/// Reads the file of a table, a snapshot or a backup from outside. Its node may run. The fields are as of one moment, and match their
-/// checksums. Only `checkRows` reads the whole file.
+/// A read-only view of a table, a snapshot or a backup for the command-line tools. Its node may be running. The properties are read in one
+/// transaction, and verified by their checksums. Only `checkRows` reads the whole file.
 package struct StoredTable: Sendable {
     package let path: String
     let state: TableState
     /// Whether the file has all views of this release.
     package let hasCurrentSchema: Bool
-    /// False if no key and no field has a TTL. A file of an older release is not asked.
+    /// Whether any key or field may have a TTL. It is always true for the file of an older release, which is not queried.
     package let mayExpireKeys: Bool
     package let transfers: KeyTransfers
     private let deferred: DeferredCommands
@@ -20,7 +20,7 @@ package struct StoredTable: Sendable {
         self = found
     }
 
-    /// Nil if the file is missing or empty, or has no state yet.
+    /// Reads the table at `path`. Returns nil if the file is missing or empty, or has no state row yet.
     package static func ifPresent(_ path: String) throws(StorageError) -> StoredTable? {
         try Reading.file(path, .table) { (connection) throws(StorageError) in try StoredTable(connection) } ?? nil
     }
@@ -38,18 +38,18 @@ package struct StoredTable: Sendable {
         transfers = try KeyTransfers(TransferTable.read(connection))
     }
 
-    /// If false, no node uses the file, and it can be read as immutable.
+    /// Whether the file has a write-ahead log. If not, no node uses it, and it can be read as immutable.
     package var hasWAL: Bool { Reading.hasLog(path) }
     package var owner: ReplicaOwner { state.owner }
     package var appliedUpTo: Slot { state.appliedUpTo }
     package var stamp: Stamp { state.stamp }
     package var keyCount: UInt64 { state.keyCount }
     package var largestID: UInt64 { state.largestID }
-    /// The slot of the oldest command that runs in steps, or waits.
+    /// The slot of the oldest unfinished command: a long one that runs in steps, or one that waits. Nil if there is none.
     package var firstDeferred: Slot? { deferred.firstSlot.map { Slot($0) } }
-    /// The transactions across shards that have a part in this table.
+    /// The open transactions across shards in which this shard is a participant.
     package var parts: [OpenTransaction] { deferred.parts.all.map(\.open) }
-    /// Whether the file has rows that a flush has taken from clients, and has yet to delete.
+    /// Whether the file has rows that a flush has already hidden from clients, but has not deleted yet.
     package var hasFlushedRows: Bool { !deferred.flushedRows.isEmpty }
 
     /// Whether a deferred command or an open transaction may change this stored key.
@@ -59,7 +59,7 @@ package struct StoredTable: Sendable {
         try read { (connection) throws(StorageError) in try SessionTable.read(connection) }
     }
 
-    /// Requires `hasCurrentSchema`.
+    /// Returns the record of the logged commands that the state machine has refused. The file has to have the current schema.
     package func refusals() throws(StorageError) -> RefusalTable {
         var refusals = try read { (connection) throws(StorageError) in try RefusalTable(connection) }
         addUnreportedRefusals(to: &refusals)
@@ -84,7 +84,7 @@ package struct StoredTable: Sendable {
         try [row("key >= ?1 ORDER BY key", []), row("key >= ?1 ORDER BY key DESC", [])].compactMap { $0?.key }
     }
 
-    /// A key in one of these ranges; nil if there is none.
+    /// Returns any key that lies in one of these ranges, or nil if there is none.
     func key(in ranges: [KeyBounds]) throws(StorageError) -> [UInt8]? {
         for range in ranges {
             if let key = try row("key >= ?1 ORDER BY key", range.lower)?.key, range.contains(key) { return key }
@@ -92,7 +92,7 @@ package struct StoredTable: Sendable {
         return nil
     }
 
-    /// The value of a string.
+    /// Returns the value of a string key, or nil if the key does not exist.
     func value(of key: [UInt8]) throws(StorageError) -> [UInt8]? { try row("key = ?1", key)?.value }
 
     private func row(_ condition: String, _ key: [UInt8]) throws(StorageError) -> (key: [UInt8], value: [UInt8])? {

@@ -1,13 +1,15 @@
 package import DecreeSQLite
 
-/// Some keys of a table's file, each with the bytes that it represents. The work is bounded, whatever the size of the table.
+/// Samples the keys of a table's file, to estimate how its bytes are spread over the key range. Each sampled key comes with the bytes of
+/// all rows that it stands for. The work is bounded, whatever the size of the table.
 package enum TableSample {
-    /// The most runs into which the row ids are divided. The first rows of each run represent the whole run.
+    /// The row ids are divided into at most this many equal ranges. The first rows of each range are sampled, and stand for all of it.
     private static let runsMax: Int64 = 2048
     private static let rowsPerRun = 8
 
-    /// The row of a collection is short, and begins with its number and its length. `kind` is stored after the value, so selecting it would
-    /// read all pages of a long string.
+    /// Selects the first rows of a range of ids, each with its estimated size. A collection's value is short and begins with its id and its
+    /// element count, which is multiplied by the average size of four elements. A long value is taken for a string without reading `kind`:
+    /// that column is stored after the value, so reading it would load all of the value's pages.
     private static let rowsOfRun = """
         SELECT id, substr(key, 1, 1024), 32 + 2 * length(key) + length(value) + CASE WHEN length(value) > 1024 THEN 0 WHEN kind = 0 THEN 0 ELSE
             CAST(substr(CAST(value AS TEXT), instr(CAST(value AS TEXT), ' ') + 1) AS INTEGER) * (
@@ -18,7 +20,8 @@ package enum TableSample {
         FROM key_values WHERE id >= ?1 AND id < ?2 ORDER BY id LIMIT \(rowsPerRun)
         """
 
-    /// The replica in `directory` may be open. Rows that it has only in memory are missing, and long keys are cut.
+    /// Samples the table of the replica in `directory`, which may be running. Rows that it has only in memory are missed, and long keys are
+    /// truncated.
     package static func keys(inReplica directory: String) throws(StorageError) -> [(key: [UInt8], byteCount: Double)] {
         guard let generation = try TableFiles(directory, FileSystem()).generations().max() else { return [] }
         let path = ReplicaDirectory.tablePath(directory, generation: generation)

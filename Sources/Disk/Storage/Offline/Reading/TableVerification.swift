@@ -3,11 +3,12 @@ import DecreeSQLite
 
 /// Reads a replica's whole table and reports everything that it finds.
 package enum TableVerification {
-    /// A running node may replace its table during the check.
+    /// How often the check is tried. It starts over if the running node replaces its table meanwhile.
     private static let attemptsMax = 3
     private static let peerAdvice = "ONLY A PEER CAN REPAIR THAT: verify the other nodes. If none is sound, see decree restore --salvage"
 
-    /// Checks the table of a running node as of one moment. If it is damaged, the node gets a `SuspectMark`.
+    /// Checks the table of a running node in one read transaction. If it is damaged, leaves a `SuspectMark`, which makes the node check it
+    /// too.
     package static func findings(inRunningReplica directory: String) -> [Finding] {
         for _ in 0..<attemptsMax {
             guard let replica = try? StoredReplica(directory: directory) else { return [] }
@@ -44,7 +45,8 @@ package enum TableVerification {
         return Finding(.needsPeer, path, "\(told), and asks for a snapshot within 5 s. \(peerAdvice)")
     }
 
-    /// An empty replica that stands in for a lost one has nothing to check, and is no copy of its shard.
+    /// Returns a finding if the replica is an empty non-member that stands in for a lost one. Such a replica has no table to check, and
+    /// must not be reported as an intact copy of its shard.
     private static func nonMemberFinding(_ replica: StoredReplica) -> Finding? {
         guard replica.stage == .notMember, replica.chosenUpTo == .none else { return nil }
         return Finding(.needsPeer, replica.directory, "is empty, and not a member of its group: see decree status and decree replace")
@@ -61,15 +63,15 @@ package enum TableVerification {
         (try? replica.log.scan(after: slot))?.chosen.isEmpty == true
     }
 
-    /// Changes nothing. The replica's node must be stopped and unable to start meanwhile: the caller holds the node's `LOCK`.
-    /// `directory` is the replica's (`DIR/shard`). Returns nothing if the ledger can't be read, since only the ledger names the replica's table.
+    /// Checks the table in a stopped replica's directory (`DIR/shard`), and changes nothing. The caller holds the node's `LOCK`, so that
+    /// the node can't start meanwhile. Returns no findings if the ledger can't be read, since only the ledger names the replica's table.
     package static func findings(inReplica directory: String) -> [Finding] {
         guard let replica = try? StoredReplica(directory: directory) else { return [] }
         let path = replica.tablePath
         if let finding = nonMemberFinding(replica) { return [finding] }
         if replica.chosenUpTo == .none, !FileLookup.mayExist(path) { return [Finding(.intact, path, "nothing has been applied yet")] }
         var lines: [String] = []
-        // Nil unless the table is intact.
+        // The table's slot, which is set only if the table turns out to be intact.
         var appliedUpTo: Slot?
         do throws(StorageError) {
             let log = try Reading.writeAheadLog(of: path)

@@ -2,7 +2,7 @@ package import DecreeSQLite
 
 /// One finding of an offline verification, in one line.
 package struct Finding: Hashable, Sendable, CustomStringConvertible {
-    /// Ascending.
+    /// How serious a finding is, from least to most.
     package enum Severity: Hashable, Sendable, Comparable {
         /// No problem.
         case intact
@@ -27,7 +27,8 @@ package struct Finding: Hashable, Sendable, CustomStringConvertible {
         self.line = line
     }
 
-    /// The finding has `severity` only if the error is about the file's contents.
+    /// Makes a finding from an error. If the error is not about the file's contents (a denied permission, say), the finding is `unchecked`
+    /// and has the error's text instead.
     package init(_ severity: Severity, _ path: String, _ line: String, cause error: StorageError) {
         self.init(error.isOfContents ? severity : .unchecked, path, error.isOfContents ? line : error.description)
     }
