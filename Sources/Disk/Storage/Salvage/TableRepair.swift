@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreeMigrations
 package import DecreePaxos
 import DecreeRows
@@ -60,6 +61,7 @@ package struct TableRepair: ~Copyable {
     private var stated: TableState? { source.state.flatMap { $0.appliedUpTo.rawValue >= keys.lastWrite ? $0 : nil } }
 
     private mutating func fill(slot: KnownSlot, _ connection: borrowing Connection) throws(StorageError) -> Outcome {
+        invariant(connection.isInTransaction, "a salvage fills its table in one transaction")
         var scan = try RecordScan(source.pages)
         try scan.visitUsedPages { (record, tree) throws(StorageError) in try take(record, in: tree, connection) }
         damaged.formUnion(MachineRow.allCases.filter { scan.isBroken($0.rawValue) })

@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreeHashing
 import DecreePaxos
 import DecreeReplica
@@ -58,6 +59,7 @@ struct SnapshotReceiver: Sendable {
 
     /// Moves the completely received file to `path`, and ends the transfer.
     mutating func hand(over slot: Slot, to path: String) throws(StorageError) {
+        invariant(incoming?.offer.slot == slot && incoming?.isWhole == true, "only a completely received snapshot is installed")
         try fileSystem.rename(partPath(slot), to: path)
         try fileSystem.delete(linePath(slot))
         try fileSystem.syncDirectory(folder)

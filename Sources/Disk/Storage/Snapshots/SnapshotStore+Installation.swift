@@ -69,6 +69,7 @@ extension SnapshotStore {
     }
 
     private func refuse(_ slot: Slot, _ reason: String) {
+        executor.assertOwnedByCaller()
         let isOpen: Void? = state.perform { (state) throws(StorageError) in
             try dropIncoming(&state)
             try state.folder.clearAdopting()
@@ -92,6 +93,7 @@ extension SnapshotStore {
     }
 
     private func makeOwn(_ installation: Installation) {
+        executor.assertOwnedByCaller()
         var copy = expected
         copy.isCopy = true
         let adopted = state.attempt { [copy] (state) throws(StorageError) -> (TableState, PageChecksums)? in
@@ -119,6 +121,7 @@ extension SnapshotStore {
     }
 
     private func changeOver(_ installation: Installation, to tableState: TableState, _ checksums: PageChecksums) {
+        executor.assertOwnedByCaller()
         let contents = installation.contents
         let adoption = Adoption(
             slot: installation.slot, stamp: contents.state.stamp, group: contents.group, generation: tableState.generation,
@@ -139,6 +142,7 @@ extension SnapshotStore {
     }
 
     private func deleteTables(before tableState: TableState) {
+        executor.assertOwnedByCaller()
         _ = state.perform { (state) throws(StorageError) in
             TableFiles(directory, environment.fileSystem).link(to: tableState.generation, noticed: handlers.noticed)
             try TableFiles(directory, environment.fileSystem).delete { $0 < tableState.generation }

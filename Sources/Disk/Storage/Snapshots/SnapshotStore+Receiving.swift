@@ -47,6 +47,7 @@ extension SnapshotStore {
     }
 
     private func storeChunks() {
+        executor.assertOwnedByCaller()
         while let event = state.perform(storeFirstChunk), let event {
             handlers.completed(event)
             guard case .snapshotStored = event else { return }

@@ -18,6 +18,7 @@ extension SnapshotStore {
     }
 
     private func review(coveredUpTo: Slot, compactedUpTo: Slot) {
+        executor.assertOwnedByCaller()
         _ = state.perform { (state) throws(StorageError) in
             state.isReviewPlanned = false
             try state.folder.review(coveredUpTo: coveredUpTo, compactedUpTo: compactedUpTo)

@@ -175,6 +175,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     /// Starts copying the table if a request waits for a snapshot, and none is being made or installed. Requests that arrive during the
     /// copy are answered with the same snapshot.
     func make() {
+        executor.assertOwnedByCaller()
         let path: String?? = state.perform { (state) throws(StorageError) in
             guard !state.isMaking, !state.waiting.isEmpty, !state.isInstalling else { return nil }
             state.isMaking = true
@@ -194,6 +195,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     }
 
     private func finish(_ copy: TableCopy, _ group: GroupRecord) {
+        executor.assertOwnedByCaller()
         let outcome = state.attempt { (state) throws(StorageError) -> Result<SnapshotOffer, SnapshotFailure> in
             do throws(StorageError) {
                 return try keep(copy, group, &state)
@@ -239,6 +241,7 @@ package final class SnapshotStore: SnapshotPort, Sendable {
     }
 
     private func giveUp(_ failure: SnapshotFailure) {
+        executor.assertOwnedByCaller()
         _ = state.perform { (state) throws(StorageError) in try state.folder.clearMaking() }
         switch failure {
         case .lacksSpace(let shortage): handlers.completed(.snapshotLacksSpace(shortage))

@@ -1,3 +1,4 @@
+import DecreeInvariants
 package import DecreePaxos
 package import DecreeSQLite
 
@@ -58,6 +59,7 @@ package struct ReplicaSalvage {
     package static func write(bestOf replicas: [ReplicaSalvage], to table: BackupTable, logPath: String, as owner: ReplicaOwner)
         throws(StorageError) -> (BackupLog, TableLosses)
     {
+        invariant(!replicas.isEmpty, "a salvage has a replica to read")
         let newestFirst = replicas.sorted { $0.lastSlot > $1.lastSlot }
         let newest = newestFirst[0]
         var best = (replica: newest, cost: (Int.max, Int.max))
