@@ -10,8 +10,8 @@ extension ReplicaDirectory {
     /// Opens the replica, creates it if there is none, and counts the boot. The calling thread does the work.
     ///
     /// - A table without its ledger is refused. It may be the only copy, and the promises are unknown.
-    /// - With a ledger but without a table that fits it, the table is made again: from one of the replica's own snapshots, from the log, or else,
-    ///   later, from a peer's snapshot.
+    /// - With a ledger but without a table that fits it, the table is made again: from one of the replica's own snapshots, from the
+    ///   log, or else, later, from a peer's snapshot.
     ///
     /// `nodeNames` are the nodes' names in the cluster file. Without a `readerExecutor`, long reads run on `snapshotExecutor`.
     package func open(

@@ -2,8 +2,8 @@ import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
 
-/// The contents of `SLOT.hash`: the slot and the file's size in decimal, the file's hash in hexadecimal, and `agreed` once a quorum had the same
-/// rows.
+/// The contents of `SLOT.hash`: the slot and the file's size in decimal, the file's hash in hexadecimal, and `agreed` once a quorum
+/// had the same rows.
 struct SnapshotLine {
     let offer: SnapshotOffer
 
