@@ -1,5 +1,5 @@
-import DecreeInvariants
 import DecreeHashing
+import DecreeInvariants
 import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
