@@ -4,40 +4,43 @@ package import DecreeRows
 package import DecreeShardState
 package import DecreeSharding
 
-/// Serves a gateway: takes any command for any keys, finds the shard and its leader, retries, and answers once. Confined to one thread, the
-/// gateway's event loop.
+/// What a gateway needs to execute commands. The service takes a command for any keys, finds the shard and its leader, retries, and answers
+/// once. Confined to one thread, the gateway's event loop.
 package protocol CommandService: AnyObject {
-    /// `completion` is called exactly once, on the same thread, perhaps before this returns. Returns the ordinal of the command's shard; nil if it concerns several or none.
+    /// Executes the request, and returns the ordinal of its shard, or nil if it concerns several shards or none. `completion` is called
+    /// exactly once, on the same thread, perhaps before this returns.
     @discardableResult func execute(_ request: ServiceRequest, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
         -> Int?
-    /// Takes neighbouring reads, or neighbouring writes, of one pipeline. None overtakes an earlier one in a shard that both use.
+    /// Executes consecutive reads, or consecutive writes, of one pipeline. No command overtakes an earlier one in a shard that both use.
     func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID)
-    /// Checks the lease of the key's shard, unless `checked` is of that shard already. It becomes nil if no shard owns the key.
+    /// Checks the lease of the key's shard, and stores the result in `checked`. Does nothing if `checked` already holds the result for that
+    /// shard. Sets `checked` to nil if no shard owns the key.
     func checkLease(of key: Key, _ checked: inout CheckedLease?)
-    /// What `CommandExecutor.answerInline` gives for the procedure's shard, and that shard's ordinal.
+    /// Answers a short read-only procedure on this thread, and also returns its shard's ordinal. Returns nil if that is not possible (see
+    /// `CommandExecutor.answerInline`).
     func answerInline(_ procedure: Procedure) -> (outcome: Outcome, shard: Int)?
     /// `completion` is called exactly once, on the same thread, perhaps before this returns.
     func administer(_ request: AdministrationRequest, completion: @escaping (AdministrationReply) -> Void)
-    /// Nil unless the cluster has a node of this name.
+    /// Returns the address at which the named node accepts clients, or nil if the cluster has no such node.
     func clientAddress(ofNode name: String) -> Address?
     func placement(of keys: [Key]) -> KeyPlacement
     var transactionCounts: TransactionCounts { get }
-    /// What waits in this event loop's coordinator and shards.
+    /// The commands that are waiting in this event loop's coordinator and shards, for `DECREE WAITS`.
     var waits: [Wait] { get }
     /// A feature level that the shard of this key is known to have reached; 0 if this node knows none. Without a key, that of the first shard.
     func featureLevel(of key: [UInt8]?) -> UInt16
-    /// `CommandExecutor.hasTable` for the shard of this key.
+    /// Whether this node is known to apply the log of the key's shard to a table of its own.
     func hasTable(for key: [UInt8]) -> Bool
     var shardCount: Int { get }
-    /// The least number of other nodes on which an answered write is durable.
+    /// How many nodes besides the leader are guaranteed to have an acknowledged write on disk, in any shard.
     var replicasOfEachWrite: Int { get }
-    /// Whether the shards have to report changed keys.
+    /// Turns the shards' reports of changed keys on or off.
     func reportChanges(_ isWanted: Bool)
     /// A JSON document that describes the node, its replicas and its peers, as the node sees them.
     func statusJSON(completion: @escaping (String) -> Void)
     /// The fields of `INFO` as name and value, in order, by section.
     func info(completion: @escaping ([(section: String, fields: [(String, String)])]) -> Void)
-    /// Sets the totals among these fields to 0.
+    /// Resets the cumulative counters of `INFO` to 0.
     func resetStatistics()
 }
 
@@ -49,12 +52,12 @@ extension CommandService {
     package func resetStatistics() {}
     package func clientAddress(ofNode name: String) -> Address? { nil }
 
-    /// For a request of the node itself.
+    /// Executes a request that comes from the node itself, and not from a client's connection.
     @discardableResult package func execute(_ request: ServiceRequest, completion: @escaping (ServiceReply) -> Void) -> Int? {
         execute(request, connection: .node, completion: completion)
     }
 
-    /// Without a coordinator, each shard gets the commands in their order.
+    /// Sends the commands one by one. That is enough without a coordinator, since each shard keeps their order.
     package func execute(inOrder commands: [PipelinedCommand], connection: ConnectionID) { executeEach(commands, connection: connection) }
 
     func executeEach(_ commands: [PipelinedCommand], connection: ConnectionID) {
@@ -78,13 +81,14 @@ package enum KeyPlacement: Hashable, Sendable {
 }
 
 extension ServiceReply {
-    /// A procedure has needed a key of another shard, and has done nothing. It is a `ProcedureReply` without notes.
+    /// The reply when a procedure has stopped, without any effect, because it needs a key of another shard. It is encoded as a
+    /// `ProcedureReply` without notes.
     package static let needsOtherShard: ServiceReply = .outcome(.value([0] + Procedure.needsOtherShardReply))
 }
 
 package enum ServiceRequest: Hashable, Sendable {
     case command(Command)
-    /// A procedure that has been answered `ServiceReply.needsOtherShard`.
+    /// Has the coordinator run a procedure whose first attempt was answered with `ServiceReply.needsOtherShard`.
     case needsOtherShard(Procedure)
     /// Any read command, answered from this datacenter's own table with bounded staleness.
     case localQuery(Query)

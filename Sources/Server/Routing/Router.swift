@@ -6,15 +6,15 @@ package import DecreeRows
 package import DecreeShardState
 package import DecreeSharding
 
-/// Time for commands that a router holds back.
+/// The clocks and the timer with which a router delays, retries and times out commands.
 package struct RouterClock {
-    /// While keys are handed over, a shard is asked again after this time.
+    /// The delay before a shard is asked again about keys that it is handing over.
     static let retryDelay: TimeSpan = .milliseconds(5)
 
     let now: () -> Instant
-    /// Calls its argument once so much time has passed.
+    /// Calls the closure after the given delay.
     let later: (TimeSpan, @escaping () -> Void) -> Void
-    /// The wall clock, since 1970.
+    /// Returns the wall clock's time, in milliseconds since 1970.
     let wallMilliseconds: () -> UInt64
 
     package init(
@@ -39,24 +39,39 @@ extension NodeDescriber {
 }
 
 /// Routes every command of this node's clients to the shard that owns its keys. If the keys belong to several shards, its `Coordinator`
-/// carries the command out. Below feature level 3 the router splits it where each part may stand alone (MGET, EXISTS, DEL), and refuses it
-/// otherwise (MSET). Confined to one thread, which is that of its executors.
+/// runs the command as a transaction. Below feature level 3 there are no such transactions, so the router splits the command if each
+/// shard's share may stand alone (MGET, EXISTS, DEL), and refuses it otherwise (MSET). Confined to one thread, which is that of its
+/// executors.
+///
+/// A shard's *ordinal* is its index in `cluster.shards`. A *lane* is an index into `laneExecutors`. It equals the ordinal, except for keys
+/// that are still being merged into their shard (see `KeyRoutes`).
+///
+/// The folders of this target:
+/// - `Shard`: this node's access to one shard, with or without a replica of it.
+/// - `Sessions`: sending commands to a shard's leader, and retrying them in order.
+/// - `CrossShard`: atomic commands across shards, by two-phase commit.
+/// - `FanOut`: commands that go to several shards without a transaction.
+/// - `MovingKeys`: finding keys during a split or a merge.
+/// - `Scan`: `SCAN` over all shards.
+/// - `Administration`: the requests of operators.
 package final class Router: CommandService {
     private(set) var cluster: ClusterDescription
     private var owners: KeyOwners
     private let routes: KeyRoutes
-    /// The group of the cluster's map. It owns no keys, so only operators reach it.
+    /// The executor of the Paxos group that stores the cluster's map. That group owns no keys, so only operators' requests reach it.
     package var map: (any CommandExecutor)?
     private let clock: RouterClock
-    /// Nil if the node can't add or remove replicas.
+    /// Carries out the operators' requests that change this node, such as adding a replica. Nil if the node does not support them.
     package weak var host: (any NodeHost)?
     private var reportsChanges = false
     private let random: () -> UInt64
     private let describer: any NodeDescriber
-    /// Nil until `coordinate` is called.
+    /// Runs the commands whose keys lie in several shards. Nil until `enableCoordinator` is called.
     private var coordinator: Coordinator?
-    /// A flush locks whole shards, one after the other. With more of them it is atomic only within each.
+    /// The largest number of shards that a flush empties in one transaction, which has to lock them one after the other. In a larger
+    /// cluster a flush is atomic only within each shard.
     private static let flushedTogetherMax: Int = 64
+    /// How many shards `RANDOMKEY` tries before it answers nil.
     private static let drawsMax: Int = 8
 
     package init(
@@ -72,7 +87,7 @@ package final class Router: CommandService {
         use(cluster, shards: shards)
     }
 
-    /// Switches to another map. Commands in flight keep their order.
+    /// Switches to a new map of the cluster. `executors` are in the order of its shards. Commands in flight keep their order.
     package func use(_ next: ClusterDescription, shards executors: [any CommandExecutor]) {
         invariant(next.shards.count == executors.count && !executors.isEmpty, "every shard of the cluster has an executor")
         if reportsChanges {
@@ -85,14 +100,14 @@ package final class Router: CommandService {
         replicasOfEachWrite = (next.shards.map { next.nodes(of: $0).count }.min() ?? 1) / 2
     }
 
-    /// The shards have the first lanes, in the order of `cluster.shards`.
+    /// The executors to which commands are sent: one for each shard, by ordinal, and then those for keys that are being merged.
     private var lanes: [any CommandExecutor] { routes.lanes }
 
     private func lane(of key: Key, isLocal: Bool = false) -> Int? {
         owners.ordinal(of: key).map { routes.lane(of: key, ordinal: $0, isLocal: isLocal) }
     }
 
-    /// From now on commands may have keys in several shards.
+    /// Creates the coordinator, so that commands with keys in several shards can run atomically.
     package func coordinate(with port: any CrossShardPort) { coordinator = Coordinator(self, port: port, clock: clock, identity: random()) }
 
     package var transactionCounts: TransactionCounts { coordinator?.counts ?? TransactionCounts() }
@@ -113,23 +128,24 @@ package final class Router: CommandService {
     /// How long a command waits for keys that are being handed over.
     var handOverMax: TimeSpan { cluster.settings.requestTimeout / 2 }
 
-    /// Finds out which of these shards keep this node from serving some keys.
+    /// Sends test reads to the named shards. `completion` gets the names of those whose keys could not be read within `timeout`.
     package func probe(shards names: Set<String>, within timeout: TimeSpan, completion: @escaping ([String]) -> Void) {
         let shards: [ShardDescription] = cluster.shards.filter { names.contains($0.name) }
         routes.probe(Set(shards.map(\.id)), within: timeout, clock) { ids in completion(shards.filter { ids.contains($0.id) }.map(\.name)) }
     }
 
-    /// `KeyRoutes.awaitedSources` by the shards' names. A leader does not show that such a shard's keys are served: only a probe does.
+    /// Maps the name of each shard that may still be waiting for its keys to the name of the shard that sends them. Such a shard can have a
+    /// leader and yet serve no keys, so only `probe` shows whether it is available.
     package var awaitedSources: [String: String] {
         routes.awaitedSources.reduce(into: [:]) { names, pair in
             if let owner = cluster.history[pair.key] { names[owner.name] = cluster.history[pair.value]?.name }
         }
     }
 
-    /// Reaches the shard directly, even if its source still serves its keys.
+    /// Returns the executor of the shard itself. It does not redirect commands to a shard that still serves the keys during a move.
     package func plainShard(_ id: ShardID) -> (any CommandExecutor)? { routes.shards[id] }
 
-    /// The shards have the first ordinals, and the map has the last.
+    /// Returns the Paxos group with this ordinal: a shard, or the map's group for the ordinal after the last shard.
     package func group(_ ordinal: Int) -> ShardDescription { ordinal < shardCount ? cluster.shards[ordinal] : cluster.map }
 
     func ordinal(ofGroup name: String) -> Int? {
@@ -174,7 +190,8 @@ package final class Router: CommandService {
             if lane != first ?? lane { placement = .severalShards }
             first = lane
         }
-        // The keys do not show whether they are a pattern's ends. A needless `severalShards` only costs time.
+        // A `SORT` pattern appears in `keys` as the two ends of its key range, and other shards may lie between those. Ordinary keys can
+        // look like such ends, but a needless `severalShards` only costs time.
         let isDivided: Bool = keys.count > 2 && KeyPattern.bounds(shardBounds, beyond: keys).contains { lane(of: $0) != first }
         return isDivided ? .severalShards : placement
     }
@@ -238,7 +255,7 @@ package final class Router: CommandService {
             } else if shardCount > 1, command.flushesInTransaction {
                 coordinate(command, connection, completion) { completion(.failed(.allKeysBelowLevel)) }
             } else {
-                // Keyless commands have requests of their own. One that still comes this way goes to the first shard.
+                // Commands without keys normally arrive as other cases of `ServiceRequest`. Any that arrives here goes to the first shard.
                 execute(command, at: 0, isLocal: isLocal, connection: connection, completion: completion)
             }
         }
@@ -288,7 +305,8 @@ package final class Router: CommandService {
         return nil
     }
 
-    /// The key at `other` lies in another shard than the first.
+    /// Executes a command whose keys lie in several shards. `other` is the index of a key that is not in the first key's shard, for the
+    /// error message.
     private func span(
         _ command: Command, _ keys: [Key], _ ordinals: [Int], other: Int, isLocal: Bool, _ connection: ConnectionID,
         completion: @escaping (ServiceReply) -> Void
@@ -298,7 +316,8 @@ package final class Router: CommandService {
         let executors: [any CommandExecutor] = lanes
         if let wait = FanOutWait(command, ordinals: ordinals) { return wait.execute(at: executors, clock: clock, completion: completion) }
         let split: () -> FanOutCommand? = { FanOutCommand(command, keys: keys, ordinals: ordinals) }
-        // `WATCH` need not begin for all keys at once. After `READONLY` each shard stands by itself.
+        // Two kinds of read need no transaction, and are split by shard: `WATCH`, which need not begin at the same instant for all keys,
+        // and a read after `READONLY`, which promises no consistency across shards.
         let isWatch: Bool = if case .query(.modifiedSlots) = command { true } else { false }
         if isWatch || isLocal, let split = split() { return split.execute(at: executors, isLocal: isLocal, completion: completion) }
         coordinate(command, connection, completion) {
@@ -318,7 +337,8 @@ package final class Router: CommandService {
             return executor.execute(command, isLocal: isLocal, connection: connection, completion: completion)
         }
         guard isLocal else { return execute(onAllKeys: command, at: ordinal, isLocal: false, connection, completion: completion) }
-        // The replicas here may disagree on a hand-over for a moment, and both leave the keys out.
+        // During a merge, this node's replicas of both shards may leave the moving keys out for a moment. So a local read first waits until
+        // one of them serves those keys.
         let shard: ShardID = cluster.shards[ordinal].id
         routes.locateMergedKeys(of: ordinal) { [self] failure in
             guard failure == nil, let ordinal = cluster.shards.firstIndex(where: { $0.id == shard }) else {
@@ -328,7 +348,8 @@ package final class Router: CommandService {
         }
     }
 
-    /// A shard leaves out the keys that it has handed over. So this node has to know the shards that have received them.
+    /// Executes a command on all keys of a shard, and then asks the shard whether it has handed keys over to a shard that this node's map
+    /// lacks. The command would have missed those keys, so it then fails.
     private func execute(
         onAllKeys command: Command, at ordinal: Int, isLocal: Bool, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
     ) {
@@ -344,7 +365,8 @@ package final class Router: CommandService {
         }
     }
 
-    /// A shard refuses a script that uses any key which has moved. Another attempt helps only if the keys that the script names are among them.
+    /// Executes a procedure in one shard, which refuses it if it uses any key that has moved away. A retry helps only if the declared keys
+    /// (`named`) are the ones that move. Otherwise the reply becomes `needsOtherShard`, so that the coordinator runs the procedure.
     private func run(
         _ script: Command, naming named: [Key], at ordinal: Int, _ connection: ConnectionID, completion: @escaping (ServiceReply) -> Void
     ) {
@@ -352,7 +374,7 @@ package final class Router: CommandService {
         executor.execute(script, isLocal: false, connection: connection) {
             [hasMerges = cluster.history.hasMerges] reply in
             guard case .outcome(.failed(.keysElsewhere)) = reply else { return completion(reply) }
-            // Merges need the feature level at which the coordinator finds any key.
+            // A cluster that has merged shards is at a feature level at which the coordinator finds any key, so no check is needed.
             guard !hasMerges else { return completion(.needsOtherShard) }
             executor.execute(.query(.transfers), isLocal: false) { answer in
                 guard answer.transfers?.keepsApart(named) == true else { return completion(reply) }
@@ -378,7 +400,7 @@ extension ServiceFailure {
 extension Router {
     private typealias Completion = (ServiceReply) -> Void
 
-    /// Reads this datacenter's replicas.
+    /// Adds up the `KeyCounts` of all shards, by local reads of this datacenter's replicas.
     private func keyCounts(completion: @escaping Completion) {
         gather(shardCount) {
             lanes[$0].execute(.query(.keyCounts), isLocal: true, completion: $1)
@@ -392,8 +414,8 @@ extension Router {
         }
     }
 
-    /// Every key is equally likely, so the probability of a shard is proportional to its number of keys.
-    /// A shard that turns out `empty` may just have handed its keys over, so there is another draw without it.
+    /// Draws a shard, weighted by its number of keys so that every key is equally likely, and asks it for a random key. If the shard has
+    /// none, it may just have handed its keys over, so the draw is repeated without it. `empty` holds the shards that were tried.
     private func randomKey(isLocal: Bool, in database: Database, empty: Set<ShardID> = [], completion: @escaping Completion) {
         counts(isLocal: isLocal, in: database, .node, failure: completion) { [self] numbers in
             let weights: [Int64] = zip(cluster.shards, numbers).map { empty.contains($0.id) ? 0 : $1 }
@@ -410,11 +432,12 @@ extension Router {
         isLocal: Bool, in database: Database, _ connection: ConnectionID, failure: @escaping Completion,
         success: @escaping ([Int64]) -> Void
     ) {
-        // Every release knows `count`.
+        // Older releases lack `databaseSizes`, so the first database is counted with `count`, which every release knows.
         let question: Query = database == .first ? .count : .databaseSizes
         let shards: [ShardDescription] = cluster.shards
         var numbers: [Int64] = Array(repeating: 0, count: shardCount)
-        // A receiver that is asked before its source could miss keys which have left that by then.
+        // Asks each shard only after the shards that may still send it keys. In the other order, keys that move between the two queries
+        // would be counted by neither.
         func ask(_ stages: ArraySlice<[Int]>) {
             guard cluster.shards == shards else {
                 return counts(isLocal: isLocal, in: database, connection, failure: failure, success: success)

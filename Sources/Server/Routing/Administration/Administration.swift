@@ -3,13 +3,14 @@ package import DecreeReplica
 package import DecreeShardState
 package import DecreeSharding
 
-/// A request of an operator to one shard's replica on this node. It uses the names of the cluster file.
+/// An operator's request to this node, usually for its replica of one shard. Shards and nodes have the names of the cluster file. "Answered
+/// by" names the case of `AdministrationReply` that reports success.
 package enum AdministrationRequest: Hashable, Sendable {
     /// Makes a snapshot of the table as it is now; answered by `snapshot`.
     case makeSnapshot(shard: String)
-    /// Reads a piece of a finished snapshot; answered by `bytes`, which are empty at the end.
+    /// Reads a chunk of a finished snapshot; answered by `bytes`, which are empty at the end.
     case readSnapshot(shard: String, slot: UInt64, offset: UInt64)
-    /// Has the node read all rows of that snapshot, in which a backup has found damage.
+    /// Makes the node verify all rows of a snapshot in which a backup has found damage.
     case checkSnapshot(shard: String, slot: UInt64)
     /// Asks the leader up to which slot the log is chosen; answered by `count`.
     case findLogEnd(shard: String)
@@ -17,60 +18,62 @@ package enum AdministrationRequest: Hashable, Sendable {
     case readLog(shard: String, from: UInt64)
     /// Replaces a member with its node's newest known incarnation; answered by `done` once the change is proposed.
     case replace(shard: String, node: String)
-    /// Declares the table of `node` right, where tables differ and no hash has a quorum; answered by `done` once the log says so.
+    /// Declares the table of `node` to be the correct one, when the replicas' tables differ and no hash has a quorum; answered by `done`
+    /// once that is in the log.
     case trust(shard: String, node: String)
-    /// Changes which nodes have replicas of a shard; answered by `done` while the leader works on it, and once it is done.
+    /// Changes which nodes have replicas of a shard; answered by `done` both while the change is in progress and after it has finished.
     case setMembers(shard: String, nodes: [String])
-    /// Makes an empty replica on this node. It waits until the group adds it.
+    /// Creates an empty replica on this node. The replica then waits until the group adds it as a member.
     case addReplica(shard: String, isWitness: Bool = false)
     /// Deletes this node's replica, if the group does not need it.
     case removeReplica(shard: String)
-    /// Moves the keys of a shard from its source. Answered by `done` once they have moved, and by `progress` until then.
+    /// Moves the keys of a new shard to it, from the shard that is being split. Answered by `done` once they have moved, and by `progress`
+    /// until then.
     case takeKeys(shard: String)
-    /// Moves all keys of a shard to its target, with the same answers.
+    /// Moves all keys of a shard into its merge target. Answered by `done` once they have moved, and by `progress` until then.
     case merge(shard: String)
-    /// Ends the split that was to make a shard; answered by `done`.
+    /// Cancels the split that was to create this shard; answered by `done`.
     case callOff(shard: String)
     /// Commits or aborts a shard's part of a transaction whose other participants are lost; answered by `done`.
     case decide(shard: String, TransactionID, commits: Bool)
-    /// Gives a shard that was added the libraries of the others. Answered by `done` once it has them, and by `progress` until then.
+    /// Copies the function libraries to a newly added shard. Answered by `done` once it has them, and by `progress` until then.
     case copyLibraries(shard: String)
-    /// Sets the time of every shard back that is ahead of the wall clocks; answered by `count`, of those shards.
+    /// Sets back the time of every shard that is ahead of the wall clocks; answered by `count`, the number of those shards.
     case resetClocks
-    /// Concerns the whole node.
+    /// A request that concerns the whole node, and no single replica.
     case node(NodeRequest)
 }
 
 /// A request of an operator that the node answers away from its event loops.
 package enum NodeRequest: Hashable, Sendable {
-    /// Answered by `done` before the node starts again, if it has to.
+    /// Makes the node adopt this cluster file. If that needs a restart, the node answers `done` first.
     case takeClusterFile(text: String)
     /// The arguments of `DECREE MAP`.
     case map([String])
-    /// Answered by `bytes`: the key that halves this node's replica of the shard.
+    /// Finds the key that divides this node's replica of the shard into halves; answered by `bytes`.
     case middle(shard: String)
-    /// Nil says that another node has changed them.
+    /// Changes the cluster's users. Nil is no change, but the notice that another node has made one.
     case users(UsersRequest?)
-    /// A backup has all writes that were acknowledged so long ago.
+    /// Records that a backup holds all writes that were acknowledged up to `millisecondsAgo`.
     case noteBackup(millisecondsAgo: UInt32)
-    /// Answered by `done` before the node stops, to start again as a cluster of its own.
+    /// Makes the node restart as a cluster of its own. It answers `done` before it stops.
     case recover
-    /// Answered by `bytes`: what that has found.
+    /// Asks for the report of the last `recover`; answered by `bytes`.
     case reportRecovery
 }
 
 /// A change of the cluster's users.
 package enum UsersRequest: Hashable, Sendable {
     case set(name: String, rules: [String])
-    /// Answered by `count`.
+    /// Deletes these users; answered by `count`.
     case delete(names: [String])
-    /// Takes all changes back, so that the files hold.
+    /// Discards all changes that commands have made to the users, so that the configuration files apply again.
     case reload
 }
 
-/// What an operator can change of a node while it runs. Each completion is called once, on the caller's thread.
+/// Carries out the operators' requests that change a running node. Each completion is called once, on the caller's thread.
 package protocol NodeHost: AnyObject {
-    /// `ordinal` is that of `Router.group`.
+    /// Creates an empty replica on this node. `ordinal` identifies a shard or the map's group, as in `Router.group`.
     func addReplica(ofShard ordinal: Int, isWitness: Bool, completion: @escaping (AdministrationReply) -> Void)
     func removeReplica(ofShard ordinal: Int, completion: @escaping (AdministrationReply) -> Void)
     func removeReplica(ofRemoved shard: ShardDescription, completion: @escaping (AdministrationReply) -> Void)
@@ -133,7 +136,8 @@ extension Router {
         }
     }
 
-    /// Passes the nodes to `body`, ascending and each once.
+    /// Looks up the named nodes, and passes their ids to `body`, sorted and without duplicates. An unknown name goes to `completion` as an
+    /// error.
     private func withNodes(_ names: [String], _ completion: (AdministrationReply) -> Void, _ body: ([NodeID]) -> Void) {
         let nodes = names.compactMap { cluster.node(named: $0)?.id }
         guard nodes.count == names.count else {

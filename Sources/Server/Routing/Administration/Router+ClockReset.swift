@@ -4,7 +4,8 @@ import DecreeShardState
 import DecreeSharding
 
 extension Router {
-    /// Begins only if all shards answer, and none moves keys. Between shards with different times, a merge or a `RENAME` lets keys expire early.
+    /// Sets back the time of every shard that is ahead of the wall clocks. It begins only if all shards answer and none is moving keys: if
+    /// only some were set back, a merge or a `RENAME` between shards with different times would let keys expire early.
     func resetClocks(completion: @escaping (AdministrationReply) -> Void) {
         let shards: [ShardDescription] = cluster.shards
         gather(shards.count) { index, done in
@@ -22,7 +23,7 @@ extension Router {
         }
     }
 
-    /// Asks all shards at once, so that their times differ only briefly. A repetition is harmless.
+    /// Sends the reset to all shards at the same time, so that their times differ only briefly. Repeating a reset is harmless.
     private func resetEachClock(completion: @escaping (AdministrationReply) -> Void) {
         let names: [String] = cluster.shards.map(\.name)
         var errors: [String?] = names.map { _ in nil }

@@ -8,10 +8,12 @@ import DecreeShardState
 enum Setback {
     /// Another command has changed or locked a key.
     case conflict
-    /// A shard does not have the keys, takes no locks at the moment, or wants a higher number.
+    /// A shard has refused for now: it does not have the keys, takes no locks at the moment, or wants a higher transaction number. The
+    /// command is retried after a delay, and gets this reply if it runs out of time.
     case again(ServiceReply)
-    /// These shards do not answer. The command waits for them without a thread, a line or a lock.
+    /// These shards do not answer. The command waits for them without holding a thread, a position in a queue or a lock.
     case silent([String])
+    /// The command ends with this reply.
     case final(ServiceReply)
 
     init(_ reply: ServiceReply) {
@@ -23,20 +25,20 @@ enum Setback {
     }
 }
 
-/// One identity's locks and prepares. It ends with `commit`, or with `release`.
+/// One attempt at a two-phase commit, under a transaction id of its own. It may lock keys first, and ends with `commit` or `release`.
 final class Attempt {
     typealias Part = (transaction: Transaction, ranges: [KeyBounds])
 
     let id: TransactionID
     let layout: ShardLayout
     private let coordinator: Coordinator
-    /// The shards that may have its locks, and have promised nothing.
+    /// The shards that were asked for locks. A lock is no promise to commit, so it can be released at any time before the prepares.
     private var locked: [String] = []
     private(set) var hasPrepared: Bool = false
-    /// The participants, until the votes have decided or the attempt has given up on them.
+    /// The participants whose prepares are undecided. Empty again once the votes have decided, or the attempt has given up on them.
     private var voting: [String] = []
 
-    /// How long locks last unless they are renewed. They keep others waiting if this node fails.
+    /// How long locks last unless they are renewed. It is short, since they keep other commands waiting if this node fails.
     private static let lockTime: TimeSpan = .milliseconds(1000)
 
     init(_ coordinator: Coordinator) {
@@ -49,14 +51,14 @@ final class Attempt {
 
     var hasLocks: Bool { !locked.isEmpty }
 
-    /// The shards that may have its locks or its undecided parts.
+    /// The shards that may hold this attempt's locks or undecided prepares.
     var shards: [String] { hasPrepared ? voting : locked }
 
-    /// Tells their leaders that the coordinator lives.
+    /// Tells the shards' leaders that the coordinator is alive, so that they neither end its locks nor begin a recovery.
     func renew() { for shard in shards { links.renew(id, at: shard) } }
 
-    /// Waits for each shard's locks in the order of the names, so that no two transactions wait for each other. A leader below feature level 4
-    /// ignores renewals, so its locks have to last for the later shards' locks and for `runTime`.
+    /// Takes the locks shard by shard, in the order of the shards' names, so that transactions can't deadlock. A leader below feature level
+    /// 4 ignores renewals. So its locks are requested for long enough to cover the later shards' locks and `runTime`.
     func lock(_ locks: [String: ReadWriteSet], runTime: TimeSpan, completion: @escaping (Setback?) -> Void) {
         guard let shard = locks.keys.min(), let readWriteSet = locks[shard] else { return completion(nil) }
         invariant(!hasPrepared && locked.last ?? "" < shard, "locks come before the prepares, in the order of the shards")
@@ -82,7 +84,8 @@ final class Attempt {
         return .again(.outcome(.failed(.conflict)))
     }
 
-    /// Prepares all parts at once. `committed` gets each part's outcomes. With `mayWait`, the last shard's part may wait for its keys.
+    /// Sends all prepares at the same time, and commits if every shard votes yes. `committed` gets each shard's outcomes. With `mayWait`,
+    /// the prepare in the last shard by name may wait for locked keys instead of being refused.
     func commit(
         _ parts: [String: Part], mayWait: Bool, committed: @escaping ([String: [Outcome]]) -> Void, failed: @escaping (Setback) -> Void
     ) {
@@ -104,7 +107,7 @@ final class Attempt {
                 let wasDecided: Bool = votes.decision != nil
                 if let vote { votes.add(vote, of: shard) } else { doubt = reply }
                 if case .prepared(_, let own)? = vote { outcomes[shard] = own }
-                // An abort must not pass its prepare, so each shard gets it after its answer.
+                // An abort must not overtake its prepare, so each shard is sent the abort only after it has answered the prepare.
                 let mayHaveLocks: Bool = if case .prepared? = vote { true } else { vote == nil || locked.contains(shard) }
                 answered.append(mayHaveLocks ? shard : "")
                 if votes.decision != nil || doubt != nil { voting = [] }
@@ -119,7 +122,7 @@ final class Attempt {
         }
     }
 
-    /// Nil if the prepare may have been applied.
+    /// Returns the vote in a shard's reply to a prepare. Returns nil if the vote is unknown: the prepare may or may not have been applied.
     private static func vote(in reply: ServiceReply) -> Vote? {
         switch reply {
         case .outcome(let outcome): Vote(outcome)
@@ -127,7 +130,8 @@ final class Attempt {
         }
     }
 
-    /// Only the outcomes of a long part wait for its commit.
+    /// Sends the commits, and calls `committed` once all outcomes are known. They normally came with the votes (`known`), so the client
+    /// need not wait. Only a long command's outcomes come with the reply to its commit.
     private func finish(
         _ parts: [String: Part], _ slots: [PreparedSlot], _ known: [String: [Outcome]], committed: @escaping ([String: [Outcome]]) -> Void,
         failed: @escaping (Setback) -> Void

@@ -2,17 +2,17 @@ import DecreeCommands
 import DecreeReplica
 import DecreeShardState
 
-/// Commands of one kind can go across shards together, as one transaction.
+/// The kinds of commands across shards that can be batched. Commands of the same kind can run together, as one transaction.
 enum BatchKind {
     case reads
-    /// No shard's part needs the keys of another shard.
+    /// Writes with short replies, in which no shard needs the keys of another, such as `MSET` and `DEL`.
     case writes
-    /// Each takes one element.
+    /// Commands that each pop one element.
     case pops
 
-    /// Nil if the command has to go alone: it has conditions, or it writes and its answer may be too long. So does a write that reads in one shard
-    /// what it needs in another. Its effects may be of any size, and a common run would report only the last change of each key. Neither holds for the
-    /// pop of one element.
+    /// Returns the command's kind, or nil if it has to run alone. That holds for a command with `WATCH` conditions, and for a write whose
+    /// reply may be long. It also holds for a write that reads in one shard what it needs in another: its effects may be of any size, and a
+    /// batch would report only the last change of each key. The pop of one element has neither problem, so it can be batched.
     static func of(_ command: Command, _ layout: ShardLayout) -> BatchKind? {
         guard let whole = command.asTransaction, whole.conditions.isEmpty else { return nil }
         switch command {
@@ -25,7 +25,7 @@ enum BatchKind {
     }
 }
 
-/// One command, or several of one `BatchKind`.
+/// Batching, for an array that holds a single command, or several of the same `BatchKind`.
 extension [Command] {
     var batched: Command {
         guard count > 1 else { return self[0] }
@@ -33,7 +33,7 @@ extension [Command] {
         return if case .query = self[0] { .query(.transaction(whole)) } else { .mutation(.transaction(whole)) }
     }
 
-    /// Each command's reply, from the reply to `batched`.
+    /// Splits the reply to `batched` into one reply for each command.
     func replies(from reply: ServiceReply) -> [ServiceReply] {
         guard count > 1, case .outcome(.transaction(let all?)) = reply else { return map { _ in reply } }
         var rest: ArraySlice<Outcome> = all[...]

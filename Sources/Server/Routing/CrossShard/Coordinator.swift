@@ -5,15 +5,15 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// What one event loop's transactions across shards have come to.
+/// Statistics of one event loop's transactions across shards.
 package struct TransactionCounts: Hashable, Sendable {
     package var committed: UInt64 = 0
-    /// Those that have written nothing.
+    /// Transactions that have succeeded without writing anything.
     package var read: UInt64 = 0
     package var failed: UInt64 = 0
-    /// Attempts that another command has spoilt.
+    /// Attempts that have failed because another command had changed or locked a key.
     package var conflicts: UInt64 = 0
-    /// Attempts that have waited for their locks first.
+    /// Attempts that have taken locks before they read or prepared.
     package var waits: UInt64 = 0
 
     package init() {}
@@ -27,20 +27,22 @@ package struct TransactionCounts: Hashable, Sendable {
     }
 }
 
-/// Something that a coordinator has begun, and that may have to wait.
+/// Work in progress at a coordinator, which gets timer ticks and is listed by `DECREE WAITS`.
 protocol CoordinatedTask: AnyObject {
     var startedAt: Instant { get }
     var wait: Wait { get }
-    /// Called four times a second, once the task has lasted for that long.
+    /// Called every 250 ms, once the task is at least that old.
     func tick()
 }
 
-/// Carries out the commands of this event loop's clients whose keys lie in several shards (docs/internals/transactions.md).
-/// It keeps nothing that a recovery would need.
+/// Carries out the commands of this event loop's clients whose keys lie in several shards, by two-phase commit
+/// (docs/internals/transactions.md). A write first waits in `KeyQueues` for earlier writes of its keys. A `CrossShardCommand` then makes
+/// one `TransactionAttempt` after another. All durable state is in the participants' logs, so a recovery needs nothing from the
+/// coordinator.
 final class Coordinator {
     typealias Completion = (ServiceReply) -> Void
 
-    /// A leader ends locks and recovers prepares that have not been renewed for a second.
+    /// How often tasks renew their locks and prepares. A leader ends locks, and recovers prepares, that have not been renewed for a second.
     private static let tickInterval: TimeSpan = .milliseconds(250)
 
     let port: any CrossShardPort
@@ -53,7 +55,7 @@ final class Coordinator {
     private var lastNumber: UInt64 = 0
     private let lines = KeyLines()
     private lazy var libraryChanges = LibraryChanges(self)
-    /// By ascending numbers, so that they tick in the order of their starts.
+    /// The tasks in progress, by number. The numbers ascend, so that the tasks can be ticked in the order in which they began.
     private var tasks: [UInt64: any CoordinatedTask] = [:]
     private var lastTask: UInt64 = 0
     private var isTicking: Bool = false
@@ -70,7 +72,7 @@ final class Coordinator {
 
     var requestTimeout: TimeSpan { router.cluster.settings.requestTimeout }
     var handOverMax: TimeSpan { router.handOverMax }
-    /// How long a write may wait in a line, and how long a script may take with all its round trips.
+    /// How long a write may wait in the `KeyQueues`, and how long a script may take with all its round trips.
     var timeMax: TimeSpan { requestTimeout * 4 }
 
     var waits: [Wait] { tasks.values.map(\.wait) + lines.waits(at: clock.now()) }
@@ -82,10 +84,11 @@ final class Coordinator {
         return TransactionID(number: lastNumber, coordinator: identity)
     }
 
-    /// A shard prepares no transaction up to this number.
+    /// Makes all later transaction numbers higher than `floor`, since a shard refuses to prepare any number up to its floor.
     func pass(floor: UInt64) { lastNumber = max(lastNumber, floor) }
 
-    /// The reply is `ServiceReply.belowLevel` if a shard takes no part in transactions yet. Nothing has happened then.
+    /// Executes the command atomically across its shards. The reply is `ServiceReply.belowTransactionLevel` if a shard's feature level is
+    /// too low for such transactions. Nothing has happened then.
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping Completion) {
         guard case .mutation(let mutation) = command else {
             return CrossShardCommand(command, of: connection, self, completion: completion).begin()
@@ -94,7 +97,8 @@ final class Coordinator {
         if isReader(command) { startReader(write) } else { enterLines(write) }
     }
 
-    /// The change gets a completion for its reply. It runs while no other node changes the libraries.
+    /// Queues a change of the function libraries. `apply` makes the change, and passes the reply to its argument. It is called while no
+    /// other node can change the libraries.
     func change(
         _ change: LibraryChange, of connection: ConnectionID, by apply: @escaping (@escaping Completion) -> Void,
         completion: @escaping Completion
@@ -105,7 +109,7 @@ final class Coordinator {
 
     private func enterLines(_ write: KeyLines.Write) {
         guard write.shards.contains(where: links.isSilent) else { return lines.add(write) }
-        // A wait for a lost shard must not hold a line.
+        // One of the shards does not answer. Wait for it outside the queues, so that other writes of the same keys are not held up.
         ShardProbe(write, self) { [self] failure in
             guard let failure else { return lines.add(write) }
             if failure != .belowLevel { counts.failed += 1 }
@@ -130,13 +134,14 @@ final class Coordinator {
         port.history.update(name) { $0.addRun(isRead: !hasWritten) }
     }
 
-    /// Once a script is known to read, its calls need not wait for each other.
+    /// Starts all queued calls of this script if it is now known only to read, since readers need not wait for each other.
     func releaseReaders(like command: Command) {
         guard isReader(command), let name = command.scriptName else { return }
         for write in lines.remove(where: { Command.mutation($0.mutation).scriptName == name }) { startReader(write) }
     }
 
-    /// If the script turns out to write, its calls go back into the lines. Otherwise each would queue for locks in the log, ahead of plain commands.
+    /// Starts a call of a script that is expected only to read, bypassing the `KeyQueues`. If the script turns out to write, the call goes
+    /// back into them. Otherwise each call would queue for locks in the log, ahead of plain commands.
     private func startReader(_ write: KeyLines.Write) {
         let command = CrossShardCommand(
             .mutation(write.mutation), of: write.connection, self, completion: write.completion)
@@ -146,7 +151,7 @@ final class Coordinator {
 
     // MARK: Tasks
 
-    /// Returns the number for `end`.
+    /// Registers a task for timer ticks, and returns the number with which to unregister it.
     func begin(_ task: any CoordinatedTask) -> UInt64 {
         lastTask += 1
         tasks[lastTask] = task
@@ -185,7 +190,7 @@ extension ServiceReply {
 
     static func scriptError(_ text: String) -> ServiceReply { .outcome(.value(Procedure.reply(error: text))) }
 
-    /// Nothing has happened, and less at once may succeed.
+    /// Whether the request or its answer was too large. Nothing has happened, and a smaller request may succeed.
     var isTooLarge: Bool {
         switch self {
         case .failed(.tooLarge), .outcome(.failed(.answersTooLarge)): true

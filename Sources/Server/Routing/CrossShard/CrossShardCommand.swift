@@ -4,49 +4,55 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Carries out one command across shards, in as many attempts as it takes. It hopes that no other command is in its way, and after a conflict
-/// it locks first.
+/// Carries out one command across shards, in as many attempts as it takes. It is optimistic: the first attempt takes no locks beforehand,
+/// and attempts after a conflict do. A command that can be split by shard is sent as it is. Any other needs a *run*: it is executed here,
+/// on rows fetched from the shards, and only its effects are sent.
 final class CrossShardCommand: CoordinatedTask {
-    /// A command gets this many, however long they take.
+    /// A command gets at least this many attempts, even after its deadline.
     private static let attemptsMin: Int = 4
-    /// A script that meets other keys each time gets whole shards after this many conflicts.
+    /// After this many conflicts, a command locks whole shards. Locks on single keys do not help a script that uses other keys each time.
     private static let conflictsBeforeAllKeys: Int = 4
 
     let startedAt: Instant
     /// Called when the command begins to wait for a shard that does not answer.
     var onSilence: (() -> Void)?
-    /// Set for a script that has passed the lines as a reader. It is called in place of the completion once the script is known to write.
+    /// Set for a script that has bypassed the `KeyQueues` because it was expected only to read. It is called instead of the completion once
+    /// the script is known to write.
     var onWriting: (() -> Void)?
     private let connection: ConnectionID
     private let command: Command
     private let coordinator: Coordinator
     private let completion: (ServiceReply) -> Void
     private let deadline: Instant
-    /// Those that the command names, and those that its runs have used.
+    /// The keys that the command names, and those that its runs have used.
     private var keys: Set<Key>
     private var concernsAllKeys: Bool
     private var attemptCount: Int = 0
     private var conflictCount: Int = 0
-    /// The answer of a read has not fit into a vote, or a shard is below the feature level of its part. A run reads and writes only rows.
+    /// Whether the command has to be executed here even though it can be split by shard. That is so if a read's answer did not fit into a
+    /// vote, or if a shard's feature level is too low for its commands. A run avoids both, since it reads and writes only rows.
     private var needsRun: Bool = false
-    /// A leader has refused a prepare, as it does while a script claims a key. Only a lock waits for a script.
+    /// Whether a leader has refused a prepare as busy, as it does while a script claims one of the keys. Later attempts then lock first,
+    /// since a lock request waits for the script instead of being refused.
     private var hasMetScript: Bool = false
     private var firstRefusedAt: Instant?
     private var runTime: TimeSpan = .zero
-    /// The last run has written nothing, or the script is known not to write.
+    /// Whether the command is expected only to read, so that shared locks are enough: its last run wrote nothing, or it is known not to
+    /// write.
     private var onlyReads: Bool
-    /// The engine's count of kills when the script first ran.
+    /// The script engine's count of `SCRIPT KILL`s when the script began to run. A different count means that it has been killed.
     private var killCount: Int?
-    /// How long a read of a silent shard may keep a thread. It doubles, since the read may just be long.
+    /// How long a run may keep its thread while it waits for an unresponsive shard. The limit doubles each time that it is hit, since the
+    /// read may just be long.
     private var silenceMax: TimeSpan = ShardLinks.silenceMax
     private var taskNumber: UInt64 = 0
     private var attempt: Attempt?
-    /// Set during a run.
+    /// The rows on which the command is being executed. Nil except during a run.
     private var view: CrossShardView?
     private var waitsFor: Wait.Reason = .shards
 
     init(_ command: Command, of connection: ConnectionID, _ coordinator: Coordinator, completion: @escaping (ServiceReply) -> Void) {
-        // Every participant has feature level 3.
+        // The corrections need feature level 3, which every participant of a transaction has. So they can be applied here.
         self.command = Corrections.applied(to: command)
         self.connection = connection
         self.coordinator = coordinator
@@ -66,11 +72,12 @@ final class CrossShardCommand: CoordinatedTask {
     private var isScript: Bool { if case .mutation(.procedure) = command { true } else { false } }
     private var isKilled: Bool { killCount.map { $0 != coordinator.port.killCount } ?? false }
 
-    /// Locks cost entries, which a read has none of otherwise.
+    /// Whether the next attempt takes locks before it reads or prepares. A read tolerates one more conflict than a write, since locks cost
+    /// log entries, and a read needs none otherwise.
     private var locksFirst: Bool { hasMetScript || conflictCount >= (onlyReads ? 2 : 1) }
 
-    /// Locks keep no field from expiring, and a table may have forgotten which keys it has made. Then the check of a read fails each time,
-    /// and only a prepare gives it one instant.
+    /// Whether a read is prepared and committed like a write, as the last resort. Even under locks its check can fail each time: a field
+    /// may expire, or a table may have forgotten which keys it has created. Only a prepare then gives the read a single instant.
     private var preparesRead: Bool { conflictCount >= 3 }
 
     func begin() {
@@ -121,7 +128,7 @@ final class CrossShardCommand: CoordinatedTask {
         let transactions: [String: Transaction] = parts.transactions
         let last: String? = transactions.keys.max()
         let ranges: [String: [KeyBounds]] = concernsAllKeys ? attempt.layout.ranges : [:]
-        // The last prepare waits by itself, except for a script.
+        // The last shard needs no lock, since its prepare may wait for locked keys. A prepare can't wait for a script's claim, though.
         let locks: [String: ReadWriteSet] =
             locksFirst ? transactions.filter { $0.key != last || hasMetScript }.mapValues { ReadWriteSet(.query(.transaction($0))) } : [:]
         lock(locks, attempt, checking: Array(transactions.keys)) { [self] in
@@ -167,11 +174,11 @@ final class CrossShardCommand: CoordinatedTask {
 
     private func run(_ attempt: Attempt) {
         let named: [Key] = command.usedKeys
-        // A script with `onWriting` starts again before it writes.
+        // A script with `onWriting` is restarted before it writes anything, so this view is only for reading.
         let view = CrossShardView(
             attempt, coordinator.links, firstKey: named.first, mayGuess: isScript, isForWrite: mayWrite && onWriting == nil)
         self.view = view
-        // No thread waits for the keys that the command names, or that earlier attempts have used.
+        // Fetch the declared keys, and those that earlier attempts have used, before the run, so that no thread waits for them.
         view.find(named, andProbably: keys.subtracting(named).sorted { $0.precedes($1) }) { [self] in run(on: view, attempt) }
     }
 
@@ -191,7 +198,7 @@ final class CrossShardCommand: CoordinatedTask {
 
     private func ran(_ result: CrossShardResult?, _ view: CrossShardView, _ attempt: Attempt) {
         self.view = nil
-        // `SCRIPT KILL` means a script that runs, and not one that waits for its next attempt.
+        // Forget the count between runs: `SCRIPT KILL` applies to a running script, and not to one that waits for its next attempt.
         if !isKilled { killCount = nil }
         if view.failure == nil { view.forgetUnused() }
         keys.formUnion(view.wantedKeys)
@@ -203,7 +210,8 @@ final class CrossShardCommand: CoordinatedTask {
         coordinator.record(command, hasWritten: !result.writes.isEmpty)
         if onWriting == nil { coordinator.releaseReaders(like: command) }
         guard result.writes.isEmpty || !returnsToLines() else { return }
-        // A prepare would be refused for a watched key that the run has found changed.
+        // A run without writes only needs its reads checked. With watched keys that holds even for `preparesRead`, since the prepare would
+        // be refused for a watched key that the run has found changed.
         guard !result.writes.isEmpty || preparesRead && view.needsCheck && command.watchedKeys.isEmpty else {
             return view.check { [self] setback in
                 attempt.release()
@@ -218,7 +226,8 @@ final class CrossShardCommand: CoordinatedTask {
         lock([:], attempt, checking: Array(parts.keys)) { [self] in
             attempt.commit(parts, mayWait: false, committed: { [self] _ in finish(.outcome(result.outcome), hasWritten: hasWritten) }) {
                 [self] setback in
-                // The next run finds that a watched key has changed, and answers in the command's own form.
+                // A watched key has changed. Retry as after a conflict: the next run sees the change, and gives the reply that this command
+                // has for it.
                 if case .final(.outcome(.transaction(nil))) = setback { failed(.conflict) } else { failed(setback) }
             }
         }
@@ -234,10 +243,12 @@ final class CrossShardCommand: CoordinatedTask {
         return true
     }
 
-    /// Calls `then` unless the attempt fails. `others` are further shards that will get a prepare.
+    /// Checks that the shards answer, takes the locks, and calls `then`. On a failure it releases the attempt and handles the setback
+    /// instead. `others` are further shards to check, because they will get a prepare.
     private func lock(_ locks: [String: ReadWriteSet], _ attempt: Attempt, checking others: [String] = [], then: @escaping () -> Void) {
         if !locks.isEmpty { coordinator.counts.waits += 1 }
-        // A prepare of whole shards would keep all their keys locked for one that is down.
+        // A command on all keys needs a fresh answer from every shard. If one were down, the prepares would keep all keys of the others
+        // locked.
         coordinator.links.check(Set(locks.keys).union(others).sorted(), asksAll: concernsAllKeys) { [self] failure in
             if let failure { return failed(Setback(failure), releasing: attempt) }
             waitsFor = .locks
@@ -279,7 +290,8 @@ final class CrossShardCommand: CoordinatedTask {
         case .again(let reply):
 
             if case .failed(.busy) = reply, mayWrite { hasMetScript = true }
-            // A command that has spent its time in a queue still gets that of a hand-over.
+            // Even past its deadline, a command is retried for as long as a hand-over may take, counted from its first refusal. It may have
+            // spent its time in a queue.
             let since: Instant = firstRefusedAt ?? coordinator.clock.now()
             firstRefusedAt = since
             guard !isOver || coordinator.clock.now() < since + coordinator.handOverMax else { return finish(reply) }

@@ -5,68 +5,71 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// The shards as one attempt of a command reads them. It remembers what it has found, so that the prepares or a last read can check it.
+/// The rows of all shards, as one attempt of a command reads them at the coordinator. The view remembers what it has read, so that the
+/// prepares, or a final read, can check that nothing has changed. A *run* is one execution of the command on this view.
 ///
-/// A script may name its keys only as it runs, and each would cost a round trip. So after a few misses the view takes missing keys for absent,
-/// and collects them. Such a *dry run* is thrown away: the keys are fetched together, and the script runs again. A dry run may take branches
-/// that no real run takes. So nothing that it asks for can fail the command, or become a condition.
+/// A script may name its keys only as it runs, and each would cost a round trip. So after a few misses the view guesses that keys which it
+/// has not fetched are absent, and collects them. Such a *dry run* is thrown away: the keys are fetched together, and the script runs
+/// again. A dry run may take branches that no real run takes. So nothing that it asks for can fail the command, or become a condition.
 final class CrossShardView: ProcedureRows {
     private struct Found {
         let key: Key
-        /// As its shard has it.
+        /// The row as its shard stores it. Nil if the key is absent.
         let row: FoundRow?
         let stamp: Int64?
+        /// The row as a run sees it. A collection has its number in this view instead of its shard's id.
         let shown: FetchedRow
     }
 
     private struct Shard {
-        /// That of its first read.
+        /// The shard's time and largest id at the first read of it.
         let moment: PartRead.Moment
-        /// From the sending of that read to its answer, by this node's monotonic clock.
+        /// The interval from the sending of the first read to its answer, on this node's monotonic clock.
         let readDuring: ClosedRange<Instant>
         var preconditions: Preconditions
         var found: [Found] = []
     }
 
-    /// What one command may read of all shards together.
+    /// How many bytes one command may read from all shards together.
     private static let bytesMax: Int = 128 << 20
-    /// Most scripts miss few keys, and should run once.
+    /// How many misses are fetched immediately before dry runs begin. Most scripts miss few keys, and should run only once.
     private static let freeMissCount: Int = 2
-    /// Dry runs do not help a script in which each key depends on the one before.
+    /// The limit on dry runs. They do not help a script in which each key depends on the one before.
     private static let dryRunsMax: Int = 6
     private static let guessesMax: Int = 65_536
     private static let keysPerBatch: Int = 4096
-    /// One locked key makes its shard refuse a whole read. Halving finds it, at the cost of this many refusals in all.
+    /// How many refused prefetches the view tolerates. One locked key makes its shard refuse a whole read, and the view then halves the
+    /// read repeatedly to get the other keys.
     private static let refusalsMax: Int = 24
 
     private(set) var failure: Setback?
-    /// The failure ends the command, whatever has been read when it came.
+    /// Whether `failure` is final for the command. It is then not cleared after a dry run or a refused prefetch.
     private var isAbandoned: Bool = false
     /// The keys that the command has asked for, even if the read failed. Dry runs add no keys.
     private(set) var wantedKeys: Set<Key> = []
-    /// The keys that the present run has taken for absent.
+    /// The keys that the present dry run has guessed to be absent, without fetching them.
     private var guessed: [Key] = []
     private var refusalsLeft: Int = refusalsMax
     private var missCount: Int = 0
     private var dryRunsLeft: Int
-    /// Answers that a further run need not ask for again.
+    /// The answers to earlier queries, so that the run after a dry run need not ask the shards again.
     private var answers: [Query: Outcome] = [:]
-    /// The read that is under way, and what ends it without an answer.
+    /// The read that is in flight: its shards, its start, and the closure to call if it is abandoned.
     private var open: (shards: [String], since: Instant, orElse: () -> Void)?
     private(set) var listsKeys: Bool = false
     private let attempt: Attempt
     private let links: ShardLinks
-    /// The shard whose function libraries count.
+    /// A key of the shard from which the function libraries are read. Without one, the shard of the lowest key is used.
     private let librariesKey: Key?
     private let isForWrite: Bool
     private var shards: [String: Shard] = [:]
     private var byKey: [Key: Found] = [:]
-    /// A run knows a collection by its index here, from 1.
+    /// The collections that have been read. Their ids are unique only within a shard, so a run identifies each by its index here, plus 1.
     private var collections: [(shard: String, id: UInt64, key: Key)] = []
     private var readAhead = ReadAhead()
     private var readCount: Int = 0
     private var byteCount: Int = 0
-    /// Rows that a real run may never use have their own budget, so that they can't fail it.
+    /// The bytes of prefetched rows. They are counted apart from `byteCount`, so that rows which a real run may never use can't fail it.
     private var prefetchedByteCount: Int = 0
 
     init(_ attempt: Attempt, _ links: ShardLinks, firstKey: Key?, mayGuess: Bool, isForWrite: Bool) {
@@ -77,21 +80,22 @@ final class CrossShardView: ProcedureRows {
         dryRunsLeft = mayGuess ? Self.dryRunsMax : 0
     }
 
-    /// The log gets rows instead of commands, and each shard takes what its level allows.
+    /// Always level 3, whatever the shards' levels are. Their logs get the resulting rows instead of the commands, and each shard accepts
+    /// only what its own level allows.
     var featureLevel: UInt16 { FeatureLevel.v3.rawValue }
 
     private var layout: ShardLayout { attempt.layout }
 
-    /// Whether the present run is a dry one.
+    /// Whether the present run has guessed any key to be absent, which makes it a dry run.
     var hasGuessed: Bool { !guessed.isEmpty }
 
-    /// The silent shards of a read that has been under way for this long.
+    /// Returns the unresponsive shards of the read in flight, if that read has lasted for at least `time`.
     func silentShards(awaitedFor time: TimeSpan) -> [String] {
-        guard let open, links.clock.now() - open.since >= time else { return [] }
-        return open.shards.filter(links.isSilent)
+        guard let pendingRead = open, links.clock.now() - pendingRead.since >= time else { return [] }
+        return pendingRead.shards.filter(links.isSilent)
     }
 
-    /// Ends the read that is under way, and refuses all later ones.
+    /// Fails the read that is in flight, and all later ones, with this setback.
     func abandon(_ setback: Setback) {
         guard !isAbandoned else { return }
         if case .final = setback { isAbandoned = true }
@@ -115,24 +119,25 @@ final class CrossShardView: ProcedureRows {
         completion(keys.map { byKey[$0]?.shown ?? FetchedRow(row: nil, time: time, elements: nil, isGuess: true) })
     }
 
-    /// Fetches rows before a run.
+    /// Fetches rows before a run starts: those of `keys`, which it needs, and those of `probable`, as far as they can be read.
     func find(_ keys: [Key], andProbably probable: [Key], then: @escaping () -> Void) {
         wantedKeys.formUnion(keys)
         fetch(keys) { [self] in failure == nil ? prefetch(probable, then: then) : then() }
     }
 
-    /// Ends a dry run, and fetches what it has lacked.
+    /// Ends a dry run, and fetches the keys that it has guessed to be absent.
     func findGuessed(then: @escaping () -> Void) {
         if !isAbandoned { failure = nil }
         let keys: [Key] = exchange(&guessed, with: [])
         prefetch(keys) { [self] in
-            // Without dry runs, the next run asks for a key that can't be fetched, and fails if it needs it.
+            // A dry run that has not paid off uses up most of the remaining ones. Once none is left, the script really fetches each key,
+            // and so fails if it needs one that can't be read.
             dryRunsLeft = keys.count > 1 && keys.allSatisfy { byKey[$0] != nil } ? dryRunsLeft - 1 : dryRunsLeft / 4
             then()
         }
     }
 
-    /// Fetches those of the keys that can be had.
+    /// Fetches as many of the keys as possible. A key that is locked or can't be reached is skipped, and does not fail the command.
     private func prefetch(_ keys: [Key], then: @escaping () -> Void) {
         let wanted: [Key] = keys.filter { byKey[$0] == nil && layout.holder(of: $0).map(links.isSilent) == false }
         guard !wanted.isEmpty, failure == nil, refusalsLeft > 0, prefetchedByteCount <= Self.bytesMax / 2 else { return then() }
@@ -150,7 +155,8 @@ final class CrossShardView: ProcedureRows {
         }
     }
 
-    /// A key that the last run has not used is no condition, and its shard need not take part.
+    /// Drops the prefetched keys that the last run has not used, so that they do not become conditions of the commit. A shard that is left
+    /// with nothing to check is dropped too, and is no participant.
     func forgetUnused() {
         guard !byKey.keys.allSatisfy(wantedKeys.contains) else { return }
         for (name, shard) in shards {
@@ -200,7 +206,7 @@ final class CrossShardView: ProcedureRows {
         if let known = answers[query] { return completion(failure == nil ? known : nil) }
         switch query {
         case .elements: break
-        // The real run has begun this scan.
+        // A dry run may continue a scan, since the command has listed keys before it began to guess.
         case .scan where listsKeys: break
         default: guard !hasGuessed else { return completion(nil) }
         }
@@ -256,8 +262,8 @@ final class CrossShardView: ProcedureRows {
         }
     }
 
-    /// A page goes on into the next shard, as it would if there were only one. The keys of a shard that has not got them yet come with those of
-    /// its source.
+    /// Reads a page of `SCAN`, which continues into the next shard until it is full, as if there were only one shard. A shard that is still
+    /// waiting for its keys is skipped, since its source lists them.
     private func scan(
         from start: ScanCursor, count: Int, found: [Key] = [], _ page: @escaping (_ after: UInt64, _ count: Int) -> Query,
         _ completion: @escaping (Outcome?) -> Void
@@ -278,7 +284,8 @@ final class CrossShardView: ProcedureRows {
         }
     }
 
-    /// The outcomes come in the order of the shards' names.
+    /// Runs a query over all keys in each shard of `ranges`, and records a digest of the shard's key set as a precondition. The outcomes
+    /// come in the order of the shards' names.
     private func list(_ query: Query, in ranges: [String: [KeyBounds]], _ completion: @escaping ([Outcome]?) -> Void) {
         listsKeys = true
         let reads: [String: PartRead] = ranges.mapValues { own in
@@ -300,7 +307,7 @@ final class CrossShardView: ProcedureRows {
         return .integers(sums)
     }
 
-    /// Returns false if an earlier read has had another answer.
+    /// Records the outcome's digest as a precondition of the shard. Returns false if an earlier read has recorded a different one.
     private func recordDigest(of outcome: Outcome?, _ precondition: WritableKeyPath<Preconditions, UInt64?>, in shard: String) -> Bool {
         let digest: UInt64? = outcome.map(Preconditions.digest)
         guard shards[shard]?.preconditions[keyPath: precondition] ?? digest == digest else { return false }
@@ -357,7 +364,8 @@ final class CrossShardView: ProcedureRows {
 
     var needsCheck: Bool { readCount > 1 }
 
-    /// For a run that has written nothing. `completion` gets nil if all that it has found was there at one instant.
+    /// Validates a run that has written nothing, by asking the shards whether what it read has changed. `completion` gets nil if not: all
+    /// the values then existed together at one instant.
     func check(completion: @escaping (Setback?) -> Void) {
         guard needsCheck else { return completion(nil) }
         let ranges: [String: [KeyBounds]] = listsKeys ? layout.ranges : [:]
@@ -378,8 +386,9 @@ final class CrossShardView: ProcedureRows {
         }
     }
 
-    /// A run takes expiry times from one shard to another. A shard whose time is ahead would drop such a key at once. A time that is
-    /// behind the wall clock does not count, since no reset cures it.
+    /// Returns an error text if the writes set a TTL while one shard's time is too far ahead of another's, and otherwise nil. A run carries
+    /// expiry times from one shard to another, and a shard that is ahead would expire such a key immediately. A time that is behind the
+    /// wall clock counts as the wall clock's, since no reset would cure it.
     func clockObjection(toWriting writes: [AnyWrite]) -> String? {
         guard shards.count > 1, writes.contains(where: { ($0.operation as? PutRow)?.hasExpiry == true }) else { return nil }
         func lead(of time: UInt64, over instant: Instant) -> Double { Double(time) - Double(instant.nanoseconds) / 1e6 }
@@ -394,7 +403,8 @@ final class CrossShardView: ProcedureRows {
             "the time of \(ahead.name) is ahead of that of \(behind.name), so a TTL would be wrong: nothing happened; see DECREE RESETCLOCK"
     }
 
-    /// What each shard has to prepare. Every key that is written has been read.
+    /// Returns the transaction that each shard has to prepare: the rows that were read as conditions, and the writes as effects. Every key
+    /// that is written has been read before.
     func parts(writing writes: [AnyWrite], watched: [WatchedKey]) -> [String: Attempt.Part] {
         let ranges: [String: [KeyBounds]] = listsKeys || writes.contains(where: \.isFlush) ? layout.ranges : [:]
         var commands: [String: [Command]] = [:]

@@ -4,14 +4,15 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Tells the participants of a coordinator's commits, after their clients have been answered. If any of this gets lost, their leaders recover.
+/// Sends a coordinator's commits to their participants, and later tells those to forget the transactions. Clients do not wait for this. If
+/// a message gets lost, the participants' leaders recover the transaction.
 final class Decisions {
     /// A commit that one shard has not confirmed yet.
     private final class Pending {
         var waiting: [() -> Void] = []
     }
 
-    /// One entry then forgets many commits.
+    /// How long finished transactions are collected before `forget` is sent, so that one log entry covers many.
     private static let forgetDelay: TimeSpan = .milliseconds(50)
 
     private let links: ShardLinks
@@ -24,7 +25,8 @@ final class Decisions {
         self.clock = clock
     }
 
-    /// `keys` are those that each participant has locked. `then` gets each one's reply.
+    /// Sends the commit to every participant. `keys` are the keys that each one has locked, by shard name. `then` is called with each
+    /// participant's name and reply.
     func commit(_ id: TransactionID, _ slots: [PreparedSlot], keys: [String: [Key]], then: @escaping (String, ServiceReply) -> Void) {
         gather(slots.count) { index, done in
             let shard: String = slots[index].shard
@@ -37,12 +39,14 @@ final class Decisions {
                 for waiter in own.waiting { waiter() }
             }
         } then: { [self] replies in
-            // A participant that still asked would hear "never".
+            // Forget the transaction only if every participant has applied the commit. Otherwise one that recovers it would be told that
+            // the others never prepared it.
             if replies.allSatisfy({ if case .outcome = $0 { true } else { false } }) { forget(id, in: slots.map(\.shard)) }
         }
     }
 
-    /// Calls `then` once the commits that lock these keys now have been applied. A read would meet their locks.
+    /// Calls `then` once the commits in flight that lock any of these keys have been applied. An earlier read would be refused because of
+    /// their locks.
     func awaitCommits(of keys: [Key], then: @escaping () -> Void) {
         guard !pending.isEmpty else { return then() }
         var seen: Set<ObjectIdentifier> = []

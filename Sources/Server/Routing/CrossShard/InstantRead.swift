@@ -11,7 +11,8 @@ struct InstantRead {
     let links: ShardLinks
     let failed: (Setback) -> Void
 
-    /// A shard that is much farther than the others is read between their reads and their checks, and needs no check itself.
+    /// Reads the shards, and then checks that their keys have not changed. A shard that is at least twice as slow as the others is read
+    /// between their reads and their checks. It then needs no check itself, which saves the slowest round trip.
     func read(_ reads: [String: PartRead], then: @escaping (Answers) -> Void) {
         let byDistance: [String] = reads.keys.sorted { (links.readTime(of: $0), $0) < (links.readTime(of: $1), $1) }
         let next: TimeSpan = byDistance.dropLast().last.map(links.readTime) ?? .zero
@@ -32,7 +33,7 @@ struct InstantRead {
         }
     }
 
-    /// Asks all at once. Every stamp of the answers is there.
+    /// Sends the reads in parallel, and passes the answers to `then`. A key without a stamp can't be checked, and counts as a conflict.
     func ask(_ reads: [String: PartRead], then: @escaping (Answers) -> Void) {
         let sorted: [(key: String, value: PartRead)] = reads.sorted { $0.key < $1.key }
         gather(sorted.count) { index, done in

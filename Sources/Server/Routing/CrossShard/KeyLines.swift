@@ -5,21 +5,23 @@ import DecreeRows
 import DecreeShardState
 import DequeModule
 
-/// Orders a coordinator's writes by their keys, so that they do not conflict with each other. Those that have waited for the same keys go together,
-/// as one transaction.
+/// Keeps a queue of a coordinator's writes for each key, so that they do not conflict with each other. A write starts once it is first in
+/// the queues of all its keys, and no running batch uses them. Writes that have waited for the same keys run as a batch, in one
+/// transaction.
 final class KeyLines {
     final class Write {
         let mutation: Mutation
         let connection: ConnectionID
         let keys: [Key]
-        /// The shards that had its keys when it arrived.
+        /// The names of the shards that served the write's keys when it arrived.
         let shards: Set<String>
         let arrivedAt: Instant
         let completion: (ServiceReply) -> Void
         fileprivate let byteCount: Int
-        /// Nil if it has to go alone.
+        /// Only writes of equal kind can share a batch. Nil if this write has to run alone.
         fileprivate var kind: Kind?
-        /// The index of the key that was last in its way. The next check begins there, so that all checks together are linear in its keys.
+        /// The index in `keys` of the key that last kept the write from starting. The next check begins there, so that all checks together
+        /// take time linear in the number of keys.
         fileprivate var blockedAt: Int = 0
 
         init(
@@ -40,7 +42,7 @@ final class KeyLines {
         }
     }
 
-    /// Writes of one kind fail for the same reasons.
+    /// What the writes of a batch must have in common. They then fail for the same reasons, so that none fails only because of another.
     fileprivate struct Kind: Equatable {
         let shards: Set<String>
         let needsDiskSpace: Bool
@@ -59,10 +61,11 @@ final class KeyLines {
     var start: (Batch) -> Void = { _ in }
     private var owners: [Key: Batch] = [:]
     private var lines: [Key: Deque<Write>] = [:]
-    /// The writes in the lines, each with the number of its arrival.
+    /// All queued writes, each with its position in the order of arrival.
     private var waiting: [ObjectIdentifier: (number: Int, write: Write)] = [:]
     private var lastNumber: Int = 0
-    /// A batch may finish while it is started. This queue keeps the stack flat.
+    /// The batches that may start. A batch can finish inside `startBatch` and make others ready, so they are started from a loop, which
+    /// avoids recursion.
     private var ready: Deque<Batch> = []
     private var isStarting: Bool = false
 
@@ -81,13 +84,13 @@ final class KeyLines {
         startReady()
     }
 
-    /// Lets later writes go ahead of a batch that waits for a silent shard.
+    /// Frees the keys of a running batch that waits for an unresponsive shard, so that later writes can go ahead.
     func release(_ batch: Batch) {
         free(batch.writes.flatMap(\.keys), of: batch)
         startReady()
     }
 
-    /// Takes writes out of the lines, in the order of their arrival. The caller has to answer them.
+    /// Removes the matching writes from the queues, and returns them in the order of their arrival. The caller has to answer or start them.
     func remove(where isRemoved: (Write) -> Bool) -> [Write] {
         let removed: [Write] = waiting.values.filter { isRemoved($0.write) }.sorted { $0.number < $1.number }.map(\.write)
         for write in removed { waiting[ObjectIdentifier(write)] = nil }
@@ -120,7 +123,7 @@ final class KeyLines {
 
     private func admitNext(of keys: [Key]) { for key in keys { if let next = lines[key]?.first { admit(next) } } }
 
-    /// They go again, each alone.
+    /// Puts the writes of a batch that was too large back at the front of their queues, to be retried one by one.
     private func separate(_ writes: [Write]) {
         for write in writes.reversed() {
             write.kind = nil

@@ -1,6 +1,7 @@
 package import DecreeRows
 
-/// The stretches of one collection that a coordinator has read ahead. Within them it knows every element, and every absent one.
+/// A cache of the ranges of one collection that a coordinator has read ahead. Each range is complete, so an element that it lacks is known
+/// to be absent.
 package struct KnownElements {
     private struct Stretch {
         var lower: Bytes
@@ -8,12 +9,12 @@ package struct KnownElements {
         var elements: [Element]
     }
 
-    /// Ascending, with a gap between any two.
+    /// The cached ranges, ascending. Ranges that touch are merged, so there is a gap between any two.
     private var stretches: [Stretch] = []
 
     package init() {}
 
-    /// The first elements of the range, at most `limit`. Nil if that takes one that is not known.
+    /// Returns the first `limit` elements of the range, or all of them if there are fewer. Returns nil if the cache can't tell.
     package func elements(in range: ElementRange, limit: Int) -> [Element]? {
         guard !range.isEmpty, limit > 0 else { return [] }
         let start: Bytes = range.isReversed ? range.upper : range.lower
@@ -24,7 +25,8 @@ package struct KnownElements {
         return range.isReversed ? found.suffix(limit).reversed() : Array(found.prefix(limit))
     }
 
-    /// The nearest unknown ranges on either side of a subkey. Each leads away from it.
+    /// Returns the nearest uncached range on each side of `subkey`. Each is directed away from `subkey`, so that a page of it starts with
+    /// the nearest elements.
     package func gaps(around subkey: Bytes) -> [ElementRange] {
         let own: Stretch? = stretches.first { !$0.upper.precedes(subkey) && !subkey.precedes($0.lower) }
         let below: Bytes = stretches.last { $0.upper.precedes(subkey) }?.upper ?? ElementRange.all.lower
@@ -33,7 +35,7 @@ package struct KnownElements {
             .filter { !$0.isEmpty }
     }
 
-    /// `page` has the first elements of a gap, in its direction.
+    /// Adds `page` to the cache: the first elements of `gap`, in the gap's direction. `isWhole` says that the gap has no more.
     package mutating func add(_ page: [Element], of gap: ElementRange, isWhole: Bool) {
         guard let range = isWhole ? gap : page.last.map({ gap.through($0.subkey) }) else { return }
         let index: Int = stretches.count { $0.lower.precedes(range.lower) }

@@ -20,7 +20,7 @@ final class LibraryChanges: CoordinatedTask {
 
     private unowned let coordinator: Coordinator
     private var waiting: [Request] = []
-    /// Nil while no change waits or runs.
+    /// The number under which the coordinator has registered this task. Nil while no change waits or runs.
     private var taskNumber: UInt64?
     private var attempt: Attempt?
     private(set) var startedAt: Instant = .zero
@@ -54,7 +54,7 @@ final class LibraryChanges: CoordinatedTask {
             if let failure { return refuseAll(failure) }
             let shard: String = attempt.layout.holder(of: key) ?? ""
             coordinator.links.check([shard]) { [self] failure in
-                // Groups below feature level 3 have no locks.
+                // A shard below feature level 3 has no locks, so the changes run without one.
                 if let failure { return failure == .belowLevel ? runRound { $0(true) } : refuseAll(failure) }
                 attempt.lock([shard: ReadWriteSet([key], isExclusive: true)], runTime: coordinator.handOverMax) { [self] setback in
                     guard let setback else { return runRound { Self.unlock(attempt, in: shard, then: $0) } }
@@ -76,7 +76,8 @@ final class LibraryChanges: CoordinatedTask {
         lock()
     }
 
-    /// `unlock` says whether the lock has lasted. Otherwise another change may have come between the steps of these.
+    /// Applies the next set of compatible changes, unlocks, and answers them. `unlock` reports whether the lock was held throughout. If
+    /// not, another node's change may have come in between, so a success is reported as indeterminate.
     private func runRound(unlock: @escaping (@escaping (Bool) -> Void) -> Void) {
         let round: [[Request]] = takeRound()
         gather(round.count) { index, done in
@@ -95,7 +96,8 @@ final class LibraryChanges: CoordinatedTask {
         }
     }
 
-    /// Each group has equal changes. No two groups concern the same library.
+    /// Removes from `waiting` the requests that can share one lock, and returns them in groups of equal changes. No two groups concern the
+    /// same library.
     private func takeRound() -> [[Request]] {
         var round: [[Request]] = []
         var taken: Set<Bytes> = []
@@ -113,7 +115,8 @@ final class LibraryChanges: CoordinatedTask {
         return round
     }
 
-    /// A shard prepares nothing for a transaction whose lock it has ended.
+    /// Releases the lock by committing an empty transaction, and tells `then` whether the lock was still held. The commit shows that, since
+    /// a shard refuses the prepare of a transaction whose lock has expired.
     private static func unlock(_ attempt: Attempt, in shard: String, then: @escaping (Bool) -> Void) {
         let nothing: Attempt.Part = (Transaction(conditions: [], commands: []), [])
         attempt.commit([shard: nothing], mayWait: false, committed: { _ in then(true) }, failed: { _ in then(false) })
@@ -121,7 +124,7 @@ final class LibraryChanges: CoordinatedTask {
 }
 
 extension LibraryChange {
-    /// Nil if it concerns all libraries.
+    /// The names of the libraries that the change affects. Nil if it affects all libraries.
     fileprivate var libraryNames: [Bytes]? {
         switch self {
         case .load(_, .flush): nil
@@ -130,7 +133,7 @@ extension LibraryChange {
         }
     }
 
-    /// What it would answer right after it has succeeded.
+    /// The reply that this change would get if it were repeated right after it has succeeded.
     fileprivate var replyToRepetition: ServiceReply {
         switch self {
         case .load(let libraries, .append) where !libraries.isEmpty: .outcome(.failed(.libraryExists))

@@ -6,45 +6,49 @@ import DecreeShardState
 import DecreeSharding
 import DequeModule
 
-/// Carries out neighbouring reads, or neighbouring writes, of one pipeline, so that none overtakes another in a shard that both use
+/// Carries out consecutive reads, or consecutive writes, of one pipeline, so that none overtakes another in a shard that both use
 /// (docs/internals/pipelines.md, "Pipelines across shards").
 ///
-/// The commands go in rounds. The batches of a round share no shard, and each is one transaction. A round is planned under one map.
+/// The commands run in rounds, one after the other. A round consists of batches that share no shard and run concurrently, each as one
+/// transaction. A round is planned under one map.
 final class PipelineRun {
     private struct Batch {
-        /// Ascending indexes of `commands`.
+        /// The batch's commands, as ascending indexes into `commands`.
         var members: [Int]
         var shards: Set<String>
-        /// Nil if no command may join.
+        /// The kind of command that may join the batch. Nil if its command has to run alone.
         let kind: BatchKind?
-        /// One of its shards does not answer, so commands for healthy shards stay out.
+        /// Whether one of the batch's shards does not answer. Commands that use only healthy shards do not join such a batch.
         let isDoubtful: Bool
         var byteCount: Int
-        /// Its members use different shards.
+        /// Whether the batch's commands differ in the shards that they use.
         var isMixed: Bool = false
-        /// A read combines keys of several shards, so the coordinator runs all members itself, and fetches their elements page by page.
+        /// Whether a read in the batch combines keys of several shards, as `SINTER` does. The coordinator then executes all of the batch's
+        /// commands itself, and fetches their elements page by page.
         var needsRun: Bool = false
-        /// A read that needs no such run may use elements.
+        /// Whether the batch has a read that the shards can execute themselves, and that may use a collection's elements. Such a read is
+        /// not batched with one that `runsAtCoordinator`, since its elements would then have to be fetched.
         var readsElements: Bool = false
     }
 
     private static let batchBytesMax: Int = 1 << 20
-    /// After a conflict, a run locks the keys of all its members for as long as it takes.
+    /// How long a batch that `runsAtCoordinator` should take at most. After a conflict, it keeps all its keys locked for that whole time.
     private static let runTimeMax: TimeSpan = .milliseconds(500)
 
     private let commands: [PipelinedCommand]
     private let connection: ConnectionID
     private let router: Router
     private let coordinator: Coordinator
-    /// From this index on, all commands are reads of one shard each, which keep their order by themselves.
+    /// The index from which all commands are reads of one shard each. Those need no batches, since each shard keeps their order.
     private let plainFrom: Int
     private var waiting: Deque<Int>
     private var runningCount: Int = 0
-    /// Halves when a batch is refused, until the command that causes it stands alone. Doubles after a success.
+    /// The most commands that a batch may have. A refusal halves the limit, until the command that causes it stands alone, and a success
+    /// doubles it.
     private var membersMax: Int
-    /// The limit for a batch that `needsRun`. It grows only while such batches are quick.
+    /// The most commands in a batch that `runsAtCoordinator`. The limit grows only while such batches finish within `runTimeMax`.
     private var runMembersMax: Int = 2
-    /// A round may finish while it is started. This flag keeps the stack flat.
+    /// Whether `advance` is running. A round can finish while it is being started, and this flag keeps `advance` from recursing.
     private var isStarting: Bool = false
 
     init(_ commands: [PipelinedCommand], of connection: ConnectionID, _ router: Router, _ coordinator: Coordinator) {
@@ -70,7 +74,7 @@ final class PipelineRun {
         isStarting = false
     }
 
-    /// Takes commands up to the first one that has to wait for an earlier one.
+    /// Plans the next round. It takes commands from `waiting`, up to the first one that has to wait for an earlier command's answer.
     private func takeRound() -> (batches: [Batch], plain: [Int]) {
         let layout: ShardLayout = coordinator.layout()
         var batches: [Batch] = []
@@ -91,7 +95,7 @@ final class PipelineRun {
         return (batches, plain)
     }
 
-    /// Nil if the command can't share a transaction with the earlier batches.
+    /// Returns a batch of this command and the `earlier` batches that share a shard with it, or nil if they can't be one transaction.
     private func batch(of index: Int, in shards: Set<String>, joining earlier: [Batch], _ layout: ShardLayout) -> Batch? {
         let command: Command = commands[index].command
         var batch = Batch(
@@ -121,7 +125,8 @@ final class PipelineRun {
         return command.operation is any SplitsByShard
     }
 
-    /// A key that moves counts for both its shards. A pattern of `SORT` may name keys of any shard.
+    /// Returns the shards that the command may use. A key that is moving counts for both its shards, and a `SORT` pattern counts for all
+    /// shards.
     private func shards(of index: Int, _ layout: ShardLayout) -> Set<String> {
         let command: Command = commands[index].command
         if command.asTransaction?.commands.contains(where: { $0.operation?.hasKeyPatterns == true }) == true {
@@ -139,7 +144,8 @@ final class PipelineRun {
             router.execute(.command(command), connection: connection) { [self] in finish(batch, with: $0, startedAt: startedAt) }
         }
         guard batch.isMixed, batch.kind != .reads else { return send() }
-        // A prepare for a shard that is down would keep the keys of all members locked, also of those that do not use that shard.
+        // Check first that every shard answers. If one were down, the prepares would keep the keys of all commands locked, also of those
+        // that do not use that shard.
         let holders = Set<String>(command.usedKeys.compactMap(coordinator.layout().holder))
         coordinator.links.check(holders.sorted(), asksAll: true) { [self] failure in
             if let failure { finish(batch, with: failure, startedAt: startedAt) } else { send() }
@@ -165,7 +171,8 @@ final class PipelineRun {
         advance()
     }
 
-    /// The shards answer, so commands on other keys go on.
+    /// After a timeout on locked keys, fails the waiting commands that use the batch's keys. The shards do answer, so commands on other
+    /// keys go on.
     private func refuseWaiting(onKeysOf batch: Batch, _ reply: ServiceReply) {
         let keys = Set(batch.members.flatMap { commands[$0].command.usedKeys })
         for index in exchange(&waiting, with: []) {
@@ -174,7 +181,8 @@ final class PipelineRun {
         }
     }
 
-    /// The commands for the same shard would each wait for a timeout in turn.
+    /// After a batch has timed out, fails the waiting commands for its unresponsive shards. Each would otherwise wait for its own timeout
+    /// in turn.
     private func refuseWaiting(behind batch: Batch, _ reply: ServiceReply) {
         let layout: ShardLayout = coordinator.layout()
         let silent: Set<String> = batch.shards.filter(coordinator.links.isSilent)
@@ -191,7 +199,7 @@ final class PipelineRun {
 }
 
 extension ServiceReply {
-    /// Whether a command gets this reply after its wait has timed out.
+    /// Whether this is one of the replies that a timeout can cause.
     fileprivate var isTimeout: Bool {
         switch self {
         case .failed(.unavailable), .failed(.indeterminate), .failed(.busy), .keysElsewhere: true

@@ -3,29 +3,30 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Spares a command across shards a round trip for each element that it looks up. The more often it has to ask for one, the more of the
-/// neighbours come along.
+/// Prefetches the neighbours of the elements that a command across shards looks up, so that not every look-up costs a round trip. The more
+/// often the command misses in a collection, the more neighbours are fetched.
 struct ReadAhead {
-    /// Most commands look up a few elements, and should not pay for others.
+    /// How many misses in a collection cause no read-ahead. Most commands look up only a few elements, and should not pay for others.
     private static let freeMissCount: Int = 3
-    /// A command that asks for more at once goes through the collection in pages of its own.
+    /// Only a look-up of at most this many elements causes read-ahead. A command that asks for more is already reading in pages.
     private static let limitMax: Int = 16
     private static let pageCounts: [Int] = [128, 1024, 4096]
     private static let bytesMax: Int = 32 << 20
-    /// What an element takes in memory besides its bytes.
+    /// The memory that an element takes in addition to its subkey and value.
     private static let elementBytes: Int = 80
 
-    /// By the run's number of the collection.
+    /// The cached elements of each collection, by the collection's number in the `CrossShardView`.
     private var known: [UInt64: KnownElements] = [:]
     private var missCounts: [UInt64: Int] = [:]
     private var byteCount: Int = 0
 
-    /// As `Query.elements` answers. Nil if the shard has to be asked.
+    /// Returns the outcome of `Query.elements` from the cache, or nil if the shard has to be asked.
     func answer(in range: ElementRange, of number: UInt64, limit: Int) -> Outcome? {
         known[number]?.elements(in: range, limit: limit).map { .values($0.flatMap { [$0.subkey, $0.value] }) }
     }
 
-    /// What to read along with such a question. `id` is the shard's number of the collection.
+    /// Counts a miss, and returns the pages to prefetch together with the look-up of `range`. `number` identifies the collection in the
+    /// view, and `id` in its shard.
     mutating func pages(beside range: ElementRange, of number: UInt64, id: UInt64, limit: Int) -> [ElementPage] {
         guard limit <= Self.limitMax, byteCount < Self.bytesMax else { return [] }
         missCounts[number, default: 0] += 1

@@ -3,12 +3,12 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// Which shard serves which keys, as one attempt of a transaction believes. While keys move, that may be another shard than the map
-/// names. A shard that does not have the keys refuses, and the next attempt asks again.
+/// Records which shard serves which keys, for one attempt of a transaction. While keys move, that may be another shard than the map names,
+/// and the record may be outdated. A shard that does not have the keys refuses, and the next attempt gets a new layout.
 final class ShardLayout {
     let cluster: ClusterDescription
     private let routes: [KeyRoutes.Route]
-    /// By the index of the route. An attempt keeps its first belief.
+    /// The name of the serving shard, by the index of the route. It is cached so that an attempt never sees a key in two shards.
     private var holders: [Int: String] = [:]
 
     init(_ cluster: ClusterDescription, routes: [KeyRoutes.Route]) {
@@ -39,15 +39,15 @@ final class ShardLayout {
     /// The lowest key that a shard owns. Its shard stands in for a command without keys.
     var firstKey: Key { routes[0].keys.lower }
 
-    /// Nil if no shard owns the key.
+    /// Returns the name of the shard that serves the key, or nil if no shard owns it.
     func holder(of key: Key) -> String? { route(of: key).map(holder) }
 
-    /// Each shard that serves keys, with their ranges.
+    /// The key ranges that each shard serves, by the shard's name.
     var ranges: [String: [KeyBounds]] {
         Dictionary(routes.indices.map { (holder(at: $0), [KeyBounds(routes[$0].keys)]) }, uniquingKeysWith: +)
     }
 
-    /// Finds the keys that may have moved; nil stands for all keys. `completion` gets nil, or why they can't be found.
+    /// Finds out which shards serve those of `keys` that are moving. Nil stands for all keys. `completion` gets nil, or the failure.
     func locate(_ keys: Set<Key>?, completion: @escaping (ServiceReply?) -> Void) {
         let indices: [Int] = keys.map { Set($0.compactMap(route)).sorted() } ?? Array(routes.indices)
         let moving: [ArrivingShard] = indices.compactMap { routes[$0].arriving }.filter { !$0.hasArrived }

@@ -3,18 +3,20 @@ import DecreePaxos
 import DecreeReplica
 import DecreeShardState
 
-/// A coordinator's way to the shards, by their names. It never follows keys to another shard: a recovery has to ask where the prepare went.
+/// Sends a coordinator's requests to shards by name, and tracks which shards are *silent*: they have had requests in flight for a while,
+/// and have answered none. It never follows moved keys to another shard, since a recovery has to ask the very shard that got the prepare.
 final class ShardLinks {
     private struct Link {
         var takesPart: Bool = false
         var openCount: Int = 0
-        /// Since then requests have been open, and none has had an outcome.
+        /// Since when requests have been in flight without any outcome. Nil after the last one in flight has had its outcome.
         var silentSince: Instant?
         var readTime: TimeSpan = .zero
         var openRenewalCount: Int = 0
     }
 
-    /// A prepare for a shard that is down keeps the other shards' keys locked until it is back. So a silent shard has to answer a read first.
+    /// After this time without an outcome, a shard counts as silent, and has to answer a read before it gets a prepare. A prepare for a
+    /// shard that is down would keep the other shards' keys locked until it is back.
     static let silenceMax: TimeSpan = .milliseconds(500)
 
     let clock: RouterClock
@@ -26,14 +28,15 @@ final class ShardLinks {
         self.executor = executor
     }
 
-    /// How long its last read has taken.
+    /// Returns how long the last read of this shard took, or zero before the first.
     func readTime(of shard: String) -> TimeSpan { links[shard]?.readTime ?? .zero }
 
     func isSilent(_ shard: String) -> Bool { links[shard]?.silentSince.map { clock.now() - $0 > Self.silenceMax } ?? false }
 
     func takesRenewals(_ shard: String) -> Bool { executor(shard)?.featureLevel ?? 0 >= FeatureLevel.v4.rawValue }
 
-    /// Any read that names a transaction renews it. The answer also shows that the shard is not silent, while a request waits there.
+    /// Renews the transaction's locks or prepare in this shard, by an empty read that names it. The answer also keeps the shard from
+    /// counting as silent while another request waits there.
     func renew(_ id: TransactionID, at shard: String) {
         guard !isSilent(shard) || links[shard]?.openRenewalCount == 0 else { return }
         var renewal = PartRead()
@@ -56,7 +59,8 @@ final class ShardLinks {
         }
     }
 
-    /// Calls `completion` with nil once the shards are known to take part in transactions, and to answer. With `asksAll`, each has to answer now.
+    /// Checks that the shards support transactions and answer. `completion` gets nil, or the first failure. Only shards that are in doubt
+    /// are sent a test read, unless `asksAll` is set.
     func check(_ shards: [String], asksAll: Bool = false, completion: @escaping (ServiceReply?) -> Void) {
         let doubted: [String] = shards.filter { shard in
             let takesPart: Bool = links[shard]?.takesPart == true || executor(shard)?.featureLevel ?? 0 >= FeatureLevel.v3.rawValue

@@ -3,20 +3,21 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// A transaction that is cut into one part for each shard, since no shard's commands need another shard's keys.
+/// A transaction, split into one independent transaction for each shard. That is possible if no shard's commands need another shard's keys.
 struct ShardParts {
     private enum Source {
-        /// The outcome of this command of a shard's part.
+        /// The outcome is that of the command at `index` in this shard's transaction.
         case one(shard: String, index: Int)
+        /// The command was split by key, and its outcome is merged from the outcomes at these positions.
         case split(FanOutCommand, [(shard: String, index: Int)])
     }
 
     private var conditions: [String: [WatchedKey]] = [:]
     private var commands: [String: [Command]] = [:]
-    /// For each command of the whole.
+    /// Where to find the outcome of each command of the original transaction.
     private var sources: [Source] = []
 
-    /// Nil if a command reads in one shard what it needs in another, or if no shard owns a key.
+    /// Fails if a command reads in one shard what it needs in another, or if no shard owns one of the keys.
     init?(_ whole: Transaction, _ layout: ShardLayout) {
         for watched in whole.conditions {
             guard let shard = layout.holder(of: watched.key) else { return nil }
@@ -56,7 +57,8 @@ struct ShardParts {
             })
     }
 
-    /// The outcomes of the whole transaction's commands. Nil if a shard's do not fit its part.
+    /// Merges the shards' outcomes into one for each command of the original transaction. Returns nil if a shard has returned the wrong
+    /// number of outcomes.
     func merged(_ outcomes: [String: [Outcome]]) -> [Outcome]? {
         guard commands.allSatisfy({ outcomes[$0.key]?.count == $0.value.count }) else { return nil }
         func outcome(_ shard: String, _ index: Int) -> Outcome { outcomes[shard]?[index] ?? .done }

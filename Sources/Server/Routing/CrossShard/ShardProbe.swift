@@ -1,11 +1,11 @@
 import DecreePaxos
 import DecreeReplica
 
-/// Waits until the shards of a write answer, before the write enters the lines of its keys.
+/// Waits until all shards of a write answer, before the write enters the `KeyQueues`.
 final class ShardProbe: CoordinatedTask {
     private let write: KeyLines.Write
     private let coordinator: Coordinator
-    /// Gets nil, or why the write fails.
+    /// Called with nil once the shards answer, or with the reply with which the write fails.
     private let completion: (ServiceReply?) -> Void
 
     init(_ write: KeyLines.Write, _ coordinator: Coordinator, completion: @escaping (ServiceReply?) -> Void) {
@@ -31,7 +31,7 @@ final class ShardProbe: CoordinatedTask {
             coordinator.end(task: number)
             completion(failure)
         }
-        // The keys may have left the silent shard.
+        // Locate the keys again, since they may have moved away from the shard that does not answer.
         let layout: ShardLayout = coordinator.layout()
         layout.locate(Set(write.keys)) { [self] failure in
             guard failure == nil else { return finish(failure) }

@@ -17,7 +17,7 @@ final class ClusterWideChange {
     private let completion: (ServiceReply) -> Void
     private var replies: [ServiceReply] = []
     private var openCount: Int = 0
-    /// Shards into which others are merged, by ordinal, and `mayBeApplied` for each.
+    /// The ordinals of the merge targets, which get the change last, each with its `mayBeApplied`.
     private var postponed: [Int: Bool] = [:]
 
     /// The change waits at most `timeMax` for a hand-over.
@@ -39,7 +39,8 @@ final class ClusterWideChange {
         end(nil)
     }
 
-    /// `mayBeApplied`: the source has applied the change, so the copied keys may include it.
+    /// Applies the change in these shards, and postpones it in merge targets. `mayBeApplied` says that their source has applied the change,
+    /// so the keys that they were sent may already include it.
     private func begin(in shards: [ShardDescription], mayBeApplied: Bool) {
         for shard in shards {
             if cluster.history.isTarget(shard), let ordinal = cluster.shards.firstIndex(of: shard) {
@@ -56,7 +57,8 @@ final class ClusterWideChange {
             switch reply {
             case .keysElsewhere: retry(or: .keysMoving(to: shard.name)) { [self] in apply(in: shard, mayBeApplied: mayBeApplied) }
             case .outcome(.failed(.noLibrary)) where mayBeApplied: findReceivers(of: shard, after: .outcome(.done))
-            // This also covers a refusal, since the change may be the retry of one that has not reached the receivers.
+            // The receivers get the change even if this shard has refused it, since it may be the retry of a change that reached only this
+            // shard.
             case .outcome: findReceivers(of: shard, after: reply)
             case .failed: end(reply)
             }
@@ -83,8 +85,8 @@ final class ClusterWideChange {
         }
     }
 
-    /// A sender of release 0.2.0 copies the libraries only at its beginning, and a split may be given up. So a shard without keys gets them too, if
-    /// it can be reached.
+    /// Sends a change of libraries to a shard that is still waiting for its keys, and ignores a failure. The copy alone might not bring the
+    /// change: a source of release 0.2.0 copies the libraries only at the start, and a split may be given up.
     private func offer(to receiver: ShardDescription) {
         openCount += 1
         executor(receiver.id).execute(.mutation(mutation.repeatable), isLocal: false) { [self] _ in end(.outcome(.done)) }
@@ -109,19 +111,20 @@ final class ClusterWideChange {
 }
 
 extension Mutation {
-    /// Whether every shard has to carry it out.
+    /// Whether every shard has to apply this mutation: it is a flush, or a change of the function libraries.
     package var isClusterWide: Bool {
         if case .write(let write) = self { write.isFlush } else if case .changeLibraries = self { true } else { false }
     }
 
-    /// An idempotent form, for a shard that may already have received the change with its keys.
+    /// An idempotent form of this mutation, for a shard that may already have received the change with its keys.
     fileprivate var repeatable: Mutation {
         if case .changeLibraries(.load(let libraries, .append)) = self { .changeLibraries(.load(libraries, .replace)) } else { self }
     }
 }
 
 extension KeyTransfers {
-    /// Whether the shard serves these keys and gives none of them away, and no hand-over of others is open.
+    /// Whether these keys stay in the shard: it serves them, no transfer gives any of them away, and no hand-over of other keys is in
+    /// progress.
     func keepsApart(_ keys: [[UInt8]]) -> Bool {
         keys.allSatisfy(serves)
             && all.allSatisfy { $0.receiver == nil || $0.stage != .handingOver && !keys.contains(where: $0.keys.contains) }

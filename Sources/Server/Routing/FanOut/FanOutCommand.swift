@@ -3,8 +3,8 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// A command for keys of several shards, split into one command for each shard. It also merges their outcomes into one. Each part is atomic
-/// within its shard and independent of the others.
+/// A command for keys of several shards, split into one command (a `Part`) for each shard. It also merges their outcomes into one. Each
+/// part is atomic within its shard, but the whole command is not.
 struct FanOutCommand {
     struct Part {
         let ordinal: Int
@@ -20,7 +20,7 @@ struct FanOutCommand {
     let isMutation: Bool
     private let keyCount: Int
 
-    /// Nil if the whole command has to be atomic. `ordinals` names the owning shard of each key.
+    /// Fails if the command can't be split, because it has to be atomic as a whole. `ordinals` names the owning shard of each key.
     init?(_ command: Command, keys: [[UInt8]], ordinals: [Int]) {
         let operation: (any SplitsByShard)? = command.operation as? any SplitsByShard
         guard operation != nil || command == .query(.modifiedSlots(keys: keys)) else { return nil }
@@ -38,7 +38,7 @@ struct FanOutCommand {
         }
     }
 
-    /// `shards` are by ordinal.
+    /// Sends each part to its shard, and merges the replies. `shards` is indexed by ordinal.
     func execute(at shards: [any CommandExecutor], isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         gather(parts.count) { index, done in
             shards[parts[index].ordinal].execute(parts[index].command, isLocal: isLocal, completion: done)
@@ -78,7 +78,8 @@ struct FanOutCommand {
         return .outcome(.integer(sum))
     }
 
-    /// If a part of a mutation may have been applied, the failure of the whole is never definite.
+    /// Returns the error of the whole command, given one part's failed or malformed `reply`. A write is reported as indeterminate if any of
+    /// its parts may have been applied.
     private func failure(_ reply: ServiceReply, among replies: [ServiceReply]) -> ServiceReply {
         if isMutation, replies.contains(where: { !$0.isDefiniteFailure }) { return .failed(.partlyApplied) }
         return reply.isDefiniteFailure ? reply : .failed(.unavailable("a shard's answer does not fit the command"))

@@ -4,15 +4,17 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// A blocked client's wait for keys of several shards. It waits in the queue of each shard's leader, until one of them answers.
+/// The wait of a blocking command, such as `BLPOP`, for keys of several shards. It joins the queue at each shard's leader, until one of
+/// them answers.
 struct FanOutWait {
-    /// How long a new client waits for the other leaders' answers. It is in no queue meanwhile.
+    /// How long a newly blocked client waits for the other leaders' answers after the first one. It is kept short, since the client is in
+    /// no leader's queue meanwhile.
     private static let answerTimeMax: TimeSpan = .milliseconds(500)
 
-    /// `wait` is nil if the client has stopped waiting.
+    /// The requests for each shard. `wait` is nil if the command is a `StopAwaiting`, which only ends a wait.
     private var parts: [(ordinal: Int, wait: AwaitElements?, stop: StopAwaiting)] = []
 
-    /// Nil for any other command. `ordinals` names the owning shard of each key.
+    /// Fails unless the command is an `AwaitElements` or a `StopAwaiting`. `ordinals` names the owning shard of each key.
     init?(_ command: Command, ordinals: [Int]) {
         let whole: AwaitElements? = command.operation as? AwaitElements
         guard let arrival = whole?.arrival ?? (command.operation as? StopAwaiting)?.arrival else { return nil }
@@ -25,7 +27,7 @@ struct FanOutWait {
         }
     }
 
-    /// `shards` are by ordinal.
+    /// Sends each shard its request, and passes on the reply that ends the wait. `shards` is indexed by ordinal.
     func execute(at shards: [any CommandExecutor], clock: RouterClock, completion: @escaping (ServiceReply) -> Void) {
         var answerCount: Int = 0
         var isOver: Bool = false
@@ -33,7 +35,8 @@ struct FanOutWait {
             shards[part.ordinal].execute(.query(.read(part.wait ?? part.stop)), isLocal: false) { reply in
                 guard !isOver else { return }
                 answerCount += 1
-                // After 0 a new client ignores keys of another type. So each leader has to say it of its own keys.
+                // Once a newly blocked client gets the reply 0, it ignores keys of a wrong type. So 0 is passed on only after every leader
+                // has given it for its own keys. Any other reply is passed on immediately.
                 let isLast: Bool = reply != .outcome(.integer(0)) || part.wait?.hasWaited != false || answerCount == parts.count
                 isOver = isLast
                 if answerCount == 1 { stop(at: shards, besides: part.ordinal) }
@@ -43,7 +46,8 @@ struct FanOutWait {
         }
     }
 
-    /// The other leaders would keep elements for a client that does not hear of them. They answer its wait now.
+    /// Ends the wait at all other leaders, which then answer it immediately. They would otherwise reserve elements for a client that no
+    /// longer listens to them.
     private func stop(at shards: [any CommandExecutor], besides ordinal: Int) {
         for other in parts where other.wait != nil && other.ordinal != ordinal {
             shards[other.ordinal].execute(.query(.read(other.stop)), isLocal: false) { _ in }

@@ -3,12 +3,12 @@ import DecreeReplica
 import DecreeRows
 import DecreeSharding
 
-/// Refusals of commands across shards below feature level 3.
+/// The errors for commands across shards while the cluster is below feature level 3, and so has no such transactions.
 extension ServiceFailure {
     static let needsOtherShardBelowLevel: ServiceFailure = crossShardBelowLevel("the script uses a key of another shard")
     static let allKeysBelowLevel: ServiceFailure = crossShardBelowLevel("the transaction has a command for all keys")
 
-    /// Names two keys of different shards.
+    /// Returns the error for a command that uses `key` and `other`, which lie in different shards.
     static func crossShardBelowLevel(_ key: Key, _ other: Key, in cluster: ClusterDescription) -> ServiceFailure {
         let names: [String] = [key, other].map {
             "\(KeyText.quoted(Database.name(of: $0))) is in \(cluster.ordinal(owning: $0).map { cluster.shards[$0].name } ?? "")"

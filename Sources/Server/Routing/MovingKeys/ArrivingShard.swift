@@ -3,16 +3,19 @@ import DecreePaxos
 import DecreeReplica
 import DecreeShardState
 
-/// A range of keys that other shards serve until it has moved to its owner (docs/internals/moving-keys.md). This node does not know when that happens.
+/// The executor for a range of keys that is moving to its owner, by a split or a merge (docs/internals/moving-keys.md). Other shards serve
+/// the keys until then. This node is not told when they arrive, so commands go through a `KeyRoute`, which asks the shards.
 final class ArrivingShard: CommandExecutor {
     private let own: () -> any CommandExecutor
-    /// The names of the shard itself, its source, and so on.
+    /// The names of the shards on the keys' way, backwards: the owner, its source, that shard's source, and so on.
     private let lineage: [String]
     private let route: KeyRoute
-    /// For reads of this node's own replicas, which may be behind. If these asked the leader, a later local read could return older data.
+    /// A separate route for local reads, which asks this node's own replicas where the keys are. Those may be behind: if one local read
+    /// went by the leader's answer, a later one could return older data.
     private let localRoute: KeyRoute
 
-    /// `holders` are the shard itself, the one from which it gets the keys, and so on. Commands for these keys have gone to `earlier` so far.
+    /// `holders` return the executors of the shards in `lineage`. `earlier` are the executors that these keys had under the previous map.
+    /// Their commands in flight finish first.
     init(
         firstKey: [UInt8], lineage: [String], holders: [() -> any CommandExecutor], earlier: [ArrivingShard], timeMax: TimeSpan,
         clock: RouterClock
@@ -41,26 +44,27 @@ final class ArrivingShard: CommandExecutor {
 
     var featureLevel: UInt16 { min(own().featureLevel, route.server.featureLevel) }
     var hasTable: Bool { own().hasTable && route.server.hasTable }
-    // The shards behind this route report their own.
+    // Empty, since each shard on the route reports its own waits.
     var waits: [Wait] { [] }
 
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         switch command {
-        // The shard shows no keys before it serves them, and the former one leaves out those that it has handed over. The replicas here may disagree
-        // on that for a moment, and both leave the keys out.
+        // Commands on all keys go to the owner: it shows no keys before it serves them, and the former shard leaves out those that it has
+        // handed over. This node's replicas may both leave the keys out for a moment, so a local read first waits until one of them serves
+        // the keys.
         case .query(.count), .query(.scan), .query(.randomKey):
             guard isLocal, !localRoute.hasArrived else {
                 return own().execute(command, isLocal: isLocal, connection: connection, completion: completion)
             }
-            localRoute.locate { [own] reply in
-                if case .failed = reply { completion(reply) } else { own().execute(command, isLocal: true, completion: completion) }
+            localRoute.locate { [owner = own] reply in
+                if case .failed = reply { completion(reply) } else { owner().execute(command, isLocal: true, completion: completion) }
             }
         case .query(.databaseSizes), .query(.keyCounts), .query(.libraries), .query(.transfers):
             own().execute(command, isLocal: isLocal, connection: connection, completion: completion)
         case .query(.read(is StopAwaiting)):
             for former in route.candidates.dropFirst() { former.execute(command, isLocal: isLocal) { _ in } }
             own().execute(command, isLocal: isLocal, completion: completion)
-        // The answer may take seconds. No other command waits for it.
+        // A long poll may take seconds. So it only locates the keys and then bypasses the route, where other commands would wait for it.
         case .query(.read(is AwaitElements)) where !route.hasArrived:
             route.locate { [route] reply in
                 if case .failed = reply {

@@ -9,7 +9,7 @@ import DequeModule
 /// It asks the new shard and all its sources at once, so only the shard that serves the keys has to be available. A shard that has handed the keys
 /// over refuses commands without effect. Refused commands wait for the answers to all commands in flight, and later commands wait behind them.
 final class KeyRoute {
-    /// A shard that serves the keys, and its transfers when it said so.
+    /// The shard that was found to serve the keys, and the state of its transfers when it said so.
     private struct Location: Equatable {
         let holder: Int
         let transfers: KeyTransfers
@@ -19,7 +19,7 @@ final class KeyRoute {
         let command: Command
         let connection: ConnectionID
         let completion: (ServiceReply) -> Void
-        /// Ascends in the order of arrival.
+        /// The request's position in the order of arrival.
         let number: UInt64
         let arrivedAt: Instant
         var refusedAt: Location?
@@ -27,13 +27,14 @@ final class KeyRoute {
 
     private struct Holder {
         let executor: () -> any CommandExecutor
-        /// A query is in flight, or has just been answered.
+        /// Whether a query for the shard's transfers is in flight, or was answered so recently that the next one has to wait.
         var isAsked: Bool = false
-        /// Its last answer during the present search.
+        /// The shard's last answer during the present search for the keys.
         var answer: ServiceReply?
     }
 
-    /// A former shard that has not answered for this long is asked again. It may have handed the keys over, and have failed since.
+    /// How long after its last answer a former shard is still assumed to serve the keys. After that the search starts again, since it may
+    /// have handed the keys over and then failed.
     private static let trustTime: TimeSpan = .milliseconds(1000)
 
     private let name: String
@@ -41,22 +42,24 @@ final class KeyRoute {
     private let isLocal: Bool
     private let clock: RouterClock
     private let timeMax: TimeSpan
-    /// The new shard, its source, and so on. Keys never move back, so the sources of a shard that has served the keys are dropped.
+    /// The shards that may serve the keys: the new shard, its source, and so on. Keys never move back, so once a shard has served them, its
+    /// sources are dropped.
     private var holders: [Holder]
-    /// The holder that has had the keys from the beginning.
+    /// The index in `candidateShards` of the shard that has had the keys from the beginning.
     private let origin: Int
     private var location: Location?
     private var trustedUntil: Instant = .zero
-    /// Ascending by number.
+    /// The requests that have yet to be sent, or sent again, in the order of their arrival.
     private var waiting: Deque<Request> = []
     private var lastNumber: UInt64 = 0
     /// The number of commands in flight at a former shard.
     private var inFlightCount: Int = 0
-    /// The earlier routes that still have commands.
+    /// How many routes of the previous map still have commands for these keys. Nothing is sent until those have finished.
     private var awaitedCount: Int = 0
     private var isProceeding: Bool = false
 
-    /// With `isLocal` it asks this node's own replicas. A command that no shard takes is refused after `timeMax`.
+    /// With `isLocal`, the route asks this node's own replicas instead of the leaders. A command that no shard accepts fails after
+    /// `timeMax`.
     init(name: String, firstKey: [UInt8], isLocal: Bool, timeMax: TimeSpan, clock: RouterClock, holders: [() -> any CommandExecutor]) {
         self.name = name
         self.firstKey = firstKey
@@ -67,7 +70,7 @@ final class KeyRoute {
         origin = holders.count - 1
     }
 
-    /// The new shard serves the keys.
+    /// Whether the new shard is known to serve the keys.
     var hasArrived: Bool { holders.count == 1 }
 
     /// The shard that was last known to serve the keys.
@@ -76,12 +79,13 @@ final class KeyRoute {
     /// The shards that may serve the keys, now or later.
     var candidates: [any CommandExecutor] { holders.map { $0.executor() } }
 
-    /// Commands go straight to the new shard.
+    /// Whether commands can go straight to the new shard: the keys have arrived, and no earlier command is left on the route.
     var isDirect: Bool { hasArrived && isIdle }
 
     var isIdle: Bool { waiting.isEmpty && inFlightCount == 0 && awaitedCount == 0 }
 
-    /// Commands for these keys have taken another route so far. Those that are still on it come first.
+    /// Holds back this route's commands until those on `earlier`, the keys' route under the previous map, have finished. That keeps their
+    /// order.
     func follow(_ earlier: KeyRoute) {
         awaitedCount += 1
         earlier.locate { [self] _ in
@@ -90,7 +94,7 @@ final class KeyRoute {
         }
     }
 
-    /// Answers once a shard serves the keys, after all earlier commands.
+    /// Finds the shard that serves the keys, by sending a trivial read behind all earlier commands. `completion` gets that read's reply.
     func locate(completion: @escaping (ServiceReply) -> Void) {
         execute(.query(.read(CountExisting(keys: [firstKey]))), of: .node, completion: completion)
     }
@@ -104,7 +108,8 @@ final class KeyRoute {
         proceed()
     }
 
-    /// A shard may answer before its `execute` returns. The loop handles that answer without recursion.
+    /// Sends the waiting requests, or searches for the keys if their shard is unknown. A shard may answer before its `execute` returns,
+    /// which calls this again. That call does nothing, and the running loop goes on instead.
     private func proceed() {
         guard !isProceeding else { return }
         isProceeding = true
@@ -128,7 +133,8 @@ final class KeyRoute {
     // MARK: Commands at a former shard
 
     private func send(_ request: Request, to location: Location) {
-        // No transfer has changed since the refusal, so it was about other keys: a script may use any.
+        // The shard has refused this request before, and its transfers have not changed since. So the refusal was about other keys, which a
+        // script may use, and a retry would not help.
         guard request.refusedAt != location else { return request.completion(.keysElsewhere) }
         inFlightCount += 1
         holders[location.holder].executor().execute(request.command, isLocal: isLocal, connection: request.connection) { [self] in
@@ -146,7 +152,7 @@ final class KeyRoute {
         if reply == .keysElsewhere {
             var request = request
             request.refusedAt = asked
-            // A read is refused sooner than a write that came before it.
+            // Requeue the request in the order of arrival. Refusals come in another order: a read is refused sooner than an earlier write.
             waiting.insert(request, at: waiting.firstIndex { $0.number > request.number } ?? waiting.count)
         } else {
             request.completion(reply)
@@ -160,7 +166,8 @@ final class KeyRoute {
         holders[holder].isAsked = true
         holders[holder].executor().execute(.query(.transfers), isLocal: isLocal) { [self] reply in
             guard holder < holders.count else { return }
-            // A new shard that has recorded nothing yet refuses nothing, and has no keys.
+            // A new shard that has recorded no transfer yet refuses no key, although it has none. So `serves` counts only for the original
+            // shard, or for one with an incoming transfer.
             if let transfers = reply.transfers, holder == origin || transfers.incoming != nil, transfers.serves(firstKey) {
                 found(Location(holder: holder, transfers: transfers))
             } else {
@@ -183,8 +190,9 @@ final class KeyRoute {
         holders[holder].answer = reply
         let now = clock.now()
         if holders.allSatisfy({ $0.answer != nil }) { refuseWaiting(at: now) }
-        // A hand-over takes a few round trips. Another holder's timeout takes seconds.
-        // After a new map only this timer may hold the route, and its commands still need their answers.
+        // Ask this shard again after a delay that grows with the wait: a hand-over takes a few round trips, but another shard's timeout
+        // takes seconds. The timer holds `self` strongly, since after a new map nothing else may, and the waiting commands still need their
+        // answers.
         clock.later(max(RouterClock.retryDelay, (now - first.arrivedAt) / 8)) { [self] in
             guard holder < holders.count else { return }
             holders[holder].isAsked = false
@@ -192,7 +200,8 @@ final class KeyRoute {
         }
     }
 
-    /// No shard has said that it serves the keys. Either one can't be reached, or the keys are being handed over.
+    /// Fails waiting requests after no shard has said that it serves the keys. If a shard can't be reached, all of them fail. Otherwise the
+    /// keys are being handed over, and only those fail that have waited for `timeMax`.
     private func refuseWaiting(at now: Instant) {
         let failure = holders.lazy.compactMap(\.answer).first { $0.transfers == nil }
         let refused = Array(waiting.prefix { failure != nil || $0.arrivedAt + timeMax <= now })

@@ -5,7 +5,8 @@ import DecreeShardState
 import DecreeSharding
 
 extension KeyRoutes {
-    /// Sends a read along each route that may lead to one of these shards. `completion` gets those of the shards whose routes gave no answer in time.
+    /// Tests whether the keys of the `doubted` shards can be read, with one read along each route that may lead to one of them.
+    /// `completion` gets the doubted shards whose routes gave no answer in time.
     func probe(_ doubted: Set<ShardID>, within timeout: TimeSpan, _ clock: RouterClock, completion: @escaping (Set<ShardID>) -> Void) {
         let probed: [Route] = routes.filter { !doubted.isDisjoint(with: $0.holders) }
         var unanswered = Set<Int>(probed.indices)
@@ -30,11 +31,11 @@ extension KeyRoutes {
         if let arriving = route.arriving, !arriving.hasArrived { return arriving.locate(completion: completion) }
         guard let owner = route.holders.last else { return completion(.keysElsewhere) }
         let inherited: [Inheritance] = unconfirmed.filter { route.keys.contains($0.firstKey) }
-        // A read without keys waits for no lock.
+        // The test read names no keys, so that it can't wait for a lock.
         guard route.arriving != nil || !inherited.isEmpty else {
             return known(owner).execute(.query(.read(CountExisting(keys: []))), isLocal: false, completion: completion)
         }
-        // The owner may have lost all its replicas since the keys arrived, and wait for them again.
+        // Ask the owner whether it serves the keys. It may have lost all its replicas since they arrived, and be waiting for them again.
         known(owner).execute(.query(.transfers), isLocal: false) { [self] reply in
             guard let transfers = reply.transfers else { return completion(reply) }
             unconfirmed.removeAll { inherited.contains($0) && transfers.serves($0.firstKey) }
@@ -42,7 +43,7 @@ extension KeyRoutes {
         }
     }
 
-    /// The shards that this node has not seen to serve all their keys yet, and the shard from which each gets them.
+    /// Maps each shard that this node has not yet seen to serve all its keys to the shard from which it gets them.
     var awaitedSources: [ShardID: ShardID] {
         routes.reduce(into: Dictionary(unconfirmed.map { ($0.owner, $0.source) }) { $1 }) { sources, route in
             guard route.arriving?.hasArrived == false, let owner = route.holders.last else { return }

@@ -5,42 +5,45 @@ import DecreeRows
 import DecreeShardState
 import DecreeSharding
 
-/// The executors by which a router reaches keys, under one map after the other.
+/// Knows to which executor a router has to send each key, also while keys move between shards and the map changes. A *route* is a range of
+/// keys, with the shards through which it has passed or will pass.
 ///
-/// A shard has one *lane*, with the shard's ordinal. A shard into which others are merged has further ones, since its keys may still be in
-/// several shards. Each is used until its keys are known to have arrived.
+/// A *lane* is an index into `laneExecutors`. Each shard has the lane with its ordinal. A shard into which others are merged has further
+/// lanes, since its keys may still be in several shards. Each of those is used until its keys are known to have arrived.
 final class KeyRoutes {
     struct Route {
         let keys: KeyRange
+        /// The shards through which the keys pass, in order. The last one is their owner.
         let holders: [ShardID]
-        /// Nil if commands can go straight to the only holder.
+        /// The executor that finds the keys while they move. Nil if they have only one shard, so that commands can go straight to it.
         let arriving: ArrivingShard?
         fileprivate var lane: Int = 0
     }
 
-    /// Keys that have come from a shard which has been removed since. Their route names only the owner.
+    /// A range of keys that came from a shard which has since been removed. Its route no longer names that source, but only the owner.
     struct Inheritance: Hashable {
         let firstKey: Key
         let source: ShardID
         let owner: ShardID
     }
 
-    /// Those that no probe has found served. The owner may have lost all its replicas since the keys arrived.
+    /// The inherited ranges that no probe has found served yet. Their owner may have lost all its replicas since the keys arrived.
     var unconfirmed: [Inheritance] = []
-    /// Ascending.
+    /// The routes of all key ranges, sorted by key.
     private(set) var routes: [Route] = []
     private(set) var lanes: [any CommandExecutor] = []
-    /// By ordinal: the shard's routes, if it has several. The last one has the shard's own lane.
+    /// For each shard, by ordinal: its routes if merges have given it several, and otherwise none. The last route uses the shard's own
+    /// lane.
     private var mergedRoutes: [ArraySlice<Route>] = []
-    /// Spares every command of a cluster without merges the look at `mergedRoutes`.
+    /// Whether any shard has several routes. It spares each command a look-up in `mergedRoutes` in a cluster without merges.
     private var hasMergedRoutes: Bool = false
-    /// The shards themselves, even if other shards still serve their keys.
+    /// The executor of each shard itself. These do not redirect commands, even if other shards still serve the keys.
     private(set) var shards: [ShardID: any CommandExecutor] = [:]
     private let clock: RouterClock
 
     init(clock: RouterClock) { self.clock = clock }
 
-    /// Commands in flight keep their order. One waits at most `timeMax` for a hand-over.
+    /// Rebuilds the routes for a new map. Commands in flight keep their order. A command waits at most `timeMax` for a hand-over.
     func use(_ cluster: ClusterDescription, executors: [any CommandExecutor], timeMax: TimeSpan) {
         for (shard, executor) in zip(cluster.shards, executors) where shards[shard.id] == nil { shards[shard.id] = executor }
         for shard in cluster.removedShards { shards[shard.id] = RemovedShard() }
@@ -96,7 +99,7 @@ final class KeyRoutes {
         return executor
     }
 
-    /// `ordinal` is that of the key's owner.
+    /// Returns the index in `laneExecutors` of the executor for this key. `ordinal` is that of the shard that owns the key.
     func lane(of key: Key, ordinal: Int, isLocal: Bool = false) -> Int {
         guard hasMergedRoutes, let last = mergedRoutes[ordinal].last,
             let route = mergedRoutes[ordinal].first(where: { $0.keys.contains(key) })
@@ -107,7 +110,8 @@ final class KeyRoutes {
         return haveJoined ? ordinal : route.lane
     }
 
-    /// Groups the shards' ordinals so that keys can still move only to a later group. Also finds out which have arrived, for the next call.
+    /// Returns the shards' ordinals in stages, such that keys can still move only to a shard of a later stage. It also starts a search for
+    /// the moving keys, so that the next call knows which have arrived.
     func stages(of cluster: ClusterDescription, isLocal: Bool) -> [[Int]] {
         var sources: [ShardID: [ShardID]] = [:]
         for route in routes {
@@ -125,7 +129,7 @@ final class KeyRoutes {
         return stages
     }
 
-    /// Calls `completion` with nil once this node's own replicas serve all keys that are merged into the shard, or with why they don't.
+    /// Waits until this node's own replicas serve all keys that are being merged into the shard. `completion` gets nil, or the failure.
     func locateMergedKeys(of ordinal: Int, completion: @escaping (ServiceReply?) -> Void) {
         let moving: [ArrivingShard] = mergedRoutes[ordinal].dropLast().compactMap(\.arriving).filter { !$0.isDirect(isLocal: true) }
         gather(moving.count) { index, done in
@@ -136,7 +140,8 @@ final class KeyRoutes {
     }
 }
 
-/// Stands in for a shard that has no group any more. It had no keys and no parts of transactions left by then.
+/// Stands in for a shard that has been removed from the map. It had no keys and no open transactions left by then. So it acknowledges the
+/// decisions of transactions, and refuses everything else.
 private final class RemovedShard: CommandExecutor {
     var featureLevel: UInt16 { 0 }
     var hasTable: Bool { false }

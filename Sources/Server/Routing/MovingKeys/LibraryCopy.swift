@@ -3,9 +3,9 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Gives a shard that was added for keys without one the function libraries of another shard.
+/// Copies the function libraries to a shard that was added for keys which had no shard, so that no split brings them.
 ///
-/// A client's change goes to both, and may cross a step. So the copy ends only with a step that finds no difference.
+/// A client may change the libraries of both shards during a step. So the copy ends only with a step that finds no difference.
 struct LibraryCopy {
     let source: any CommandExecutor
     let target: any CommandExecutor
@@ -15,7 +15,8 @@ struct LibraryCopy {
         self.target = target
     }
 
-    /// Removes one difference. An entry might not hold all libraries.
+    /// Loads or deletes one library in the target, or answers `done` if the shards agree. It changes one at a time, since one log entry
+    /// might not hold all libraries.
     func step(completion: @escaping (AdministrationReply) -> Void) {
         read(target, completion) { present in
             read(source, completion) { wanted in

@@ -18,14 +18,14 @@ package struct ScanCursor: Hashable, Sendable {
 
     private static let ordinalMax = 0x7FFF
     package static let rowMax: UInt64 = 1 << 48 - 1
-    /// From this shard on, a plain number is not exact as a double.
+    /// How many shards use the plain form. For a higher ordinal, a plain number would not be exact as a double.
     private static let nearCount = 32
     private static let farMark: UInt64 = 1 << 47
     private static let farOrdinalMax = 0x3FF
     private static let farRowMax: UInt64 = 1 << 42 - 1
     private static let farLowMax: UInt64 = 1 << 37 - 1
 
-    /// Nil if the numbers do not fit.
+    /// Fails if the ordinal or the row id is too large for its bits in the cursor.
     package init?(ordinal: Int, after: UInt64) {
         guard 0...Self.ordinalMax ~= ordinal, after <= Self.rowMax else { return nil }
         self.ordinal = ordinal

@@ -9,20 +9,22 @@ struct ScanPage {
     let count: Int
     let begunAt: Instant
     let now: () -> Instant
-    /// The map may change between two shards, as it may between two pages.
+    /// Returns the present map. It is a closure because the map may change while a page goes from one shard to the next.
     let cluster: () -> ClusterDescription
     let read: (ScanStep, _ count: Int, _ completion: @escaping (ServiceReply) -> Void) -> Void
     let completion: (ServiceReply) -> Void
 
     private static let shardsMax: Int = 64
-    /// Each shard may take a round trip, and some clients wait only 2 s for a reply.
+    /// After this time a page goes on into no further shard. Each shard may take a round trip, and some clients wait only 2 s for a reply.
     private static let timeMax: TimeSpan = .milliseconds(1000)
 
-    /// A cursor that no `SCAN` returned ends the scan, as in Redis.
+    /// Reads from `cursor` on, shard by shard, until the page is full. A cursor that lies beyond the last shard ends the scan without an
+    /// error, as an invalid cursor does in Redis.
     func fill(from cursor: UInt64, found: [Key] = [], shardCount: Int = 1) {
         guard let step = ScanStep(at: ScanCursor(rawValue: cursor), in: cluster()) else { return finish(found, next: 0) }
         read(step, count - found.count) { reply in
-            // The keys of the shards before are served. The next page reports the failure.
+            // If a shard fails, the keys of the earlier shards are still returned. The next page starts at this shard, and reports the
+            // failure.
             guard case .outcome(.page(let next, let more)) = reply else {
                 return found.isEmpty ? completion(reply) : finish(found, next: cursor)
             }

@@ -1,7 +1,7 @@
 import DecreeSharding
 
-/// The page of a shard at which a scan stands. Removed shards count as empty ones before all others, so that a shard's number in a cursor never
-/// falls. A scan that meets a new map may then repeat keys, and skips none.
+/// The shard and the row at which a scan continues, decoded from a `ScanCursor` under the present map. In a cursor, removed shards count as
+/// empty shards before all others, so that a shard's number never falls. A scan that meets a new map may then repeat keys, but skips none.
 struct ScanStep {
     let ordinal: Int
     /// The row id after which the page begins.
@@ -9,7 +9,7 @@ struct ScanStep {
     private let removedCount: Int
     private let isLastShard: Bool
 
-    /// Nil for a cursor behind the last shard.
+    /// Fails if the cursor lies beyond the last shard.
     init?(at cursor: ScanCursor, in cluster: ClusterDescription) {
         removedCount = cluster.removedShards.count
         (ordinal, after) = cursor.ordinal < removedCount ? (0, 0) : (cursor.ordinal - removedCount, cursor.after)
@@ -17,7 +17,8 @@ struct ScanStep {
         isLastShard = ordinal + 1 == cluster.shards.count
     }
 
-    /// For the client, given the row id at which the shard goes on, or 0. Nil if that does not fit.
+    /// Returns the cursor for the client's next `SCAN`. `next` is the row id at which this shard continues, or 0 if it is finished. Returns
+    /// nil if the position does not fit into a cursor.
     func cursor(next: UInt64) -> UInt64? {
         if next == 0, isLastShard { return 0 }
         return ScanCursor(ordinal: removedCount + ordinal + (next == 0 ? 1 : 0), after: next)?.rawValue

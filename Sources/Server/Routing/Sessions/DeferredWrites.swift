@@ -3,8 +3,8 @@ import DecreePaxos
 import DecreeReplica
 import DecreeShardState
 
-/// A client's writes that have their place in the log, and whose outcomes come later. They have left their session's window, so that the
-/// writes behind them go on.
+/// The writes of a `ShardClient` that are in the log, but whose outcomes come later, for example because their keys are locked. They no
+/// longer count against the session's send window, so that later writes can go on.
 struct DeferredWrites {
     typealias Completion = (ServiceReply) -> Void
 
@@ -13,16 +13,17 @@ struct DeferredWrites {
         let since: Instant
         /// The write counts as lost unless the leader confirms it before this.
         var confirmedUntil: Instant
-        /// When its shard is next asked to cancel it.
+        /// When the shard is next asked to cancel the write, because it has waited too long.
         var overdueAt: Instant
     }
 
     private var writes: [CommandID: Write] = [:]
     private var lastOfConnection: [ConnectionID: CommandID] = [:]
     private let timeout: TimeSpan
-    /// The leader knows nothing of long reads, which a table answers one after the other. So an answer confirms the writes behind it.
+    /// The lowest write that was answered since the last `review`, and the time of the latest answer. A table answers long reads one after
+    /// the other, and the leader can't confirm those. So an answer counts as confirmation for the later writes of its session.
     private var lastAnswer: (id: CommandID, at: Instant)?
-    /// When the leader is next asked for them.
+    /// When the leader is next asked for the outcomes of these writes.
     private(set) var deadline: Instant = .distantFuture
 
     init(timeout: TimeSpan) { self.timeout = timeout }
@@ -30,7 +31,8 @@ struct DeferredWrites {
     var count: Int { writes.count }
     subscript(id: CommandID) -> PendingWrite? { writes[id]?.pending }
 
-    /// The sequence of the connection's last write here, or 0. An earlier one that still waits for a transaction would hold that one too.
+    /// Returns the sequence number of the connection's last deferred write, or 0. Earlier ones need no tracking: one that still waited for
+    /// a transaction would hold up the last one too.
     func lastSequence(of connection: ConnectionID, in session: SessionID) -> UInt64 {
         guard !writes.isEmpty, let last = lastOfConnection[connection], last.session == session else { return 0 }
         return last.sequence
@@ -57,11 +59,12 @@ struct DeferredWrites {
         return write
     }
 
-    /// Returns the completion that has to get the outcome, if it is the write's final one.
+    /// Records an outcome of a deferred write. If the outcome is final, removes the write and returns its completion for the caller to
+    /// call.
     mutating func received(_ outcome: Outcome, of id: CommandID, at now: Instant) -> Completion? {
         switch outcome {
         case .failed(.deferred): writes[id]?.confirmedUntil = now + timeout
-        // These are about a copy of the command.
+        // These failures answer a resent copy of the command. The deferred original is still waiting.
         case .failed(.noSession), .failed(.alreadyAnswered), .failed(.outOfOrder), .failed(.sessionFull), .failed(.locked): break
         default:
             guard let write = remove(id) else { break }
@@ -71,7 +74,8 @@ struct DeferredWrites {
         return nil
     }
 
-    /// Returns the writes to ask for, those to cancel, and the completions of those that are lost.
+    /// Checks the timeouts of all writes, and removes those that the leader has not confirmed in time. Returns the writes whose outcomes
+    /// are to be requested, those to cancel, and the completions of the removed ones.
     mutating func review(at now: Instant) -> (open: [CommandID], overdue: [CommandID], lost: [Completion]) {
         let ids: [CommandID] = writes.keys.sorted()
         if let (answered, time) = lastAnswer.take() {
@@ -88,8 +92,8 @@ struct DeferredWrites {
 }
 
 extension Query {
-    /// How it is read in the log's order, behind the deferred commands that lock it. Nil if it has to be tried again instead: a read of unnamed
-    /// keys would hold up all writes, and `WATCH` needs the leader.
+    /// This query as a read-only transaction, which can wait in the log behind the deferred commands that lock its keys. Nil if the query
+    /// has to be retried instead: a read of unnamed keys would hold up all writes, and `WATCH` needs the leader.
     var inLog: Transaction? {
         switch self {
         case .get: Transaction(conditions: [], commands: [.query(self)])
@@ -100,7 +104,7 @@ extension Query {
         }
     }
 
-    /// The reply to this query, from that to `inLog`.
+    /// Converts the reply to `asLoggedTransaction` into the reply to this query.
     func reply(ofLogged reply: ServiceReply) -> ServiceReply {
         if case .transaction = self { return reply.ofLoggedRead }
         return if case .outcome(.transaction(let outcomes?)) = reply, let first = outcomes.first { .outcome(first) } else {

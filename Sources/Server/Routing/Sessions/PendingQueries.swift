@@ -8,16 +8,17 @@ import DequeModule
 /// connection's first query counts. If that query has to be sent again, all behind it are sent again.
 final class PendingQueries {
     var hasReadLease = false
-    /// Leaders before release 0.4.0 answer short reads before a long one. To ask again after each long one would take too long.
+    /// Whether answers count in any order, as they do below feature level 4. Leaders before release 0.4.0 answer short reads ahead of a
+    /// long one, and repeating those after each long read would take too long.
     var takesAnyOrder = true
-    /// Nil while no query may be sent to a leader.
+    /// The node to which queries for the leader are sent. Nil while no leader is known, or while the client waits to retry.
     var leader: NodeID?
     private(set) var forwardedCount = 0
     private let node: NodeID
     private var queries: PendingRing<PendingQuery>
     private var pipelines: [ConnectionID: PendingQuery.Pipeline] = [:]
     private var pausedCount = 0
-    /// Each has a locked query without a form for the log, and tries it again at that moment.
+    /// The pipelines whose first query has found its keys locked and can't wait in the log, each with the time of its retry.
     private var locked: Deque<(pipeline: PendingQuery.Pipeline, until: Instant)> = []
     private let requestTimeout: TimeSpan
     private let failures: ShardFailures
@@ -33,11 +34,11 @@ final class PendingQueries {
         self.failures = failures
         self.timing = timing
         sendMessage = send
-        // An answer to an earlier process of this node may still arrive, so the first number is random.
+        // The first query number is random, so that a late answer to an earlier process of this node matches no query.
         queries = PendingRing(base: timing.random() >> (65 - PendingQuery.numberBits) + 1)
     }
 
-    /// A pipeline and its queries refer to each other.
+    /// Breaks the reference cycles between the pipelines and their queries.
     deinit {
         let sent = queries.numbers.compactMap { queries[$0]?.pipeline }
         for pipeline in sent + locked.map(\.pipeline) + pipelines.values {
@@ -51,7 +52,7 @@ final class PendingQueries {
     /// The next moment at which `tick` has something to do.
     var deadline: Instant { min(queries[queries.base]?.deadline ?? .distantFuture, locked.first?.until ?? .distantFuture) }
 
-    /// When the oldest query was sent. Nil if it has yet to be sent.
+    /// When the oldest query was last sent. Nil if there is none, or if it has yet to be sent.
     var oldestSentAt: Instant? { queries[queries.base]?.lastCopy?.sentAt }
 
     subscript(token: UInt64) -> PendingQuery? { queries[token & (1 << PendingQuery.numberBits - 1)] }
@@ -84,7 +85,9 @@ final class PendingQueries {
         sendDue(pipeline)
     }
 
-    /// A query for the holder waits until the leader has answered the earlier ones. A busy connection would never return otherwise.
+    /// Sends the pipeline's unsent queries, as long as they go to the same replica as its first one. So a query for the local leaseholder
+    /// waits until the leader has answered the earlier ones. If it followed them instead, a busy connection would never return to local
+    /// reads.
     private func sendDue(_ pipeline: PendingQuery.Pipeline) {
         while pipeline.sentCount < pipeline.queries.count {
             let next = pipeline.queries[pipeline.sentCount]
@@ -111,7 +114,8 @@ final class PendingQueries {
         }
     }
 
-    /// Asks again if the answer to the first query was dropped. The answers to the later ones would be older than its new one.
+    /// Sends what the pipeline may send next, and drops the pipeline once it is empty. If the answer to its first query was discarded, all
+    /// its queries are sent again, since the answers to the later ones would be older than the first one's new answer.
     private func advance(_ pipeline: PendingQuery.Pipeline) {
         if pipeline.sentCount > 0, pipeline.queries[0].lastCopy == nil {
             pipeline.round &+= 1
@@ -124,7 +128,8 @@ final class PendingQueries {
 
     // MARK: Answers
 
-    /// Returns the query if the answer counts. The caller then has to finish or pause it.
+    /// Returns the answered query, which the caller then has to finish or pause. Returns nil if the query is unknown, or if the answer is
+    /// out of order and is discarded.
     func take(answerTo token: UInt64, from replica: NodeID) -> PendingQuery? {
         guard let pending = self[token] else { return nil }
         guard takesAnyOrder || pending.isInOrder(token, from: replica) else {
@@ -137,7 +142,7 @@ final class PendingQueries {
         return pending
     }
 
-    /// A query that fails may leave from the middle of its pipeline.
+    /// Removes the query and calls its completion. It need not be the first of its pipeline, since any query may fail.
     func finish(_ pending: PendingQuery, with reply: ServiceReply) {
         let pipeline = pending.pipeline
         guard let index = pipeline.queries.firstIndex(where: { $0 === pending }) else { violated("a query is answered once") }
@@ -157,8 +162,9 @@ final class PendingQueries {
 
     // MARK: Locked keys
 
-    /// A query that has found its keys locked goes into the log, and takes the later ones along, up to the first that has no form for the
-    /// log. The rest of the pipeline waits for their answers.
+    /// Handles a query that has found its keys locked. It is sent through the log, where it waits for the locks, and so are the queries
+    /// behind it, up to the first that can't be logged. The rest of the pipeline pauses until those are answered. If `first` itself can't
+    /// be logged, the pipeline pauses for `retryDelay` and tries again.
     func pause(at first: PendingQuery, retryDelay: TimeSpan, log: (Transaction, @escaping ShardClient.Completion) -> Void) {
         guard first.query.inLog != nil || timing.now < first.arrivedAt + requestTimeout else {
             return finish(first, with: .failed(.busy("long commands keep keys of shard \(failures.shardName) locked; try again")))

@@ -5,38 +5,41 @@ import DequeModule
 
 /// A query of a `ShardClient` that has no answer yet.
 final class PendingQuery {
-    /// The open queries of one connection. Each query of the node itself has a pipeline of its own.
+    /// The unanswered queries of one connection, in order. Each query of the node itself has a pipeline of its own.
     final class Pipeline {
         let connection: ConnectionID
         var queries: Deque<PendingQuery> = []
-        /// So many of the first queries are in flight.
+        /// How many queries, from the front of `queries`, are in flight.
         var sentCount = 0
-        /// The replica whose answer has counted last.
+        /// The replica that gave the last accepted answer.
         var source: NodeID?
-        /// Rises with each answer that counts. A copy that has the present round in its token has left after that answer.
+        /// A counter that rises with each accepted answer, and is sent in each query's token. If an answer's token has the present value,
+        /// its query was sent after the last accepted answer, so it can't show an older state.
         var round: UInt16 = 0
-        /// The number of waits for locks that have to end before `paused` are sent.
+        /// How many waits for locks have to end before `pausedQueries` are sent.
         var pauseCount = 0
         var paused: [PendingQuery] = []
 
         init(connection: ConnectionID) { self.connection = connection }
     }
 
-    /// A token has the query's number in its lower bits, and a round above them.
+    /// How many low bits of a token hold the query's number. The bits above them hold a `Pipeline.round`.
     static let numberBits: UInt64 = 48
 
     let query: Query
     let pipeline: Pipeline
     let arrivedAt: Instant
     let completion: ShardClient.Completion
-    /// A query gets a new number and a new deadline after each pause, since both have to ascend.
+    /// The query's position in the `PendingRing`. It gets a new number and a new deadline after each pause, since both have to ascend
+    /// there.
     var number: UInt64 = 0
     var deadline: Instant = .distantFuture
-    /// Whether it goes to this node's replica, under a read lease.
+    /// Whether the query goes to this node's replica, which holds a read lease, instead of to the leader.
     var isForHolder = false
-    /// The round of its copies to the pipeline's source. They share a token, so that a replica which is still reading does not begin again.
+    /// The round in the token when the query is sent to the pipeline's `lastAnsweringReplica`. Resends keep that token, so that a replica
+    /// which is still reading does not begin again.
     var round: UInt16 = 0
-    /// Nil before the first copy, and after an answer to the last one has come that did not count.
+    /// Where, with which token and when the query was last sent. Nil if it has yet to be sent, or if that answer was discarded.
     var lastCopy: (replica: NodeID, token: UInt64, sentAt: Instant)?
 
     init(_ query: Query, in pipeline: Pipeline, at now: Instant, completion: @escaping ShardClient.Completion) {
@@ -50,7 +53,8 @@ final class PendingQuery {
 
     func isLastCopy(_ token: UInt64, to replica: NodeID) -> Bool { lastCopy?.token == token && lastCopy?.replica == replica }
 
-    /// Whether this answer is next in its pipeline, and no older than the answer before it.
+    /// Whether an answer with this token may be accepted: the query is first in its pipeline, and the answer can't show an older state than
+    /// the one before it.
     func isInOrder(_ token: UInt64, from replica: NodeID) -> Bool {
         pipeline.queries.first === self && (replica == pipeline.source || token >> Self.numberBits == pipeline.round)
     }

@@ -1,12 +1,13 @@
 import DequeModule
 
-/// Elements that wait for an answer, under ascending numbers. The lowest unanswered number is known without a search.
+/// A queue of requests that wait for an answer, each under an ascending number. They can be removed in any order, and the lowest unanswered
+/// number is known without a search.
 struct PendingRing<Element> {
-    /// Every number below has been answered.
+    /// The lowest unanswered number, or `nextNumber` if the ring is empty.
     private(set) var base: UInt64
     private var elements: Deque<Element?> = []
 
-    /// How many still wait. `count` includes the answered ones behind the first of them.
+    /// How many elements are unanswered. `count` also includes the gaps that answered elements have left behind the first one.
     private(set) var openCount: Int = 0
 
     init(base: UInt64 = 1) { self.base = base }

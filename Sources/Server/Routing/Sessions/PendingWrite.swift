@@ -11,14 +11,15 @@ final class PendingWrite {
     /// The number of times that a leader was sent this write and has not refused it. Above 0 the write may have been applied.
     var openAttempts: Int = 0
     var sentCount: Int = 0
-    /// As it was last sent.
+    /// The size of the encoded command when it was last sent.
     var byteCount: Int = 0
     var sentAt: Instant = .zero
-    /// The write of the same connection that it has named as its predecessor, or 0. Nil if it has named the session's.
+    /// The sequence number of the connection's earlier write that this one has to follow, or 0 for none. Nil if it follows the session's
+    /// previous write instead, as below feature level 4.
     var predecessor: UInt64?
-    /// The leader has said during this run that the write waits there.
+    /// Whether the leader has reported, during the present `SessionRun`, that the write is in its queue.
     var isWaiting: Bool = false
-    /// One of its attempts has found its session expired.
+    /// Whether an attempt of this write has found its session expired.
     var hasLostSession: Bool = false
     let completion: ShardClient.Completion?
 
@@ -34,7 +35,8 @@ final class PendingWrite {
         if case .procedure = mutation { outcome == .transaction(nil) } else { false }
     }
 
-    /// What a leader at this level is sent next.
+    /// Returns the mutation to send to a leader at this feature level. A procedure's first attempt has only its scripts' hashes, and later
+    /// attempts have their texts too.
     func nextAttempt(at level: FeatureLevel) -> Mutation {
         guard case .procedure(var procedure) = mutation else { return mutation }
         if sentCount == 0 { procedure.dropTexts() }

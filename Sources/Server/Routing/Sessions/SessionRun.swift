@@ -2,24 +2,25 @@ import DecreePaxos
 import DecreeReplica
 import DecreeShardState
 
-/// One pass over a session's unanswered writes. Each message names the one sent before it, so a leader takes a run in order or not at all.
-/// Each command also names its predecessor, without which no replica applies it.
+/// One pass of sending a session's unanswered writes to the leader. Each message names the one sent before it, so a leader accepts the
+/// writes in order or not at all. Each command also names its predecessor, without which no replica applies it.
 struct SessionRun {
     private static let connectionsMax: Int = 1024
 
-    /// The first write that has not been sent.
+    /// The sequence number of the first write that this run has not sent.
     var next: UInt64
-    /// A busy leader has taken the writes below this one, so the run does not repeat them. A second attempt would leave them in doubt if
-    /// the session turns out to have expired.
+    /// A busy leader has accepted the writes below this sequence number, so the run does not send them again. With a second attempt, the
+    /// client could not tell whether they were applied if the session turns out to have expired.
     var takenBelow: UInt64
-    /// No write below this one is unanswered, except those that wait at the leader. They take no part of the window.
+    /// The sequence number at which the send window starts. All earlier writes are answered, or are waiting at the leader and so do not
+    /// count against the window.
     private(set) var firstActive: UInt64
-    /// The write that was sent last, or 0.
+    /// The sequence number of the write that was sent last, or 0.
     private var lastSent: UInt64 = 0
-    /// The last write whose outcome the session keeps. It keeps none for its own commands.
+    /// The sequence number of the last write sent whose outcome the session stores. It stores none for the commands that open and renew it.
     private var lastKept: UInt64 = 0
     private var lastOfConnection: [ConnectionID: UInt64] = [:]
-    /// `lastOfConnection` is rid of answered writes when it has this many.
+    /// When `lastOfConnection` reaches this size, its answered writes are removed.
     private var pruningCount: Int = connectionsMax
 
     init(from first: UInt64, takenBelow: UInt64 = 0) {
@@ -34,12 +35,14 @@ struct SessionRun {
         next = max(next, writes.base)
     }
 
-    /// Counts the write `next` as sent. Returns the write that its message names, and the one that its command names.
+    /// Records the write at `nextSequence` as sent. Returns two sequence numbers, each 0 if there is none: the previous message, and
+    /// the predecessor without which the command is not applied.
     ///
-    /// From feature level 4 on, every leader lets a command pass those that it does not name. The steps of a transaction across shards name
-    /// none at any level: their coordinator awaits each answer.
+    /// From feature level 4 on, every leader lets a command overtake those that it does not name, so the predecessor is the previous write
+    /// of the same connection. The steps of a transaction across shards name none at any level, since their coordinator awaits each answer.
     ///
-    /// `lastDeferred` is the connection's last write that waits in the log, or 0. It has left `writes`, and an ordered command still follows it.
+    /// `lastDeferred` is the connection's last write that waits in the log, or 0. It has left `writes`, but an ordered command still has to
+    /// follow it.
     mutating func send(_ write: PendingWrite, in writes: PendingRing<PendingWrite>, lastDeferred: UInt64, at level: FeatureLevel) -> (
         message: UInt64, command: UInt64
     ) {

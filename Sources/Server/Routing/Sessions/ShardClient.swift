@@ -12,15 +12,18 @@ import DecreeSharding
 final class ShardClient {
     /// The delay before a retry after a refusal.
     private static let retryDelay = TimeSpan.milliseconds(10)
-    /// The oldest command of a client may wait at the leader for so many timeouts. The leader ends a wait for locks before that, with a definite error.
+    /// For how many request timeouts the oldest write may be kept alive by the leader's `waiting` messages. The leader ends a wait for
+    /// locks sooner, and with a definite error.
     private static let waitTimeoutsMax: Int64 = 12
 
     private enum Session {
+        /// No session exists. The next write opens one.
         case none
-        /// Only the command that opens it is sent.
+        /// The session is being opened. Until then, only the `openSession` command is sent.
         case opening(SessionID)
         case open(SessionID)
-        /// The writes that were sent get until this moment to be refused one by one. Nothing is sent meanwhile.
+        /// The session has expired. Before it is replaced, the client waits up to `until` for the refusal of each write in flight, since a
+        /// refused write is safe to retry. Nothing is sent meanwhile.
         case expired(SessionID, until: Instant)
 
         var id: SessionID? {
@@ -38,7 +41,7 @@ final class ShardClient {
 
     private let node: NodeID
     private var search: LeaderSearch
-    /// A level that the group is known to have reached.
+    /// A feature level that the shard is known to have reached.
     var featureLevel: FeatureLevel = .v1 { didSet { queries.takesAnyOrder = featureLevel < .v4 } }
     /// Called for deferred writes that have waited for longer than a request may.
     var onOverdue: ([CommandID]) -> Void = { _ in }
@@ -50,29 +53,30 @@ final class ShardClient {
     private let send: (ServiceMessage, NodeID) -> Void
 
     private var session: Session = .none
-    /// If not, an idle session expires, and the next write opens another one.
+    /// Whether an idle session is renewed by keep-alive commands. If not, it expires, and the next write opens another one.
     var isKeptAlive: Bool = true
     private var writes = PendingRing<PendingWrite>()
-    /// How many more commands than entries the unanswered shared writes are.
+    /// A shared write is one element of `writes`, but holds several commands. This counts those beyond the first, for `writeCount`.
     private var sharedExtraCount = 0
     private var run = SessionRun(from: 1)
-    /// How far a run may go beyond its first active write. A leader that refuses one write refuses all that were sent after it, and they
-    /// are sent again. So after a refusal few are sent, and one more with each answer.
+    /// The send window: how many writes may be sent, counted from `run.firstActive`. A leader that refuses one write also refuses all that
+    /// were sent after it, and they have to be sent again. So a refusal halves the window, and each answer widens it by one.
     private var window = UInt64.max
     private var lastSentAt = Instant.zero
-    /// When the oldest write was last answered, and when the leader last said that it waits. A timeout counts from the later of the two, so that
-    /// a backlog fails no write.
+    /// When the oldest write was last answered. A write's timeout counts from here at the earliest, so that a backlog which is making
+    /// progress fails no write.
     private var advancedAt = Instant.zero
+    /// When the leader last said that the oldest write is waiting there. This restarts the timeout too.
     private var confirmedAt = Instant.zero
     private var deferred: DeferredWrites
     let queries: PendingQueries
     private var retryAt: Instant?
-    /// The leader has refused a write for lack of room since the last retry.
+    /// Whether the leader has refused a write for lack of disk space since the last retry.
     private var wasDiskFull: Bool = false
 
     typealias Completion = (ServiceReply) -> Void
 
-    /// With `isLongPolling` the leader answers only after an event, or after `ShardLimits.longPollTime`.
+    /// `isLongPolling` extends the timeouts, for queries that the leader answers only after an event or after `ShardLimits.longPollTime`.
     init(_ settings: ShardServer.Settings, _ timing: any TimingPort, isLongPolling: Bool, send: @escaping (ServiceMessage, NodeID) -> Void)
     {
         let pollTime = isLongPolling ? ShardLimits.longPollTime : .zero
@@ -152,7 +156,7 @@ final class ShardClient {
         sendRun()
         queries.leader = leader
         queries.resendAll()
-        // Only a retry replaces an expired session, and nothing is sent that could cause one.
+        // An expired session is replaced only during a retry. It sends no write whose refusal could cause one, so schedule it here.
         if case .expired = session { retryLater() }
     }
 
@@ -160,7 +164,8 @@ final class ShardClient {
         run.skipInactive(in: writes)
         guard run.next < writes.next, let leader, let id = session.id, retryAt == nil else { return }
         let now: Instant = timing.now
-        // The session keeps the outcomes of all writes that have passed a waiting one, and has room for only so many.
+        // The shard has to keep the outcome of every write that has passed an unanswered one, and keeps at most `Sessions.outcomesMax` for
+        // a session. So no write further ahead than that is sent.
         let end: UInt64 = min(writes.next, writes.base + UInt64(Sessions.outcomesMax))
         while run.next < end, run.next < run.firstActive || run.next - run.firstActive < window {
             let number: UInt64 = run.next
@@ -222,7 +227,8 @@ final class ShardClient {
         }
     }
 
-    /// Only the leader's answer counts for a lock. Before its own table has the lock, it would take the prepare for one of a newcomer.
+    /// Whether the command asks for a transaction's locks. For such a command only the leader's answer counts. This node's table may have
+    /// the lock sooner than the leader's, and the leader would then treat the prepare that follows as one that holds no locks.
     private func isLock(_ id: CommandID) -> Bool {
         (deferred[id] ?? (id.session == session.id ? writes[id.sequence] : nil))?.isLock == true
     }
@@ -235,8 +241,8 @@ final class ShardClient {
             sessionLost(at: sequence)
             retryLater()
         case .failed(.outOfOrder), .failed(.sessionFull):
-            // The next attempt tells a full session which outcomes it may forget.
-            // The attempt stays open: the leader and this node's own table may both report it, and it must not be subtracted twice.
+            // Send everything again: the next attempt tells a full session which outcomes it may forget. `openAttempts` is not decremented,
+            // since the leader and this node's own table may both report this failure, and it would then be decremented twice.
             run.takenBelow = 0
             retryLater()
         case .failed(.deferred):
@@ -267,7 +273,8 @@ final class ShardClient {
         deferred.received(outcome, of: id, at: timing.now)?(.outcome(outcome))
     }
 
-    /// Their outcomes may have been lost.
+    /// Asks the leader for the outcomes of the deferred writes, since the messages with them may have been lost. Also fails the writes that
+    /// the leader no longer confirms, and reports the overdue ones.
     private func askForDeferred() {
         let (open, overdue, lost) = deferred.review(at: timing.now)
         for completion in lost { completion(.failed(failures.indeterminate)) }
@@ -307,7 +314,7 @@ final class ShardClient {
             if write.completion != nil, write.openAttempts == 0 {
                 writes.remove(sequence)?.completion?(.failed(refusal == .busy ? failures.leaderBusy : failures.diskFull))
             }
-            // The leader also refuses the later commands of this run, since they build on the one that it did not take.
+            // The leader also refuses the later writes of this run, since each names the one before it. So they have to be sent again.
             retryLater()
         case .notLeader(let hint): follow(hint)
         }
@@ -323,8 +330,9 @@ final class ShardClient {
         }
     }
 
-    /// The session has expired, or never existed. Nothing tells which writes were applied before that. But if `sequence` has no other open
-    /// attempt, it was not, and neither were the writes that come after it in the log.
+    /// Handles a write that has found its session expired or unknown. In general the client can't tell which writes were applied before the
+    /// expiry. But if the write `sequence` has no other open attempt, it was not applied, and neither were the writes that follow it in the
+    /// log. Those are safe to retry in a new session.
     private func sessionLost(at sequence: UInt64) {
         guard let refused = writes[sequence], let id = session.id else { return }
         let mayBePassed: Bool = refused.predecessor != nil
@@ -343,7 +351,7 @@ final class ShardClient {
         if awaitsAnswers, timing.now < until { retryLater() } else { replaceSession() }
     }
 
-    /// The writes that are in doubt fail, and the others go into a new session.
+    /// Drops the expired session. Writes that may have been applied fail as indeterminate, and the others are retried in a new session.
     private func replaceSession() {
         var failed: [Completion] = []
         var retries: [PendingWrite] = []
@@ -364,9 +372,10 @@ final class ShardClient {
 
     // MARK: Leader changes, retries and deadlines
 
-    /// While this node's replica is not a member, a run may go to the wrong node, which refuses each of its commands. The first refusal
-    /// redirects the client to the leader. The others must not redirect it again: the run would go back and forth forever, and into the log
-    /// each time.
+    /// Handles a `notLeader` refusal: switches to the node that it names, or else retries later.
+    ///
+    /// While this node's replica is not a member, a run may go to the wrong node, which refuses each of its commands. Only the first of
+    /// these refusals starts a new run. If each did, the run would go back and forth forever, and into the log each time.
     private func follow(_ hint: UInt16?) {
         guard let named = search.redirection(to: hint) else { return retryLater() }
         if search.use(named) { leaderChanged() }
@@ -382,7 +391,8 @@ final class ShardClient {
     /// The next moment at which `tick` has something to do.
     var deadline: Instant {
         var deadline = min(min(retryAt ?? .distantFuture, firstExpiry), min(deferred.deadline, queries.deadline))
-        // Includes only what `tick` acts on: a deadline that stays in the past would wake the event loop endlessly.
+        // `tick` ignores `overdueAt` while a retry is scheduled. It is left out then, since a deadline that stays in the past would wake
+        // the event loop endlessly.
         if retryAt == nil { deadline = min(deadline, overdueAt) }
         return min(deadline, keepAliveAt)
     }
@@ -394,13 +404,15 @@ final class ShardClient {
         return min(min(overdueAt(writes.base), overdueAt(run.firstActive)), query ?? .distantFuture)
     }
 
-    /// A second copy of a long write would only slow the first one down.
+    /// Returns when the answer to this write is overdue. A large write gets more time, since a second copy would only slow the first one
+    /// down.
     private func overdueAt(_ number: UInt64) -> Instant {
         guard let write = writes[number], write.openAttempts > 0, number < run.next else { return .distantFuture }
         return write.sentAt + resendDelay * Int64(1 + write.byteCount / Settings.longEntryBytes)
     }
 
-    /// Deadlines ascend with the numbers, except for the session's own commands, which have none.
+    /// When the next write times out. Only the oldest write with a deadline has to be checked, since deadlines ascend with the sequence
+    /// numbers. The commands that open and renew the session have none.
     private var firstExpiry: Instant {
         guard let number = firstWaiting, let write = writes[number] else { return .distantFuture }
         return max(write.deadline, max(advancedAt, confirmedAt) + requestTimeout)
@@ -436,7 +448,8 @@ final class ShardClient {
         sendRun()
     }
 
-    /// The leader would refuse them one by one, each at the cost of a retry. A procedure may turn out to need no room.
+    /// Fails the writes that need disk space and are not in flight, after the leader has reported a full disk. It would refuse them one by
+    /// one, each at the cost of a retry. Procedures are spared, since they may turn out to need no space.
     private func refuseWritesThatNeedSpace() {
         for number in writes.numbers {
             guard let write = writes[number], write.openAttempts == 0, write.procedure == nil, write.mutation.needsDiskSpace else {

@@ -1,9 +1,9 @@
 import DecreeReplica
 
-/// What a `ShardClient` tells its callers when a command has no outcome.
+/// The errors that a `ShardClient` returns when it gets no outcome for a command.
 struct ShardFailures {
     let shardName: String
-    /// Built only once, because an overloaded shard returns it for every command.
+    /// The error when too many commands are waiting. It is built only once, because an overloaded shard returns it for every command.
     let full: ServiceFailure
 
     init(shardName: String) {

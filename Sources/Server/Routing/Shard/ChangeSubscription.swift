@@ -12,17 +12,17 @@ struct ChangeSubscription {
     enum Update: Hashable {
         case none
         case changes(KeyChanges)
-        /// Something was missed, so any key may have changed.
+        /// A message was missed, so any key may have changed.
         case anything
     }
 
     private let stalenessMax: TimeSpan
-    /// Nil while the changes are not wanted.
+    /// When clients have to empty their caches unless a peer reports before. Nil while the changes are not wanted.
     private var caches: CacheDeadline?
     private var node: NodeID?
     private var askedAt = Instant.zero
     private var receivedAt = Instant.zero
-    /// The number of the last message. Nil before the first.
+    /// The sequence number of the last message from the publisher. Nil before its first.
     private var number: UInt64?
 
     init(stalenessMax: TimeSpan) { self.stalenessMax = stalenessMax }
@@ -32,7 +32,7 @@ struct ChangeSubscription {
     mutating func set(_ isWanted: Bool, at now: @autoclosure () -> Instant) {
         guard isWanted != self.isWanted else { return }
         self = ChangeSubscription(stalenessMax: stalenessMax)
-        // A healthy peer may send only one message in each interval.
+        // A healthy peer may send only one message in each interval, so the caches have to last for at least two.
         if isWanted { caches = CacheDeadline(ageMax: max(stalenessMax, Self.interval * 2), at: now()) }
     }
 
@@ -41,7 +41,8 @@ struct ChangeSubscription {
     /// Returns true if no peer has reported for so long that clients have to empty their caches.
     mutating func expireCaches(at now: Instant) -> Bool { caches?.expire(at: now) ?? false }
 
-    /// Returns the node to ask now, if it is time. `hasLost` says that the previous node has timed out. `peers` are not empty.
+    /// Returns the node at which to subscribe or renew now, or nil if that is not due. `hasLost` is true if the previous publisher has
+    /// timed out, so that changes may have been missed. `peers` must not be empty.
     mutating func nodeToAsk(among peers: [NodeID], at now: Instant) -> (node: NodeID, hasLost: Bool)? {
         guard isWanted, now >= askedAt + Self.interval else { return nil }
         askedAt = now
@@ -56,11 +57,12 @@ struct ChangeSubscription {
         return (next, number != nil)
     }
 
-    /// `changes` is nil if any key may have changed. An answer without changes has the number of the message before it.
+    /// Handles a publisher's message, and returns what to tell the clients. `changes` is nil if any key may have changed. A message without
+    /// changes repeats the previous number, and any other has the next one, so a gap shows a loss.
     mutating func received(_ number: UInt64, _ changes: KeyChanges?, from node: NodeID, at now: Instant) -> Update {
         guard isWanted, node == self.node else { return .none }
         caches?.extend(from: now)
-        // A stale peer sends only nil, and has to be replaced like a silent one.
+        // Nil does not count as a sign of life: a stale peer sends only nil, and has to be replaced like a silent one.
         if changes != nil { receivedAt = now }
         let isEmpty = changes.map { $0.changes.isEmpty && !$0.isFlushed } ?? false
         defer { self.number = number }

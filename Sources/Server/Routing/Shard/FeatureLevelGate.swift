@@ -4,15 +4,17 @@ import DecreeReplica
 import DecreeShardState
 import DecreeSharding
 
-/// Holds the commands that a shard's feature level may be too low for, and the later commands of their connections. An older leader would
-/// end the stream at such a read, refuse such a write until it times out, or carry out a part of such a transaction.
+/// Holds back the commands that need a higher feature level than the shard is known to have, and the later commands of their connections.
+/// An older leader would close the connection to this node at such a read, refuse such a write until it times out, or carry out only some
+/// commands of such a transaction.
 final class FeatureLevelGate {
-    /// Who tells this node the level.
+    /// From where this node learns the shard's feature level.
     private enum Source {
-        /// A first leader raises the level a moment after its election, and has done so by `settledAt`. Under a leader of an earlier release, a new
-        /// group `isBeginning` until all members have answered.
+        /// This node's replica reports the level. The first leader raises the level shortly after its election, so commands wait until
+        /// `settledAt` before they are refused. `isBeginning` is true while a new group is below its first level, which under a leader of
+        /// an earlier release lasts until all members have answered.
         case replica(settledAt: Instant, isBeginning: Bool)
-        /// A leader can be asked only whether the level is at least 4.
+        /// This node has no replica, and has to ask the leader. The answer shows only whether the level is at least 4.
         case leader(isAsked: Bool)
     }
 
@@ -46,7 +48,7 @@ final class FeatureLevelGate {
         if count == 1 { tick() }
     }
 
-    /// `status` is nil without a replica.
+    /// Takes the new status of this node's replica, or nil if there is no replica, and releases the commands that need not wait any longer.
     func follow(_ status: GroupStatus?) {
         let isFirstLeader = settledAt == .distantFuture && status?.leader != nil
         let moment = isFirstLeader ? timing.now + Self.raisingTime : settledAt
@@ -79,7 +81,8 @@ final class FeatureLevelGate {
         }
     }
 
-    /// A completion may bring the next command of its connection, so the refusals come last.
+    /// Sends the held commands that the level allows, and fails the others. The failures come last, since a completion may submit its
+    /// connection's next command, which must not overtake the held ones.
     private func release(failure: ServiceFailure?) {
         let all = exchange(&waiting, with: [])
         let refused = all.filter { !allows($0.command) }
@@ -88,7 +91,8 @@ final class FeatureLevelGate {
         for held in refused { held.completion(.failed(failure ?? refusal(of: held.command))) }
     }
 
-    /// A router takes `below(.v3)` to mean that older nodes are in the cluster, and gives up atomicity across shards.
+    /// Returns the error for a command that the level does not allow. A group that is still starting gets `beginning`, since a router takes
+    /// `below(.v3)` to mean that the cluster has older nodes, and would give up atomicity across shards.
     private func refusal(of command: Command) -> ServiceFailure {
         if case .replica(_, isBeginning: true) = source { .beginning } else { .below(FeatureLevel(neededFor: command)) }
     }

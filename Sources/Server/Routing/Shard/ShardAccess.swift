@@ -6,25 +6,27 @@ package import DecreeRows
 package import DecreeShardState
 import DecreeSharding
 
-/// One shard, as this node's clients reach it. Its sessions last as long as the process, so commands keep their order and get their answers
-/// while a replica comes and goes. Without a replica it asks the peers for the leader. Confined to one thread, like a `ShardServer`.
+/// The executor through which this node's clients reach one shard, whether or not the node has a replica of it. It owns the node's sessions
+/// with the shard, which last as long as the process. So commands keep their order and get their answers while a replica is added, closed
+/// or removed. Without a replica it asks the peers for the leader. Confined to one thread, like a `ShardServer`.
 package final class ShardAccess {
     package var settings: ShardServer.Settings { didSet { clients.use(settings) } }
     private let network: any NetworkPort
     private let timing: any TimingPort
-    /// Nil without a replica.
+    /// The server of this node's replica of the shard. Nil if there is no replica.
     package private(set) var server: ShardServer?
     private let path: MessagePath
     private var reportsChanges = false
-    /// From the end of a replica until the next one has caught up, the leader answers local reads.
+    /// Whether local reads go to the leader. That holds from the closing of a replica until the next one has caught up.
     private var forwardsLocalReads = false
-    /// Set while the replica is closed, and will be opened again: the last slot that it has applied.
+    /// The last slot that the replica had applied when it was closed to be opened again. Its events up to this slot are not reported twice.
+    /// Nil at all other times.
     private var closedAt: Slot?
     private let clients: ShardClients
     private var timer = WakeTimer()
     /// The node that was last known to lead. Nil until this node learns of a leader.
     package private(set) var leader: NodeID?
-    /// Called for changed keys, if `reportChanges` has asked for it. Nil if any key may have changed.
+    /// Called with the changed keys, once `reportChanges` has turned that on. The argument is nil if any key may have changed.
     package var onChanges: (KeyChanges?) -> Void = { _ in }
 
     package init(settings: ShardServer.Settings, network: any NetworkPort, timing: any TimingPort) {
@@ -43,7 +45,8 @@ package final class ShardAccess {
 
     // MARK: The replica
 
-    /// `make` returns nil unless the node has a replica. Its server drives the clients from here on.
+    /// Attaches the replica's server that `make` creates. From then on that server passes messages and timer ticks to the clients. `make`
+    /// returns nil if the node has no replica.
     package func attach(_ make: (ClientPort.Factory) -> ShardServer?) {
         invariant(server == nil, "a node has one replica of a shard")
         server = make { _, _, send in
@@ -57,13 +60,14 @@ package final class ShardAccess {
         restartChangeReports()
     }
 
-    /// Ends the replica at once. The commands that have no answer yet go on to the leader.
+    /// Closes the replica immediately. Unanswered commands are sent to the leader. `isReturning` says that it will be opened again.
     package func detach(isReturning: Bool) {
         guard let server = server.take() else { return }
         closedAt = isReturning ? server.report.appliedUpTo : nil
         path.throughServer = nil
         clients.follow(nil)
-        // A replica that returns applies the entries of the meantime, and has their events then.
+        // A replica that is opened again reports the keyspace events of the entries that it has missed. So they are left out meanwhile, or
+        // clients would get them twice.
         clients.onChanges = { [unowned self] in onChanges(isReturning ? $0?.withoutEvents : $0) }
         server.close()
         forwardsLocalReads = true
@@ -71,7 +75,8 @@ package final class ShardAccess {
         timing.requestIteration()
     }
 
-    /// Changes are lost between one source and the next.
+    /// Subscribes to changes again after a replica has come or gone. Changes in between are lost, so it reports that any key may have
+    /// changed.
     private func restartChangeReports() {
         guard reportsChanges else { return }
         reportChanges(true)
@@ -87,7 +92,7 @@ package final class ShardAccess {
 
     package func received(_ message: ServiceMessage, from node: NodeID) {
         let shard = settings.shard.id
-        // It names no leader: two nodes without a replica could redirect a client in a loop.
+        // The refusal names no leader, or two nodes without a replica could redirect a client in a loop.
         let refusal = Refusal.notLeader(nil)
         switch message {
         case .propose(let session, let sequence, _, _):
@@ -121,18 +126,20 @@ package final class ShardAccess {
     package var load: ShardLoad { server?.load ?? ShardLoad(of: clients) }
 }
 
-/// A replica's server takes the messages of its node's clients, since it may be their receiver.
+/// Holds the function through which the clients send while a replica is attached. Their messages then go through its server, since that may
+/// be the receiver.
 private final class MessagePath {
     var throughServer: ((ServiceMessage, NodeID) -> Void)?
 }
 
 extension ShardAccess: CommandExecutor {
-    /// Without a replica, only a leader of feature level 4 or later keeps this node informed.
+    /// The shard's feature level, or 0 if it is unknown. Without a replica, a level below 4 counts as unknown, since only a leader of level
+    /// 4 or later keeps this node informed.
     package var featureLevel: UInt16 { server?.featureLevel ?? (clients.featureLevel >= .v4 ? clients.featureLevel.rawValue : 0) }
     package var hasTable: Bool { server?.hasTable ?? false }
     package var waits: [Wait] { server?.waits ?? clients.waits }
 
-    /// Without a replica the leader answers local reads too. Its answer is never older than one from a table here would be.
+    /// Without a replica, local reads go to the leader too. That is safe, since its answer is never older than a local one would be.
     package func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         guard let server else {
             clients.execute(command, of: connection, completion: completion)

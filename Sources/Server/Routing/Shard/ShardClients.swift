@@ -5,20 +5,23 @@ package import DecreeRows
 package import DecreeShardState
 import DecreeSharding
 
-/// This node's clients of one shard. Commands that must not wait for each other's room have sessions of their own. Most nodes need only the first.
+/// This node's `ShardClient`s of one shard. Kinds of command that must not hold each other up use separate clients, each with its own
+/// session and capacity. Most nodes need only `mainClient`, so the others are created on first use.
 package final class ShardClients: ClientPort {
-    /// For plain commands, and for the scripts among them.
+    /// The client for plain commands, and for scripts that are pipelined among them.
     private let main: ShardClient
     private let gatherer: WriteGatherer
-    /// For pipelines of scripts. A leader below feature level 4 holds up the whole session of a slow one. Nil before the first.
+    /// The client for pipelines of scripts. They are kept apart because a leader below feature level 4 holds up the whole session of a slow
+    /// script. Nil until first used.
     private var forProcedures: ShardClient?
-    /// For locks and prepares, which may wait at the leader. Nil before the first.
+    /// The client for locks and prepares, which may wait at the leader. Nil until first used.
     private var forLocks: ShardClient?
-    /// For all that ends a wait, and so must never wait itself: decisions, cancellations and the steps of a split. Nil before the first.
+    /// The client for commands that end other commands' waits, and so must never wait themselves: commits, aborts, cancellations and the
+    /// steps of a split. Nil until first used.
     private var forControl: ShardClient?
-    /// For the long polls of blocked clients. It only reads, and has no session. Nil before the first one.
+    /// The client for the long polls of blocking commands such as `BLPOP`. It only reads, and so has no session. Nil until first used.
     private var forLongPolls: ShardClient?
-    /// Those of them that exist.
+    /// The clients other than `mainClient` that have been created so far.
     private var others: [ShardClient] = []
     private let send: (ServiceMessage, NodeID) -> Void
     private let timing: any TimingPort
@@ -63,7 +66,8 @@ package final class ShardClients: ClientPort {
         case .query(.read(let read)) where read is AwaitElements || read is StopAwaiting:
             client(&forLongPolls, isLongPolling: true).query(.read(read), completion: completion)
         case .query(.keyCounts) where featureLevel < .v4:
-            // An older leader would end the stream at this query. A newer one tells its level when it is asked another.
+            // An older leader would close the connection at `keyCounts`. So ask for `databaseSizes` first: a newer leader reports its
+            // feature level on that occasion, and is then asked for `keyCounts`.
             main.query(.databaseSizes, of: connection) { [weak self] reply in
                 guard let self, featureLevel >= .v4, case .outcome = reply else { return completion(reply) }
                 main.query(.keyCounts, of: connection, completion: completion)
@@ -103,7 +107,7 @@ package final class ShardClients: ClientPort {
         return client
     }
 
-    /// Each client ignores the others' answers.
+    /// Passes a message on to every client. Each ignores the answers to the others' commands.
     package func received(_ message: ServiceMessage, from node: NodeID) {
         if case .changes(let number, let changes) = message { return receivedChanges(number, changes, from: node) }
         if case .level(let level) = message { return raiseLevel(to: FeatureLevel(rawValue: level)) }

@@ -3,14 +3,15 @@ import DecreeRows
 import DecreeShardState
 
 extension ShardLimits {
-    /// The check of the client's node. Nil if the command is within `encodedBytesMax`.
+    /// Returns the error for a command whose encoding exceeds `encodedBytesMax`, or nil if it fits. The client's node checks this before it
+    /// sends the command.
     func refusal(of command: Command) -> ServiceFailure? {
-        // The estimate is never far below the byte form, so only large commands are encoded for the check.
+        // `byteCount` is an estimate that is never far below the encoded size. So only large commands have to be encoded for the check.
         guard !admits(encodedByteCount: 2 * command.byteCount + 64) else { return nil }
         let (byteCount, noun): (Int, String)
         switch command {
         case .mutation(.changeLibraries(let change)):
-            // A split has to copy it in an entry of this form.
+            // A later split has to copy the libraries in a `transfer` entry, so that larger form has to fit too.
             let copy = Mutation.transfer(.libraries(attempt: .max, change))
             let entry = SessionCommand(session: .none, sequence: .max, answeredBelow: .max, previous: .max, mutation: copy, time: .max)
             byteCount = entry.bytes.count

@@ -3,10 +3,10 @@ import DecreeReplica
 import DecreeShardState
 import DecreeSharding
 
-/// Gathers the neighbouring short writes that a connection sends to a shard within one iteration of the event loop
-/// (docs/internals/shared-entries.md). The shard's client gets them as one write, so a retry never groups them anew.
+/// Combines consecutive short writes into one log entry, if a connection sends them to a shard within one iteration of the event loop
+/// (docs/internals/shared-entries.md). The `ShardClient` gets them as one write, so a retry never groups them differently.
 final class WriteGatherer {
-    /// The ranges that leave the shard, or have left it.
+    /// The key ranges that are moving to other shards, or have moved.
     var leavingRanges: [KeyRange] = []
     private let client: ShardClient
     private let bytesMax: Int
@@ -21,7 +21,7 @@ final class WriteGatherer {
     }
 
     func add(_ write: AnyWrite, of connection: ConnectionID, completion: @escaping ShardClient.Completion) {
-        // A refusal within `flush` may bring further writes.
+        // This is a loop because `flush` may call completions, which may add further writes.
         while !admits(write, of: connection) { flush() }
         self.connection = connection
         writes.append(write)
@@ -29,11 +29,13 @@ final class WriteGatherer {
         byteCount += write.byteCount
     }
 
-    /// A leader whose disk is full refuses a whole entry, and has to take deletes.
+    /// Whether the write may join the gathered ones. Deletes do not mix with other writes, since a leader with a full disk refuses a whole
+    /// entry, and still has to accept deletes.
     private func admits(_ write: AnyWrite, of connection: ConnectionID) -> Bool {
         guard let last = writes.last else { return true }
         guard connection == self.connection, write.operation.onlyRemoves == last.operation.onlyRemoves else { return false }
-        // A `KeyRoute` holds up all commands for moved keys until its writes are answered. They must not wait for a key that stays.
+        // Keys that move do not mix with keys that stay. A `KeyRoute` holds up all commands for moved keys until its writes are answered,
+        // and those must not wait for a lock on a key that stays.
         guard leavingRanges.allSatisfy({ $0.contains(write.firstKey) == $0.contains(last.firstKey) }) else { return false }
         return writes.count < min(SharedWrites.countMax, client.writeCapacity) && byteCount + write.byteCount <= bytesMax
     }
@@ -44,7 +46,8 @@ final class WriteGatherer {
         guard writes.count > 1 else {
             return client.write(.write(writes.removeLast()), of: connection, completion: completions.removeLast())
         }
-        // This node knows the feature level, which spares the leader the decoding.
+        // The leader normally applies `Corrections`. This node knows that the feature level is high enough, so it applies them itself, and
+        // the leader need not decode the writes.
         let shared = SharedWrites(writes.map { Corrections.applied(to: $0, atLevel: Corrections.neededLevel) })
         let completions = completions
         writes.removeAll(keepingCapacity: true)
