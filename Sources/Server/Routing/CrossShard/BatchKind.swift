@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreeReplica
 import DecreeShardState
 
@@ -28,6 +29,7 @@ enum BatchKind {
 /// Batching, for an array that holds a single command, or several of the same `BatchKind`.
 extension [Command] {
     var batched: Command {
+        invariant(!isEmpty, "a batch has at least one command")
         guard count > 1 else { return self[0] }
         let whole = Transaction(conditions: [], commands: flatMap { $0.asTransaction?.commands ?? [] })
         return if case .query = self[0] { .query(.transaction(whole)) } else { .mutation(.transaction(whole)) }

@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreePaxos
 import DecreeReplica
 import DecreeRows
@@ -159,6 +160,7 @@ final class KeyLines {
     }
 
     private func leaveLines(_ write: Write) {
+        invariant(waiting[ObjectIdentifier(write)] != nil, "only a queued write joins a batch")
         waiting[ObjectIdentifier(write)] = nil
         for key in write.keys {
             lines[key]?.removeFirst()

@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreePaxos
 import DecreeReplica
 import DecreeRows
@@ -65,6 +66,7 @@ final class PipelineRun {
         guard !exchange(&isStarting, with: true) else { return }
         while runningCount == 0, !waiting.isEmpty {
             let (batches, plain): ([Batch], [Int]) = takeRound()
+            invariant(!batches.isEmpty || !plain.isEmpty, "a round takes at least the first waiting command")
             runningCount = batches.count
             for batch in batches { start(batch) }
             for index in plain {
@@ -76,6 +78,7 @@ final class PipelineRun {
 
     /// Plans the next round. It takes commands from `waiting`, up to the first one that has to wait for an earlier command's answer.
     private func takeRound() -> (batches: [Batch], plain: [Int]) {
+        invariant(runningCount == 0, "a round begins only after all batches of the previous one have finished")
         let layout: ShardLayout = coordinator.layout()
         var batches: [Batch] = []
         var plain: [Int] = []

@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreeReplica
 import DecreeRows
 import DecreeShardState
@@ -22,6 +23,7 @@ struct FanOutCommand {
 
     /// Fails if the command can't be split, because it has to be atomic as a whole. `ordinals` names the owning shard of each key.
     init?(_ command: Command, keys: [[UInt8]], ordinals: [Int]) {
+        invariant(keys.count == ordinals.count, "every key has a shard")
         let operation: (any SplitsByShard)? = command.operation as? any SplitsByShard
         guard operation != nil || command == .query(.modifiedSlots(keys: keys)) else { return nil }
         func make(_ keys: [Key]) -> Command {
@@ -59,6 +61,7 @@ struct FanOutCommand {
     private func mergedItems<Item>(_ replies: [ServiceReply], as outcome: ([Item?]) -> Outcome, _ items: (Outcome) -> [Item?]?)
         -> ServiceReply
     {
+        invariant(replies.count == parts.count, "every part has one reply")
         var whole = [Item?](repeating: nil, count: keyCount)
         for (part, reply) in zip(parts, replies) {
             guard case .outcome(let own) = reply, let values = items(own), values.count == part.positions.count else {
@@ -70,6 +73,7 @@ struct FanOutCommand {
     }
 
     private func mergedSum(_ replies: [ServiceReply]) -> ServiceReply {
+        invariant(replies.count == parts.count, "every part has one reply")
         var sum: Int64 = 0
         for reply in replies {
             guard case .outcome(.integer(let number)) = reply else { return failure(reply, among: replies) }

@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreePaxos
 import DecreeReplica
 import DecreeShardState
@@ -20,6 +21,7 @@ final class ArrivingShard: CommandExecutor {
         firstKey: [UInt8], lineage: [String], holders: [() -> any CommandExecutor], earlier: [ArrivingShard], timeMax: TimeSpan,
         clock: RouterClock
     ) {
+        invariant(!holders.isEmpty && lineage.count == holders.count, "every shard on the keys' way has a name and an executor")
         func makeRoute(isLocal: Bool) -> KeyRoute {
             KeyRoute(name: lineage[0], firstKey: firstKey, isLocal: isLocal, timeMax: timeMax, clock: clock, holders: holders)
         }

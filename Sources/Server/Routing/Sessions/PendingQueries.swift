@@ -89,6 +89,7 @@ final class PendingQueries {
     /// waits until the leader has answered the earlier ones. If it followed them instead, a busy connection would never return to local
     /// reads.
     private func sendDue(_ pipeline: PendingQuery.Pipeline) {
+        invariant(pipeline.sentCount <= pipeline.queries.count, "only a pipeline's unanswered queries count as in flight")
         while pipeline.sentCount < pipeline.queries.count {
             let next = pipeline.queries[pipeline.sentCount]
             guard next.isForHolder == pipeline.queries[0].isForHolder, let replica = next.isForHolder ? node : leader else { return }

@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DequeModule
 
 /// A queue of requests that wait for an answer, each under an ascending number. They can be removed in any order, and the lowest unanswered
@@ -33,6 +34,7 @@ struct PendingRing<Element> {
             elements.removeFirst()
             base += 1
         }
+        invariant((openCount == 0) == elements.isEmpty, "a ring that is not empty begins with an unanswered element")
         return element
     }
 

@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreePaxos
 import DecreeReplica
 import DecreeShardState
@@ -47,6 +48,7 @@ struct SessionRun {
         message: UInt64, command: UInt64
     ) {
         let number: UInt64 = next
+        invariant(writes[number] === write, "a run sends writes in the order of their sequence numbers")
         next += 1
         write.predecessor = nil
         let message: UInt64 = exchange(&lastSent, with: number)

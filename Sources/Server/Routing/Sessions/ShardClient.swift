@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreePaxos
 import DecreeReplica
 import DecreeRows
@@ -133,6 +134,7 @@ final class ShardClient {
 
     private func openSessionIfNeeded() {
         guard case .none = session else { return }
+        invariant(writes.isEmpty, "the command that opens a session is its first write")
         session = .opening(SessionID(node: node.rawValue, random: timing.random()))
         run = SessionRun(from: writes.base)
         let open = Mutation.openSession(timeToLive: UInt64(limits.sessionTimeToLive.milliseconds))

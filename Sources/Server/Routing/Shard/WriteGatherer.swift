@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreeReplica
 import DecreeShardState
 import DecreeSharding
@@ -42,6 +43,7 @@ final class WriteGatherer {
 
     func flush() {
         guard !writes.isEmpty else { return }
+        invariant(writes.count == completions.count, "every gathered write has a completion")
         byteCount = 0
         guard writes.count > 1 else {
             return client.write(.write(writes.removeLast()), of: connection, completion: completions.removeLast())
