@@ -27,7 +27,8 @@ package protocol CommandService: AnyObject {
     var transactionCounts: TransactionCounts { get }
     /// The commands that are waiting in this event loop's coordinator and shards, for `DECREE WAITS`.
     var waits: [Wait] { get }
-    /// A feature level that the shard of this key is known to have reached; 0 if this node knows none. Without a key, that of the first shard.
+    /// Returns a feature level that the key's shard is known to have reached, or 0 if this node knows none. Without a key, it returns that
+    /// of the first shard.
     func featureLevel(of key: [UInt8]?) -> UInt16
     /// Whether this node is known to apply the log of the key's shard to a table of its own.
     func hasTable(for key: [UInt8]) -> Bool

@@ -4,9 +4,11 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Carries out changes of the function libraries under a lock on the cluster's lowest key. So racing changes reach all shards in one order.
+/// Carries out changes of the function libraries under a lock on the cluster's lowest key, so that concurrent changes reach all shards in
+/// the same order.
 ///
-/// An application's clients load their libraries at the same moment. So changes of different libraries share one lock, and equal ones are made once.
+/// An application's clients often load their libraries at the same moment. So changes of different libraries share one lock, and equal
+/// changes are made only once.
 final class LibraryChanges: CoordinatedTask {
     typealias Completion = (ServiceReply) -> Void
 

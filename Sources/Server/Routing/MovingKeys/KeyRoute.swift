@@ -4,10 +4,12 @@ import DecreeReplica
 import DecreeShardState
 import DequeModule
 
-/// Routes commands for keys that move to a new shard (docs/internals/moving-keys.md). It sends commands only to a shard that has said that it serves the keys.
+/// Routes commands for keys that move to a new shard (docs/internals/moving-keys.md). It sends commands only to a shard that has said that
+/// it serves the keys.
 ///
-/// It asks the new shard and all its sources at once, so only the shard that serves the keys has to be available. A shard that has handed the keys
-/// over refuses commands without effect. Refused commands wait for the answers to all commands in flight, and later commands wait behind them.
+/// It asks the new shard and all its sources in parallel, so only the shard that serves the keys has to be available. A *former shard* is
+/// one of those sources. Once it has handed the keys over, it refuses commands without effect. To keep their order, refused commands wait
+/// for the answers to all commands in flight, and later commands wait behind them.
 final class KeyRoute {
     /// The shard that was found to serve the keys, and the state of its transfers when it said so.
     private struct Location: Equatable {

@@ -4,7 +4,8 @@ import DecreeReplica
 import DecreeRows
 import DecreeSharding
 
-/// Reads one page of `SCAN`. Shards follow each other in the order of their ranges, and a page goes on into the next shard until it is full.
+/// Reads one page of `SCAN`. Shards follow each other in the order of their ranges, and a page continues into the next shard until it is
+/// full.
 struct ScanPage {
     let count: Int
     let begunAt: Instant
