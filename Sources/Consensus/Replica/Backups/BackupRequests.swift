@@ -3,18 +3,20 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// What a backup asks of one replica: a snapshot, the end of the log, and the entries between them (docs/internals/backups.md).
+/// Serves what a backup asks of one replica: a snapshot, the slot at which the log ends, and the entries between the two
+/// (docs/internals/backups.md). It also keeps those entries from being compacted while the backup needs them.
 final class BackupRequests {
     /// The most requests of each kind that may wait.
     private static let requestsMax: Int = 8
-    /// No node has this number, so no client's read has the same identity.
+    /// The node ID under which this type reads. No real node has it, so its query IDs never collide with a client's.
     private static let reader = NodeID(rawValue: 0)
 
     private let shard: String
     private let replica: Replica
     private let snapshots: SnapshotExchange
     private var holds = LogHolds()
-    /// For each snapshot that is being made, the first slot that it may lack. A large one takes longer than a hold lasts.
+    /// For each snapshot that is being made, the first slot that it may lack. The log is kept from there without a time limit, since a
+    /// large snapshot takes longer than an entry of `LogHolds` lasts.
     private var making: [UInt64: Slot] = [:]
     private var ends: [QueryID: (AdministrationReply) -> Void] = [:]
     private var logReadCount: Int = 0
@@ -63,13 +65,15 @@ final class BackupRequests {
         if !isTaken { completion(tooMany) }
     }
 
-    /// Storage works in order, so the answer to a read shows that the check is over. Reads are bounded, and so are checks.
+    /// Has storage check a snapshot for damage, and answers 1 if it still exists afterwards, or else 0. The check is followed by a read:
+    /// storage works in order, so the read's answer shows that the check is over, and the limit on reads also limits checks.
     func checkSnapshot(slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
         let isTaken = snapshots.readSnapshot(slot: slot, offset: 0, isDoubted: true) { completion(.count($0 == nil ? 0 : 1)) }
         if !isTaken { completion(tooMany) }
     }
 
-    /// A follower asks its leader, whose port for clients may be full or out of the backup's reach.
+    /// Finds the slot at which the log ends. A follower asks its leader on the backup's behalf, since the leader's port for clients may be
+    /// full or out of the backup's reach.
     func findEnd(through clients: any ClientPort, completion: @escaping (AdministrationReply) -> Void) {
         guard replica.status.leads == nil, replica.status.leader != nil, replica.status.level >= .v3 else {
             return findEnd(completion: completion)
@@ -79,7 +83,7 @@ final class BackupRequests {
         }
     }
 
-    /// Answers a follower's query.
+    /// Answers a follower's query for the slot at which the log ends.
     func findEnd(for token: UInt64, send: @escaping (ServiceMessage) -> Void) {
         findEnd { [replica] reply in
             guard case .count(let slot) = reply else {
@@ -89,7 +93,7 @@ final class BackupRequests {
         }
     }
 
-    /// A deposed leader would name too early an end. So the answer waits for a linearizable read.
+    /// Answers with the chosen index after a linearizable read has confirmed the leadership. A deposed leader would name too early a slot.
     private func findEnd(completion: @escaping (AdministrationReply) -> Void) {
         guard ends.count < Self.requestsMax else { return completion(logIsBusy) }
         lastToken += 1
@@ -98,7 +102,7 @@ final class BackupRequests {
         replica.read(.transfers, for: id)
     }
 
-    /// Returns true if the answer is that of a read of `findEnd`.
+    /// Completes the `findLogEnd` request whose read this answer belongs to. Returns false if there is none.
     func takes(_ answer: ReplicaAnswer) -> Bool {
         guard !ends.isEmpty else { return false }
         let id: QueryID
@@ -116,7 +120,7 @@ final class BackupRequests {
     func readLog(from slot: Slot, completion: @escaping (AdministrationReply) -> Void) {
         guard logReadCount < Self.requestsMax else { return completion(logIsBusy) }
         holds.keep(from: slot, at: replica.timing.now)
-        // Beyond this slot the ledger may still have a value that was not chosen.
+        // Return nothing beyond this slot, where the ledger may still have a value that was not chosen.
         let last: Slot = replica.group.handedUpTo
         guard slot <= last else { return completion(.bytes(LogPage([], availableUpTo: last).bytes)) }
         let gone: AdministrationReply = .error("this node's log of \(shard) does not have slot \(slot) any more: ask another node")

@@ -1,6 +1,7 @@
 package import DecreePaxos
 
-/// The slots from which backups have lately asked for a log. A backup never says that it has ended, so each hold runs out.
+/// Keeps the log from being compacted from the slots that backups have recently asked for. A backup never says that it has ended, so each
+/// hold expires.
 package struct LogHolds: Sendable {
     /// Requests that come within this time share a hold, which bounds the number of holds.
     private static let grain: TimeSpan = .milliseconds(2_000)

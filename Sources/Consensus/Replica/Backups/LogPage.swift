@@ -3,9 +3,9 @@ package import DecreeRows
 
 /// Chosen entries of a shard, as `DECREE LOG READ` gives them.
 package struct LogPage: Hashable, Sendable {
-    /// The replica could give entries up to here.
+    /// The last slot that the replica could have returned. The page may end earlier.
     package let availableUpTo: Slot
-    /// Ascending and without a gap. Their ballots are left out: replicas accept the same value at different ones.
+    /// The entries, ascending and without a gap. Their ballots are left out, since replicas accept the same value at different ballots.
     package let entries: [SlottedEntry]
 
     package init(_ entries: [SlottedEntry], availableUpTo: Slot) {

@@ -11,7 +11,7 @@ final class BlockedClients {
     private static let questionsMax: Int = 256
     static let retryDelay: TimeSpan = .milliseconds(50)
 
-    /// Unowned, because the replica keeps the completions of `read`, which keep this object.
+    /// Unowned to avoid a cycle: the replica retains the completions of `read`, which retain this object.
     private unowned let replica: Replica
     private let loopback: Loopback
     private let read: (Query, @escaping (Outcome?) -> Void) -> Void
@@ -19,7 +19,7 @@ final class BlockedClients {
     private var lines = WaitingLines()
     private var reservations = Reservations()
     private(set) lazy var typeChecks = TypeChecks(replica) { [unowned self] in answer($0, isWoken: true) }
-    /// Set after a check that the table had no time for.
+    /// When to check the keys again, after the table has failed to answer a check. Nil otherwise.
     private var retryAt: Instant?
     private var isChecking = false
 
@@ -29,7 +29,7 @@ final class BlockedClients {
         self.read = read
     }
 
-    /// Whether the table has to report changes. A reserved element counts until it is taken.
+    /// Whether the table has to report changed keys: clients are waiting, or a reserved element has not been taken yet.
     var isNeeded: Bool { !lines.isEmpty || !reservations.isEmpty }
 
     func take(_ token: UInt64, from node: NodeID, _ command: AwaitElements) {
@@ -37,14 +37,14 @@ final class BlockedClients {
         guard replica.status.leads != nil else { return refuse(id) }
         let waiter = Waiter(id, command, until: replica.timing.now + ShardLimits.longPollTime)
         for earlier in lines.waiters(of: waiter.client) where earlier.id == id { lines.remove(earlier) }
-        // A client that asks again has not got its element.
+        // A client that asks again has not got the element that was reserved for it, so release that.
         release(command.keys, of: waiter.client)
         lines.insert(waiter)
         check()
         if waiter.isNew { typeChecks.add(waiter) }
     }
 
-    /// The client has timed out or disconnected. Another client can have its element.
+    /// Removes a client that has timed out or disconnected. Another client can then have the element that was reserved for it.
     func leave(_ node: NodeID, _ command: StopAwaiting) {
         let client = Waiter.Client(node: node, arrival: command.arrival)
         for waiter in lines.waiters(of: client) { answer(waiter, isWoken: false) }
@@ -56,7 +56,8 @@ final class BlockedClients {
         for key in keys where reservations.end(key, for: client) { lines.recheck(key: key) }
     }
 
-    /// If the client is not woken and still waits, its node asks again. After 0 it ignores keys of another type, and after -1 it is still new.
+    /// Ends the request with 1 if the client is woken. Otherwise its node asks again: after 0 as a client that has waited, and ignores keys
+    /// of another type, and after -1 as one whose keys still need the type check.
     private func answer(_ waiter: Waiter, isWoken: Bool) {
         guard !waiter.isGone else { return }
         lines.remove(waiter)
@@ -67,7 +68,8 @@ final class BlockedClients {
 
     // MARK: Events
 
-    /// Call this whenever this replica may have lost the leadership.
+    /// Refuses all waiting requests if this replica no longer leads, so that their nodes retry at the new leader. Only a leader wakes
+    /// clients.
     func followLeader() {
         guard isNeeded, replica.status.leads == nil else { return }
         reservations = Reservations()
@@ -79,7 +81,7 @@ final class BlockedClients {
 
     private static let takingEvents: Set<String> = ["lpop", "rpop", "zpopmin", "zpopmax"]
 
-    /// Nil if any key may have changed.
+    /// Ends the reservations of elements that were taken, and rechecks the changed keys. `changes` is nil if any key may have changed.
     func changed(_ changes: KeyChanges?) {
         guard isNeeded else { return }
         guard let changes, !changes.isFlushed else {
@@ -110,7 +112,7 @@ final class BlockedClients {
 
     // MARK: Waking
 
-    /// Each answer counts what there is to take. Nil stands for an error.
+    /// For each question, how many elements are available. Nil means that the client's command would fail.
     private typealias Answers = [AwaitElements: Int64?]
 
     private func check() {
@@ -119,7 +121,7 @@ final class BlockedClients {
         guard !questions.isEmpty else { return }
         isChecking = true
         read(.transaction(Transaction(conditions: [], commands: questions.map { .query(.read($0)) }))) { [weak self] outcome in
-            // The read may have gone to the node's client, which outlives the replica.
+            // This object may be gone: the read may have been passed to the node's `ClientPort`, which outlives the replica.
             guard let self else { return }
             isChecking = false
             if outcome == .failed(.keysElsewhere) {
@@ -141,7 +143,7 @@ final class BlockedClients {
 
     /// Wakes one client for each element, and those first that have waited longest.
     private func wake(asking questions: [AwaitElements], _ answers: Answers) {
-        // An error takes nothing from the others.
+        // Wake all clients that will get an error, or only read a stream. They take no element from the others.
         for question in questions where answers[question] == .some(nil) || !question.takesElement && answers[question] != 0 {
             for waiter in lines.waiters(asking: question) { answer(waiter, isWoken: true) }
         }

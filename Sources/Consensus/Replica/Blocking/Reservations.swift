@@ -2,7 +2,8 @@ import DecreePaxos
 import DecreeRows
 import DequeModule
 
-/// The elements that are reserved for woken clients, until the table applies their commands.
+/// The elements that are reserved for woken clients, until the table applies the commands that take them. A reserved element wakes no other
+/// client.
 struct Reservations {
     private final class Reservation {
         let key: Key
@@ -21,7 +22,7 @@ struct Reservations {
     private static let timeout: TimeSpan = .milliseconds(1000)
 
     private var byKey: [Key: Deque<Reservation>] = [:]
-    /// Ascending by `until`. Those that are over leave once they are first.
+    /// All reservations, ascending by `expiresAt`. One that has ended is removed only when it reaches the front.
     private var byDeadline: Deque<Reservation> = []
 
     var isEmpty: Bool { byDeadline.isEmpty }
@@ -35,17 +36,17 @@ struct Reservations {
         byDeadline.append(reservation)
     }
 
-    /// An element of the key has been taken.
+    /// Ends the key's oldest reservation, if it has one.
     mutating func endFirst(of key: Key) { if byKey[key] != nil { end(at: 0, of: key) } }
 
-    /// Returns whether the client had one.
+    /// Ends the client's reservation on the key. Returns whether it had one.
     mutating func end(_ key: Key, for client: Waiter.Client) -> Bool {
         guard let index = byKey[key]?.firstIndex(where: { $0.client == client }) else { return false }
         end(at: index, of: key)
         return true
     }
 
-    /// Returns the key of one whose time is up.
+    /// Ends one reservation that has timed out, and returns its key. Nil if none has timed out.
     mutating func endOneDue(at now: Instant) -> Key? {
         guard let first = byDeadline.first, first.until <= now else { return nil }
         endFirst(of: first.key)

@@ -3,13 +3,15 @@ import DecreePaxos
 import DecreeShardState
 import DequeModule
 
-/// Checks whether a client that has just blocked has a key of another type. That is an error for it, and not for one that has waited.
+/// Checks whether a client that has just blocked names a key of the wrong type. That is an error for a new client, while one that has
+/// already waited ignores such a key.
 ///
-/// Only a linearizable read rules that out: the table may lack a write that has been acknowledged.
+/// Only a linearizable read rules the error out, since the table may lack a write that has been acknowledged.
 final class TypeChecks {
     private enum Read: Equatable {
         case exact
-        /// It passes locks, which may never end. So it can find another type, but not rule one out.
+        /// A read that ignores locks, since those may never end. It can find a wrong type, but not rule one out. With `retries`, an exact
+        /// read follows later.
         case hint(retries: Bool)
     }
 
@@ -18,9 +20,9 @@ final class TypeChecks {
     private unowned let replica: Replica
     private let onWrongType: (Waiter) -> Void
     private var ready: Deque<(waiter: Waiter, read: Read)> = []
-    /// Each read has the ID of its waiter's request.
+    /// The reads in flight. Each uses the ID of its waiter's request.
     private var reading: [QueryID: (waiter: Waiter, read: Read)] = [:]
-    /// Their keys were locked, or their reads were refused.
+    /// The waiters whose check is repeated at `retryAt`, because their keys were locked or their reads were refused.
     private var failed: Deque<Waiter> = []
     private var retryAt: Instant = .distantFuture
 
@@ -59,7 +61,7 @@ final class TypeChecks {
         }
     }
 
-    /// Returns true if the answer is to one of these reads.
+    /// Handles the answer if it belongs to a type check. Returns whether it does.
     func takes(_ answer: ReplicaAnswer) -> Bool {
         switch answer {
         case .read(let id, let outcome): takes(outcome, of: id)
@@ -74,7 +76,7 @@ final class TypeChecks {
         case (_, .transaction(let outcomes?)?) where outcomes.contains(.integers([nil])): onWrongType(waiter)
         case (.exact, .transaction?): waiter.isNew = false
         case (.exact, .failed(.locked)?): ready.append((waiter, .hint(retries: true)))
-        // A decision that is overdue may take hours. The client's next request is soon enough for another read.
+        // Do not retry, since an overdue decision may take hours. The client's next request is soon enough for another read.
         case (.exact, .failed(.undecided)?): ready.append((waiter, .hint(retries: false)))
         case (.hint(retries: false), _): break
         default:

@@ -3,7 +3,7 @@ import DecreePaxos
 import DecreeRows
 import DequeModule
 
-/// A client's request to be woken, as its leader has it.
+/// A blocked client's request to be woken, as the leader stores it. It ends at `expiresAt`, and the client's node then sends another.
 final class Waiter {
     /// Identifies the client over all its requests.
     struct Client: Hashable {
@@ -13,11 +13,12 @@ final class Waiter {
 
     let id: QueryID
     let client: Client
-    /// One for each of its keys, in their order. Clients that wait for the same thing have the same question.
+    /// The queries that tell whether the client can be woken: one for each of its keys, in their order. Clients that wait for the same
+    /// thing have equal questions.
     let questions: [AwaitElements]
     let until: Instant
     fileprivate(set) var isGone: Bool = false
-    /// The client has just come, and the leader has yet to see that its keys have no other type.
+    /// Whether the client has just blocked, and the leader has yet to check that none of its keys has the wrong type.
     var isNew: Bool
 
     init(_ id: QueryID, _ command: AwaitElements, until: Instant) {
@@ -33,7 +34,8 @@ final class Waiter {
     }
 }
 
-/// A leader's waiters, in one line for each question. No change goes through all waiters.
+/// A leader's blocked clients, in one queue for each question (a key, and what is awaited there). The queues are indexed by key, so a
+/// changed key costs no pass over all waiters.
 struct WaitingLines {
     private struct Line {
         /// Ascending by arrival.
@@ -42,13 +44,13 @@ struct WaitingLines {
     }
 
     private var lines: [AwaitElements: Line] = [:]
-    /// Each with the number of its line, which orders them.
+    /// The questions about each key, each with the serial number of its queue. The numbers give rechecks a deterministic order.
     private var questionsByKey: [Key: [AwaitElements: Int]] = [:]
     private var lastLineNumber: Int = 0
     private var byClient: [Waiter.Client: [Waiter]] = [:]
-    /// Ascending by `until`. Those that are gone leave once they are first.
+    /// All waiters, ascending by `expiresAt`. One that has been removed stays here until it reaches the front.
     private var byDeadline: Deque<Waiter> = []
-    /// The questions that have to be asked again. Some may have no line any more.
+    /// The questions that the table has to be asked again. Some may have no queue any more.
     private var unchecked: Deque<AwaitElements> = []
 
     var isEmpty: Bool { byDeadline.isEmpty }

@@ -3,24 +3,24 @@ package import DecreePaxos
 package import DecreeRows
 package import DecreeShardState
 
-/// A long command or a transaction across shards writes these keys.
+/// Thrown when a procedure uses keys that a long command or a transaction across shards has locked for writing.
 struct KeysLocked: Error {
     let keys: ReadWriteSet
 }
 
-/// The rows that a procedure sees on the table's thread, with plain calls and within a budget of steps. After a call has thrown, the run
-/// counts for nothing.
+/// The rows that a procedure sees when it runs on the table's thread. Reads are synchronous, and draw on a budget of steps. Once a call has
+/// thrown, all later ones throw too, and the run's result is discarded.
 package final class BudgetedRows {
-    /// The group's, in milliseconds since 1970.
+    /// The time of the replica group as the procedure sees it, in milliseconds since 1970.
     package let time: UInt64
     private(set) var preconditions: Preconditions
     /// Whether an unapplied command names a key that the procedure has used.
     private(set) var usesUnapplied: Bool = false
     /// Called for each key that the procedure uses.
     var onRow: ((Key, FoundRow?) -> Void)?
-    /// The level under which its writes enter the log.
+    /// The feature level under which the procedure's writes enter the log.
     package let featureLevel: UInt16
-    /// `NeedsOwnThread`, `KeysLocked`, or an error of the table.
+    /// The first error that a call has thrown: `NeedsOwnThread`, `KeysLocked`, or an error of the table.
     private(set) var failure: (any Error)?
 
     private let tail: LogTail
@@ -34,30 +34,33 @@ package final class BudgetedRows {
         tail.table.stepsLeft = stepsMax
     }
 
-    /// Over rows that no unapplied command concerns.
+    /// Reads `rows` without a forecast, for a procedure whose keys no unapplied command changes.
     package convenience init(
         over rows: any ReadableRows, _ machine: consuming StateMachine, at time: UInt64, level: FeatureLevel, stepsMax: Int
     ) {
         self.init(LogTail(.empty, over: rows, machine, stepsMax: stepsMax), at: time, level: level, stepsMax: stepsMax)
     }
 
-    /// A step is about one instruction of Lua.
+    /// Takes steps from the budget, and throws once it is used up. A step is about one instruction of Lua.
     package func charge(_ steps: Int) throws { try noting { try tail.table.charge(steps) } }
 
-    /// For the last steps of a read that has come to its end. To run it again would cost more than to keep its result.
+    /// Charges for a read that has already finished, and does not throw if that exceeds the budget. To run the read again would cost more
+    /// than to keep its result.
     package func chargeFinished(_ steps: Int) { try? tail.table.charge(steps) }
 
     var stepsLeft: Int { tail.table.stepsLeft }
 
-    /// Returns the procedure's result; nil if it has not come to its end. Throws the errors of the table.
+    /// Runs the procedure and returns its result. Nil if it needs its own thread, has met locked keys, or was stopped. Throws the errors of
+    /// the table.
     func run(_ procedure: Procedure, with port: any BudgetedProcedurePort) throws -> ProcedureResult? {
         let result = port.run(procedure, rows: self)
         if let failure, !(failure is NeedsOwnThread || failure is KeysLocked) { throw failure }
-        // The reply of a stopped procedure has no conditions, and a forecast must not be its cause.
+        // Drop the result of a stopped procedure. Its reply has no conditions, so nothing would notice if a wrong forecast had caused the
+        // stop.
         return failure == nil && result?.isStopped == false ? result : nil
     }
 
-    /// The row may have expired at `time`.
+    /// Returns the key's row after all unapplied commands, or nil if it has none. The caller has to check whether it has expired by `time`.
     package func row(of key: Key) throws -> FoundRow? {
         try noting {
             guard tail.areAllKeysFree || tail.machine.transfers.serves(key) else { throw NeedsOwnThread() }
@@ -74,7 +77,7 @@ package final class BudgetedRows {
         }
     }
 
-    /// For a collection that `row` has returned.
+    /// Returns the value of one element. `collection` is the number of a collection that `row(of:)` has returned.
     package func element(at subkey: Bytes, of collection: UInt64) throws -> Bytes? {
         try noting { try tail.table.element(at: subkey, of: collection) }
     }
@@ -83,7 +86,8 @@ package final class BudgetedRows {
         try noting { try tail.table.elements(in: range, of: collection, limit: limit) }
     }
 
-    /// Answers for libraries, and for watched keys that no unapplied command names.
+    /// Answers a query for the function libraries, or for the versions of watched keys that are not locked and that no unapplied command
+    /// names. Any other query throws `NeedsOwnThread`.
     package func answer(_ query: Query) throws -> Outcome {
         try noting {
             switch query {

@@ -5,15 +5,16 @@ import DecreeShardState
 
 /// A shard's rows, as one run of a slow script reads them at the leader.
 ///
-/// The script claims each key before it reads it, so later writes wait. A read waits for the earlier writes that are still on their way to the
-/// table. So all reads are of one state. A script that reads much gets a view of that state, and claims no further keys.
+/// The script claims each key before it reads it, so later writes of that key wait. A read waits for the earlier writes that the table has
+/// not been given yet. So all reads see one state. A script that reads many keys gets a `ScriptView` of that state, and claims no further
+/// keys.
 final class LockedRows: ProcedureRows {
     enum Failure: Error {
-        /// Something that no claim holds back has changed what the script has read, such as expiry.
+        /// What the script has read has changed in a way that claims do not prevent, such as by expiry.
         case conflict
-        /// A long command or a transaction across shards has a key.
+        /// A long command or a transaction across shards has locked a key that the script needs.
         case locked
-        /// That transaction's decision is overdue.
+        /// A transaction across shards has locked such a key, and its decision is overdue.
         case undecided
         /// Another shard has one of these keys.
         case moved([Key])
@@ -22,7 +23,8 @@ final class LockedRows: ProcedureRows {
         case unreadableView
     }
 
-    /// A script that goes on meeting other keys gets all keys: each wait costs a commit, and each key a search among the proposals.
+    /// After this many waits, or `keysMax` keys, a script claims all keys. Each wait costs a commit, and each key a search among the
+    /// proposals.
     private static let waitsMax: Int = 3
     private static let keysMax: Int = 1024
 
@@ -35,26 +37,26 @@ final class LockedRows: ProcedureRows {
 
     private weak var replica: Replica?
     private var found: [ProcedureResult.KeyRow] = []
-    /// By the collection's number.
+    /// The key and row of each collection that the script has read, by the collection's number.
     private var collections: [UInt64: (key: Key, row: FoundRow)] = [:]
     private var waitCount: Int = 0
     private var view: ScriptView?
-    /// Ends the call that is under way without an answer.
+    /// Completes the script's call that is in flight with nil.
     private var abort: (() -> Void)?
     /// Repeats the call that waits for earlier writes.
     private var retry: (() -> Void)?
 
-    /// Keys expire for the script by its own `time`.
+    /// `time` is fixed for the whole run, and decides which keys the script sees as expired.
     init(_ replica: Replica, at time: UInt64, overtimeMax: TimeSpan) {
         self.replica = replica
         preconditions = Preconditions(time: time)
         featureLevel = replica.status.level.rawValue
-        // Below feature level 6, nodes may not wait beyond their timeout.
+        // No overtime below feature level 6: older nodes may not wait for an answer beyond their timeout.
         overtime = replica.status.level >= .v6 ? ScriptOvertime(limit: overtimeMax) : nil
         withdrawOvertimeForAllKeys()
     }
 
-    /// The first failure counts.
+    /// Fails the run, closes its view, and ends the call in flight. If the run has failed before, the first reason stays.
     func fail(_ reason: Failure) {
         failure = failure ?? reason
         retry = nil
@@ -63,7 +65,7 @@ final class LockedRows: ProcedureRows {
         abort.take()?()
     }
 
-    /// The rows that the script has found, as conditions.
+    /// The rows that the script has read, as conditions for its log entry.
     var expectedRows: [ExpectedRow] { found.map { ExpectedRow(key: $0.key, content: $0.row?.content, expiresAt: $0.row?.expiresAt) } }
 
     func tableHasAdvanced() { retry.take()?() }
@@ -74,7 +76,8 @@ final class LockedRows: ProcedureRows {
 
     private var waiter: WaitQueue.Waiter? { replica?.proposals.waiting.running }
 
-    /// Below feature level 3, no exclusive attempt would follow a conflict.
+    /// After how many reads on the table's thread the script gets a view. It gets none below feature level 3: reads from a view can
+    /// conflict, and there no exclusive attempt would follow.
     var threadSwitchesBeforeView: Int {
         guard let replica, replica.status.level >= .v3, waiter?.mayUseView == true else { return .max }
         return replica.limits.threadSwitchesBeforeView
@@ -100,7 +103,7 @@ final class LockedRows: ProcedureRows {
 
     func runHasEnded() {
         guard let reason = view?.failure else { return }
-        // Otherwise each run could meet a new lock on another of its many keys.
+        // Claim all keys for the next run. Otherwise each run could meet a new lock on another of the script's many keys.
         if case .locked = reason { claim(.allKeys(isExclusive: true)) }
         fail(reason)
     }
@@ -113,7 +116,7 @@ final class LockedRows: ProcedureRows {
         if !fetch(keys, completion) { waitCount += 1 }
     }
 
-    /// Returns false if it has to wait.
+    /// Reads the rows of `keys` and passes them to `completion`. Returns false if the read first has to wait for earlier writes.
     @discardableResult private func fetch(_ keys: [Key], _ completion: @escaping ([FetchedRow]?) -> Void) -> Bool {
         guard let unapplied = unappliedRows(of: keys) else {
             retry = { [self] in fetch(keys, completion) }
@@ -129,8 +132,8 @@ final class LockedRows: ProcedureRows {
         return true
     }
 
-    /// The rows that earlier slow scripts are about to write. With them, slow scripts on one key share a commit. Nil if a key has another
-    /// writer, or is a collection, whose elements only the table has.
+    /// Returns the rows that earlier slow scripts are about to write to `keys`. Reading those lets slow scripts on one key share a commit.
+    /// Nil if the read has to wait: a key has another kind of writer, or is a collection, whose elements only the table has.
     private func unappliedRows(of keys: [Key]) -> [Key: FoundRow?]? {
         var rows: [Key: FoundRow?] = [:]
         guard lastWriter(of: keys) != nil else { return rows }
@@ -153,7 +156,7 @@ final class LockedRows: ProcedureRows {
         withdrawOvertimeForAllKeys()
     }
 
-    /// A script with all keys holds up every write of the shard.
+    /// A script that has claimed all keys blocks every write of the shard, so it may not run beyond its time limit.
     private func withdrawOvertimeForAllKeys() { if waiter?.summary.readWriteSet.usesWholeDatabase == true { overtime?.withdraw() } }
 
     private func readRows(_ keys: [Key], then: @escaping ([FoundRow?]) -> Void) {
@@ -178,7 +181,7 @@ final class LockedRows: ProcedureRows {
         switch query {
         case .elements(let collection, _, _): readElements(query, of: collection, completion)
         case .scan, .count, .databaseSizes, .randomKey:
-            // The table may have got keys that the view lacks.
+            // A script with a view has to run again, unless it has claimed all keys: the table may have gained keys that the view lacks.
             guard view == nil || waiter?.summary.readWriteSet.usesWholeDatabase == true else { return fail(.conflict) }
             claim(.allKeys(isExclusive: true))
             afterWrites(to: .allKeys(isExclusive: false)) { [self] in
@@ -195,7 +198,8 @@ final class LockedRows: ProcedureRows {
         if replica?.proposals.lastWriter(of: keys) == nil { body() } else { retry = { [self] in afterWrites(to: keys, body) } }
     }
 
-    /// Fails the run if an earlier read has had another answer.
+    /// Stores the digest of `outcome` as a precondition, and fails the run if an earlier read had another digest. Returns whether the run
+    /// goes on.
     private func recordDigest(of outcome: Outcome, _ field: WritableKeyPath<Preconditions, UInt64?>) -> Bool {
         let digest: UInt64 = Preconditions.digest(of: outcome)
         if digest != preconditions[keyPath: field] ?? digest { fail(.conflict) }
@@ -203,7 +207,8 @@ final class LockedRows: ProcedureRows {
         return failure == nil
     }
 
-    /// A collection's row has the sum of its elements' checksums. So the same row stands for the same elements.
+    /// Reads elements along with their collection's row, and fails the run if that row has changed. The row holds the sum of the elements'
+    /// checksums, so an unchanged row means unchanged elements.
     private func readElements(_ query: Query, of collection: UInt64, _ completion: @escaping (Outcome?) -> Void) {
         guard let owner = collections[collection] else { return fail(.unavailable) }
         read(.rows(keys: [owner.key]), and: query) { [self] header, elements in
@@ -214,7 +219,8 @@ final class LockedRows: ProcedureRows {
 
     // MARK: Reading
 
-    /// Returns a completion that counts only the first time; nil if the run has failed, and `completion` has been told so.
+    /// Wraps `completion` so that it runs only once, and so that a failure of the run calls it with nil. If the run has failed already,
+    /// calls it with nil now, and returns nil.
     private func begin<Value>(_ completion: @escaping (Value?) -> Void) -> ((Value?) -> Void)? {
         guard failure == nil else {
             completion(nil)
@@ -226,7 +232,7 @@ final class LockedRows: ProcedureRows {
         return once
     }
 
-    /// Both answers are of one slot.
+    /// Reads both queries in one transaction, so that both answers are as of the same slot.
     private func read(_ first: Query, and second: Query, then: @escaping (Outcome, Outcome) -> Void) {
         read(.transaction(Transaction(conditions: [], commands: [.query(first), .query(second)]))) { [self] outcome in
             guard case .transaction(let outcomes?) = outcome, outcomes.count == 2 else { return fail(.unavailable) }

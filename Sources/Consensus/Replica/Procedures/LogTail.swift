@@ -3,12 +3,13 @@ import DecreeRows
 import DecreeShardState
 import DequeModule
 
-/// The commands that a leader has taken and its table has not applied, in the log's order (docs/internals/scripts.md). A command is staged
-/// only once a script needs one of its keys. Confined to the table's thread.
+/// The commands that a leader has accepted and its table has not applied, in the log's order (docs/internals/scripts.md). With them, a
+/// script sees the rows as they will be at its own position in the log. To stage a command is to run it in advance on a `StagedTable`,
+/// which happens only once a script needs one of its keys. Confined to the table's thread.
 ///
-/// This is a forecast, and safety does not rest on it: a script's effects name the rows that it has found.
+/// This is a forecast, and safety does not rest on it: a script's effects name the rows that it has read, and fail if those differ.
 final class LogTail {
-    /// What outlasts a job.
+    /// The state that passes from one `ProcedureJob` to the next.
     struct Memory: Sendable {
         fileprivate var log = Log()
         fileprivate var table = StagedTable.Memory()
@@ -18,13 +19,13 @@ final class LogTail {
 
     fileprivate struct Log {
         var entries: Deque<Entry> = []
-        /// The index of `entries.first`.
+        /// The index of `entries.first`. Indexes count all entries ever appended, so they stay valid when applied entries are removed.
         var firstIndex: Int = 0
         var restartedAt: Int = 0
         var byKey: [HashedKey: KeyEntries] = [:]
         /// The index of the last entry that counts as a writer of all keys.
         var lastBarrier = -1
-        /// The commands of `entries`.
+        /// The IDs of the commands in `entries`.
         var ids: Set<CommandID> = []
         /// The commands that will probably wait for a transaction across shards.
         var lockWaiters: Set<CommandID> = []
@@ -35,21 +36,22 @@ final class LogTail {
     }
 
     fileprivate struct Entry {
-        /// `Proposal.number`.
+        /// The `Proposal.number` of the command.
         let number: UInt64
         let id: CommandID
-        /// Few entries are ever staged, and decoded ones would have to be freed on the event loop.
+        /// The encoded command. It is not kept decoded: few entries are ever staged, and the event loop would have to free the decoded
+        /// ones.
         let bytes: [UInt8]
-        /// The log's time when it is applied, unless the table's own is later.
+        /// The log's time at which the command will be applied, unless the table's own time is later.
         let time: UInt64
         let keys: [HashedKey]
         let lockedKeys: [Key]
         var isStaged: Bool = false
-        /// Staging it takes more steps than a script may use.
+        /// Whether staging this entry has taken more steps than a script may use.
         var isTooLarge: Bool = false
     }
 
-    /// The indexes of the entries that name one key. Those that are staged come first.
+    /// The indexes of the entries that name one key. They are staged in order, so every unstaged index follows `lastStagedIndex`.
     fileprivate struct KeyEntries {
         var lastStaged: Int = -1
         var unstaged: Deque<Int> = []
@@ -57,15 +59,17 @@ final class LogTail {
         mutating func stageFirst() { lastStaged = unstaged.removeFirst() }
     }
 
-    /// Removed elements pile up in a key that always has staged commands, and reads have to skip them. So staging begins again after this
-    /// many entries, or after as many as there are, which at most doubles the work.
+    /// All staged rows are discarded once more than this many entries have been applied, and more than are still unapplied, which at most
+    /// doubles the work. Otherwise removed elements would pile up in a key that always has staged commands, and reads would have to skip
+    /// them.
     private static let entriesBetweenRestartsMin: Int = 256
-    /// To index more keys of a script would make the leader's table so much slower than the others that it hands over.
+    /// A script's effects with more keys than this count as a write of all keys. To index each key would make the leader's table so much
+    /// slower than the followers' that the leader would give up its role.
     private static let indexedKeysMax = 4096
 
     let table: StagedTable
     let machine: StateMachine
-    /// No key is locked or has left. To ask the machine for each key would copy it.
+    /// Whether no key is locked or has moved to another shard. Cached, since asking `machine` for each key would copy it.
     let areAllKeysFree: Bool
     private let stepsMax: Int
     private var log: Log
@@ -83,7 +87,7 @@ final class LogTail {
     /// The group's time after all entries.
     var time: UInt64 { log.time }
 
-    /// Whether a command will be carried out. A duplicate is not, and neither is a command behind one that is not.
+    /// Whether the table will execute this command. It skips a duplicate, and a command whose predecessor in the session is not executed.
     func isNext(_ id: CommandID, after previous: UInt64, answeredBelow: UInt64) -> Bool {
         guard let kept = machine.sessions.session(id.session)?.kept else { return false }
         let base: UInt64 = max(kept.base, answeredBelow)
@@ -91,7 +95,7 @@ final class LogTail {
         return previous < base || kept[previous] != nil || log.ids.contains(CommandID(session: id.session, sequence: previous))
     }
 
-    /// Even a command that is not carried out advances the log's time.
+    /// Adds a command to the end of the tail. One that will not be executed only advances the log's time.
     func append(_ command: SessionCommand, as bytes: [UInt8], number: UInt64, isCarriedOut: Bool) {
         log.time = max(time, command.time)
         guard isCarriedOut else { return }
@@ -120,7 +124,7 @@ final class LogTail {
         return !effects.isReadOnly
     }
 
-    /// None for a command that changes no row that a script can see.
+    /// The keys under which a command is indexed. Empty if it changes no row that a script can see, or counts as a write of all keys.
     private static func keys(of mutation: Mutation) -> [Key] {
         switch mutation {
         case .transaction(let transaction) where transaction.isReadOnly: []
@@ -129,7 +133,7 @@ final class LogTail {
         }
     }
 
-    /// The table has applied the entries below this number.
+    /// Removes the entries whose proposal numbers are below `number`, since the table has applied them.
     func forget(below number: UInt64) {
         while let entry = log.entries.first, entry.number < number {
             for key in entry.keys { forgetFirstEntry(of: key) }
@@ -198,7 +202,7 @@ final class LogTail {
                 for other in log.entries[index - log.firstIndex].keys where other != key { wanted.append((other, index)) }
             }
         }
-        // The table will soon do the same work, so the script is not charged for it.
+        // Restore the script's budget afterwards. The table will soon do the same work, so the script is not charged for staging.
         let time = table.time
         let stepsLeft = table.stepsLeft
         defer {
@@ -214,10 +218,11 @@ final class LogTail {
         }
     }
 
-    /// Stages the last entry without carrying it out again. It holds the effects of a script that has just run.
+    /// Stages the last entry, which holds the effects of the script that has just run, by copying that run's `changes`. That saves
+    /// executing its commands again.
     func stageLast(_ changes: StagedChanges) throws {
         let offset = log.entries.count - 1
-        // A command may name a key that it has not looked at.
+        // Skip this if one of the keys has an earlier unstaged entry. That happens when a command names a key that it never reads.
         guard log.entries[offset].keys.allSatisfy({ log.byKey[$0]?.unstaged.count == 1 }) else { return }
         log.entries[offset].isStaged = true
         for key in log.entries[offset].keys { log.byKey[key, default: KeyEntries()].stageFirst() }

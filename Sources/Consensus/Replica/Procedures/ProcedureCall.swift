@@ -3,11 +3,11 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// A procedure that a leader has taken, with the sources of its scripts.
+/// One request to run a procedure at the leader, with the sources of its scripts and its position in the sender's session.
 final class ProcedureCall: Sendable {
     let origin: NodeID
     let id: CommandID
-    /// As in `SessionCommand`.
+    /// The sender has the answers to all sequence numbers below this one. Copied from the `SessionCommand`, like the next two properties.
     let answeredBelow: UInt64
     let previous: UInt64
     let orderedPredecessor: CommandID?
@@ -26,8 +26,9 @@ final class ProcedureCall: Sendable {
         self.origin = origin
     }
 
-    /// What the log gets in its place. The effects answer with the script's reply. Under a lower limit on answers, their commands would act
-    /// differently from what the script has seen. `offset` is the one under which the script got its time.
+    /// Returns the log entry that replaces the procedure: its effects, which answer with the script's reply. The entry has the highest
+    /// limit on answer sizes, since under a lower one its commands would act differently from what the script has seen. `offset` is the
+    /// clock offset under which the script got its time.
     func entry(_ effects: Transaction, _ preconditions: Preconditions, _ offset: ClockOffset, at level: FeatureLevel) -> SessionCommand {
         SessionCommand(
             session: id.session, sequence: id.sequence, answeredBelow: answeredBelow, previous: previous, isOrdered: isOrdered,
@@ -37,14 +38,14 @@ final class ProcedureCall: Sendable {
             rules: EntryRules(level: level.rawValue))
     }
 
-    /// An entry that only answers with an error. Unlike a refusal, it is final whichever other attempts are under way, and the commands
+    /// An entry that only answers with an error. Unlike a refusal, it is final whichever other attempts are in flight, and the commands
     /// behind it go on.
     func entry(answering error: String, at level: FeatureLevel) -> SessionCommand {
         entry(Transaction(conditions: [], commands: [], reply: Procedure.reply(error: error)), Preconditions(time: 0), .zero, at: level)
     }
 
-    /// Effects whose condition never holds. The client's node gets the outcome that the session has kept, learns that another shard has
-    /// one of `keys`, or sends the procedure again.
+    /// Returns effects that change nothing, because their condition never holds. When they are applied, the client's node gets the outcome
+    /// that the session has stored, learns that another shard has one of `keys`, or sends the procedure again.
     func noEffects(naming keys: [Key]? = nil) -> Transaction {
         let keys = keys ?? [procedure.keys.first ?? []]
         return Transaction(conditions: keys.map { WatchedKey(key: $0, modifiedSlot: .max) }, commands: [])

@@ -4,14 +4,16 @@ import DecreeRows
 import DecreeShardState
 import Synchronization
 
-/// Runs the next procedures of a leader's queue on the table's thread, each behind the commands that come before it in the log.
+/// Runs the next procedures of a leader's queue on the table's thread. Each sees the effects of the commands that come before it in the
+/// log.
 final class ProcedureJob: TableJob {
     enum Verdict: Sendable {
-        /// The log gets this command.
+        /// The procedure is done, and this encoded command replaces it in the log.
         case entry([UInt8])
-        /// It has to run on its own thread. The commands that follow it were left out.
+        /// The procedure has to run on its own thread. The job has skipped the later commands of its session.
         case slow
-        /// Some of these keys are locked, or will be. The commands that follow it were left out.
+        /// The procedure has to wait, since some of these keys are locked or will be. The job has skipped the later commands of its
+        /// session.
         case locked(ReadWriteSet)
     }
 
@@ -22,7 +24,7 @@ final class ProcedureJob: TableJob {
         let level: FeatureLevel
         /// The table has been given the proposals below this number.
         let appliedBelow: UInt64
-        /// The disks are full.
+        /// Whether the group refuses writes because its disks are full.
         let refusesWrites: Bool
         /// The commands whose conditions or predecessors have failed.
         let conflicts: Set<CommandID>
@@ -30,9 +32,9 @@ final class ProcedureJob: TableJob {
 
     struct Result {
         let tail: LogTail.Memory
-        /// By the procedure's `Proposal.number`.
+        /// The verdict on each procedure, by its `Proposal.number`.
         var verdicts: [UInt64: Verdict] = [:]
-        /// The number of the last proposal that the job has come to.
+        /// The number of the last proposal that the job has processed before its budget or its proposals ran out.
         var reached: UInt64 = 0
     }
 
@@ -47,7 +49,7 @@ final class ProcedureJob: TableJob {
     fileprivate let moment: Moment
     fileprivate let port: any BudgetedProcedurePort
     fileprivate let stepsMax: Int
-    /// Before the run it has only the tail. It is taken out and put back, so that the tail is never copied.
+    /// Carries the tail to the table's thread, and the whole result back. It is moved out and in, so that the tail is never copied.
     private let result: Mutex<Result?>
 
     /// `proposals` are those that `tail` does not know yet.
@@ -61,7 +63,7 @@ final class ProcedureJob: TableJob {
 
     var keys: [Key] { items.flatMap { $0.call?.procedure.keys ?? [] } }
 
-    /// Returns the verdicts, of which there are none before `jobDone`.
+    /// Moves the result out of the job. It has no verdicts until the job has run.
     func takeResult() -> Result { result.withLock { $0.take() } ?? Result(tail: .empty) }
 
     func run(on rows: any ReadableRows, _ machine: StateMachine) throws {
@@ -71,7 +73,7 @@ final class ProcedureJob: TableJob {
     }
 }
 
-/// A job while it has the rows.
+/// The working state of a `ProcedureJob` while it runs on the table's thread.
 private struct Run {
     typealias Verdict = ProcedureJob.Verdict
 
@@ -86,7 +88,7 @@ private struct Run {
         var verdicts = [UInt64: Verdict](minimumCapacity: items.count)
         var reached: UInt64 = 0
         for item in items {
-            // Entries and reads wait for the table meanwhile.
+            // Stop once the procedures have used one budget together, since log entries and reads wait for the table meanwhile.
             if usedSteps >= job.stepsMax { break }
             reached = item.number
             if let call = item.call {
@@ -120,7 +122,7 @@ private struct Run {
         }
         // A script's effects can't wait in the log, so the script waits here until its predecessor has passed the locks.
         if let predecessor = call.orderedPredecessor, tail.waitsForLocks(predecessor) { return .locked(ReadWriteSet()) }
-        // The forecast was wrong for it once, and might be again.
+        // A procedure whose own conditions have failed runs as a slow script: the forecast was wrong for it once, and might be again.
         if !job.moment.conflicts.isEmpty, job.moment.conflicts.contains(call.id),
             !job.moment.conflicts.contains(CommandID(session: call.id.session, sequence: call.previous))
         {
@@ -132,7 +134,8 @@ private struct Run {
         guard let result = found else {
             return (rows.failure as? KeysLocked).map { wait(call, for: $0.keys, number: number) } ?? .slow
         }
-        // A refusal would cost the session's later commands a retry, and among them may be the deletes that make room.
+        // On a full disk, answer through an entry without writes. A refusal would cost the session's later commands a retry, and among them
+        // may be the deletes that free space.
         if job.moment.refusesWrites, !result.effects.isReadOnly, call.procedure.position != nil {
             let refusal = Transaction(conditions: [], commands: [], reply: Procedure.diskFullReply)
             return append(call.entry(refusal, Preconditions(time: time), offset, at: .v3), number: number)
@@ -144,12 +147,13 @@ private struct Run {
             return wait(call, for: used, number: number)
         }
         let verdict: Verdict = append(entry, number: number)
-        // The next script will probably need these keys too.
+        // Stage these effects now: the keys are contended, so the next script will probably need them too.
         if rows.usesUnapplied, !result.effects.isReadOnly, let changes = result.changes { try tail.stageLast(changes) }
         return verdict
     }
 
-    /// A script does not wait for a transaction whose decision is overdue.
+    /// Returns the verdict for a script that has met locks. It waits, unless the locking transaction's decision is overdue: then it answers
+    /// with an error.
     private func wait(_ call: ProcedureCall, for keys: ReadWriteSet, number: UInt64) -> Verdict {
         guard tail.machine.deferred.parts.stall(keys) else { return .locked(keys) }
         return append(call.entry(answering: CommandFailure.undecided.errorText, at: .v3), number: number)

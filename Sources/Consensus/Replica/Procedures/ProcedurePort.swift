@@ -3,7 +3,7 @@ package import DecreeRows
 package import DecreeShardState
 package import DecreeSharding
 
-/// What all ports of a node's script engine share.
+/// What every interface to a node's script engine provides.
 package protocol ScriptPort: AnyObject {
     var history: ScriptHistory { get }
     /// How often `SCRIPT KILL` has been called.
@@ -15,16 +15,16 @@ extension ScriptPort {
     package var killCount: Int { 0 }
 }
 
-/// Carries out a shard's procedures.
+/// The script engine as a shard's leader uses it to run procedures.
 package protocol ProcedurePort: ScriptPort {
-    /// Nil if all procedures have to take the way of `run`.
+    /// Runs procedures on the table's thread, within a budget. Nil if all of them have to go through `run`, on their own thread.
     var budgeted: (any BudgetedProcedurePort)? { get }
-    /// The text of a script that has come as its hash; nil if this node does not have it. A text that has come along is kept.
+    /// Returns the script's text, from `source` or by its hash from this node's cache. Nil if neither has it. A text in `source` is cached.
     func text(of source: Procedure.Source) -> Bytes?
-    /// A procedure that uses another key than these needs another shard.
+    /// Sets the key ranges that this shard may serve. A procedure that uses a key outside them needs another shard.
     func use(keys: [KeyRange])
-    /// Runs a procedure on a thread of its own, one at a time. `time` is the group's, in milliseconds since 1970. Calls `completion` once, on the owner's thread. Nil if the rows could not be read,
-    /// and nothing has happened.
+    /// Runs a procedure on a thread of its own, one at a time. `time` is the group's time, in milliseconds since 1970. Calls `completion`
+    /// once, on the owner's thread. It gets nil if the rows could not be read, and the procedure has then had no effect.
     func run(_ procedure: Procedure, at time: UInt64, rows: any ProcedureRows, completion: @escaping (ProcedureResult?) -> Void)
     /// Runs `work` on the same thread as a procedure, and `completion` on the owner's.
     func encode(_ work: @escaping @Sendable () -> Bytes, completion: @escaping (Bytes) -> Void)
@@ -44,23 +44,26 @@ extension ProcedurePort {
 
 /// Carries out procedures on the table's thread.
 package protocol BudgetedProcedurePort: Sendable {
-    /// Nil if `rows` has refused a call or a charge. Nothing has happened then.
+    /// Runs the procedure and returns its result. Nil if `rows` has refused a read or a charge, and the procedure has then had no effect.
     func run(_ procedure: Procedure, rows: BudgetedRows) -> ProcedureResult?
 }
 
-/// The rows that a run on its own thread sees: those of the leader's shard, or those of all shards. The latter may be of a state that never
-/// existed, so no result counts before the coordinator has checked them. Calls come on the owner's thread, one at a time.
+/// The rows that a procedure reads when it runs on its own thread: those of the leader's shard, or those of all shards. Rows from several
+/// shards may show a state that never existed, so no result counts before the coordinator has checked them. Calls come on the owner's
+/// thread, one at a time.
 package protocol ProcedureRows: AnyObject {
-    /// The group's level, which decides what some commands do.
+    /// The group's feature level, which decides what some commands do.
     var featureLevel: UInt16 { get }
     var threadSwitchesBeforeView: Int { get }
-    /// Nil if the run can earn none.
+    /// Tracks how long the run may go beyond its time limit. Nil if it may not.
     var overtime: ScriptOvertime? { get }
-    /// The completion gets nil if the rows can't be read now.
+    /// Fetches the rows of `keys`. The completion gets nil if the rows can't be read now.
     func find(_ keys: [[UInt8]], completion: @escaping ([FetchedRow]?) -> Void)
-    /// Answers for the elements of a collection that `find` has returned, for all keys, for libraries and for watched keys. Nil as for `find`.
+    /// Answers a query for the elements of a collection that `find` has returned, for all keys, for libraries or for watched keys. The
+    /// completion gets nil if the rows can't be read now.
     func answer(_ query: Query, completion: @escaping (Outcome?) -> Void)
-    /// The view takes the place of `find`, and of the questions for elements. The completion gets nil if there is none.
+    /// Opens a view that the script reads on its own thread, instead of calling `find` and asking for elements. The completion gets nil if
+    /// no view can be opened.
     func openView(completion: @escaping (ScriptView?) -> Void)
 }
 
@@ -72,13 +75,13 @@ extension ProcedureRows {
 }
 
 package struct FetchedRow: Sendable {
-    /// Nil if the key does not exist. No two collections of a run have the same number, whichever shards they are from.
+    /// The key's row; nil if the key does not exist. No two collections of a run have the same number, whichever shards they are from.
     package let row: FoundRow?
     /// The time of the key's shard when the run first read there.
     package let time: UInt64
-    /// All elements of a small collection, ascending.
+    /// All elements in ascending order, if the row is a small collection that was fetched whole.
     package let elements: [Element]?
-    /// The row has not been read, and the run will be thrown away.
+    /// Whether the row is only a guess and was not read. The run's result will then be discarded.
     package let isGuess: Bool
 
     package init(row: FoundRow?, time: UInt64, elements: [Element]? = nil, isGuess: Bool = false) {
@@ -92,17 +95,18 @@ package struct FetchedRow: Sendable {
 package final class ProcedureResult: Sendable {
     package typealias KeyRow = (key: Key, row: FoundRow?)
 
-    /// The transaction without the rows that `found` adds.
+    /// The procedure's writes and reply, without the conditions from `foundRows`. `transaction` has both.
     package let effects: Transaction
     private let found: (rows: [KeyRow], level: UInt16)?
     /// The rows that a run on its own thread changes, as they are afterwards. Empty after a flush.
     package let written: [KeyRow]
-    /// The changes of a quick run, with their elements.
+    /// The changed rows and elements of a budgeted run. Nil for a run on its own thread.
     let changes: StagedChanges?
-    /// It was stopped, as for its time limit. Its reply rests on nothing that it has read, so it is not run again.
+    /// Whether the procedure was stopped, such as at its time limit. Its reply rests on nothing that it has read, so it is not run again.
     package let isStopped: Bool
 
-    /// `found` are rows that the transaction has to expect besides its own, and the feature level that decides their form.
+    /// `found` has the rows that the procedure has read, which become further conditions of `transaction`, and the feature level that
+    /// decides the form of those conditions.
     package init(
         transaction: Transaction, found: (rows: [KeyRow], level: UInt16)? = nil, written: [KeyRow] = [], changes: StagedChanges? = nil,
         isStopped: Bool = false
@@ -117,7 +121,8 @@ package final class ProcedureResult: Sendable {
     /// Whether it would take an event loop more than some milliseconds to encode or to summarize the entry.
     var isLong: Bool { (found?.rows.count ?? 0) + written.count + effects.commands.count > 4096 }
 
-    /// What the log gets. It holds the reply. It takes a hash of each long value, which a procedure without an entry is spared.
+    /// The transaction for the log, with all conditions and the reply. It is built on demand, since that hashes each long value, and a
+    /// procedure that only reads may need no log entry.
     package var transaction: Transaction {
         var expected: [ExpectedRow] = []
         if let (rows, level) = found {
@@ -129,7 +134,7 @@ package final class ProcedureResult: Sendable {
 }
 
 extension FoundRow {
-    /// Nil for a key that does not exist.
+    /// Decodes one item of the answer to `Query.rows`. Nil for a key that does not exist.
     package init?(_ outcome: Outcome) {
         guard case .items(let parts) = outcome, parts.count == 3, case .value(let value?) = parts[0], case .integer(let kind) = parts[1],
             case .integer(let instant) = parts[2]
@@ -140,7 +145,7 @@ extension FoundRow {
 }
 
 extension [Element] {
-    /// From the answer to `Query.elements`. Nil for any other outcome.
+    /// Decodes the answer to `Query.elements`. Nil for any other outcome.
     package init?(_ outcome: Outcome) {
         guard case .values(let found) = outcome else { return nil }
         self = stride(from: 0, to: found.count - found.count % 2, by: 2).map {

@@ -3,11 +3,12 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// Carries out procedures where this node leads the shard (docs/internals/scripts.md).
+/// Runs procedures where this node leads the shard (docs/internals/scripts.md). A procedure is a script or transaction that only the leader
+/// runs. The log gets its effects: its writes, its reply, and the rows that it has read, as conditions.
 ///
-/// A procedure waits in the queue of proposals like any command. It runs on the table's thread, and sees the commands before it. Its effects
-/// then take its position, so nothing conflicts, and many procedures share a commit. One that is too slow for that, or meets locked keys, moves
-/// to the `WaitQueue`.
+/// A procedure waits in the queue of proposals like any command. A `ProcedureJob` runs it on the table's thread, within a budget of steps,
+/// and shows it a forecast (`LogTail`) of the unapplied commands before it. Its effects then take its position in the queue, so nothing
+/// conflicts, and many procedures share a commit. A procedure that exceeds the budget, or meets locked keys, moves to the `WaitQueue`.
 final class Procedures {
     /// Where the leader's forecast of the unapplied commands is. It passes from one job to the next.
     private enum TailState {
@@ -28,8 +29,8 @@ final class Procedures {
     }
 
     private static let conflictsMax: Int = 8192
-    /// If the quorum is far away, the first effects should be on their way while the next procedures run. Each job costs a pass
-    /// over the queue, so one takes at least a quarter of it.
+    /// If the quorum is far away, a job runs only some of the queued procedures, so that their effects replicate while the next ones run.
+    /// It takes at least this many, and at least a quarter of the queue, since each job costs a pass over the queue.
     private static let farJobCountMin: Int = 8
 
     private let port: any ProcedurePort
@@ -40,9 +41,10 @@ final class Procedures {
 
     private var ballot: Ballot?
     private var tail: TailState = .discarded
-    /// The verdicts of a job are void once the leader has changed, or an entry has gone before its procedures.
+    /// The job that is in flight. Its verdicts are void, and ignored, once the leader has changed or another entry has been queued ahead of
+    /// its procedures.
     private var job: (job: ProcedureJob, isVoid: Bool)?
-    /// Locks may have ended since the scripts that have met some were last tried.
+    /// Set when locks may have been released, so that the scripts which wait for locks get another try.
     private var mayRetry: Bool = false
     /// The commands that have failed as out of order, until they have an outcome.
     private var conflicts: Set<CommandID> = []
@@ -61,7 +63,8 @@ final class Procedures {
         }
     }
 
-    /// With `isHeld`, the node has to send the procedure again.
+    /// Queues a procedure that the node `origin` has sent. Refuses it if `isHeld` is set, this replica does not lead, or the source of a
+    /// script is missing. The node then has to send it again.
     func take(from origin: NodeID, previous: UInt64, _ bytes: [UInt8], isHeld: Bool) {
         guard let command = try? SessionCommand(bytes: bytes), case .procedure(let sent) = command.mutation else { return }
         let session = command.session
@@ -94,14 +97,15 @@ final class Procedures {
         if !conflicts.isEmpty { conflicts.remove(id) }
     }
 
-    /// `LogTail` has counted on the command, and on those behind it.
+    /// Records that a command has failed as out of order. Discards the forecast, which assumed that this command and its successors would
+    /// succeed.
     private func noteConflict(of id: CommandID) {
         tail = .discarded
         if conflicts.count >= Self.conflictsMax { conflicts = [] }
         conflicts.insert(id)
     }
 
-    /// Returns whether this replica leads.
+    /// Discards the forecast, the job's verdicts and the conflicts if the ballot has changed. Returns whether this replica leads.
     @discardableResult private func followLeader() -> Bool {
         if ballot != replica.status.leads {
             ballot = replica.status.leads
@@ -123,12 +127,13 @@ final class Procedures {
     }
 
     private func startJob() {
-        // Below feature level 3 the effects are applied as of another time, and can't expect a collection that has no number yet.
+        // Without a budgeted port, a known time or feature level 3, all procedures go to the slow scripts' thread. Below that level the
+        // effects are applied as of another time, and can't expect a collection that has no number yet.
         guard let budgeted = port.budgeted, replica.status.level >= .v3, let time = replica.expiry.time else {
             tail = .discarded
             return replica.proposals.resolve(reached: 0) { _, _ in .waits(.awaitsThread) }
         }
-        // The table lacks what earlier leaders have left in the log.
+        // Wait until the table has applied what earlier leaders have left in the log. A script would miss those writes.
         guard replica.status.isReadable else { return }
         let countMax: Int = replica.isQuorumNear ? .max : max(Self.farJobCountMin, replica.proposals.runnableCount / 4)
         let proposals = replica.proposals.number(all: tail.isDiscarded, proceduresMax: countMax)
@@ -160,6 +165,7 @@ final class Procedures {
         if isForecastWrong { tail = .discarded }
     }
 
+    /// Returns what happens to a procedure whose effects can't be proposed: it answers with an error, or waits for the running slow script.
     /// Nil if the effects may enter the log.
     private func blocker(to entry: [UInt8], of call: ProcedureCall) -> ProposalQueue.Resolution? {
         if let refusal = replica.refusal(of: entry) {

@@ -5,7 +5,8 @@ import Synchronization
 /// next time has no effect, and runs again in another way.
 package final class ScriptHistory: Sendable {
     package struct Record: Sendable {
-        /// Nil before the first answer. Later commands of a pipeline are sent only behind a script that has never left its shard.
+        /// Whether the script has always kept to the keys of one shard; nil before its first answer. Only then may a pipeline's later
+        /// commands be sent before it has answered.
         package var staysInShard: Bool?
         /// How many more runs have to write nothing before the script counts as a reader. Nil before the first answer.
         package private(set) var missingReads: Int?
@@ -23,7 +24,7 @@ package final class ScriptHistory: Sendable {
 
     package init() {}
 
-    /// All transactions share the record of nil.
+    /// The record of the script or function with this hash or name. Transactions pass nil, and share one record.
     package subscript(name: Bytes?) -> Record { records.withLock { $0[HashedKey(name ?? [])] } ?? Record() }
 
     package func update(_ name: Bytes?, _ change: (inout Record) -> Void) {

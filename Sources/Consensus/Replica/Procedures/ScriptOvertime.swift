@@ -3,7 +3,7 @@ package import DecreeRows
 import Synchronization
 
 /// How long one run of a slow script may go beyond its time limit (docs/internals/scripts.md). Work on stored data earns this time, and an
-/// endless loop does not. The script's thread counts, and the event loop reads the result too.
+/// endless loop does not. The script's thread counts the rows, and both it and the event loop read the earned time.
 package final class ScriptOvertime: Sendable {
     private struct State {
         var limit: TimeSpan
@@ -12,13 +12,15 @@ package final class ScriptOvertime: Sendable {
         var readElementCount: UInt64 = 0
         var storedElementCount: UInt64 = 0
 
-        /// A script reads each key once, but may read an element without end.
+        /// The rows that earn overtime. A script fetches each key once, but may read an element again and again, so elements count only up
+        /// to the size of their collections.
         var rowCount: Int64 { Int64(storedKeyCount + min(readElementCount, storedElementCount)) }
     }
 
-    /// Several times what a key or an element costs a script on a busy machine.
+    /// The overtime that one key or element earns: several times what it costs a script on a busy machine.
     private static let timeOfRow = TimeSpan(nanoseconds: 250_000)
-    /// A table checks all keys of a script at once, and serves no others meanwhile. So many take it about a second.
+    /// A script that reads more keys loses its overtime. The table checks all of a script's keys in one go, and serves nobody else
+    /// meanwhile. This many take it about a second.
     private static let keysMax = 250_000
 
     private let state: Mutex<State>
@@ -29,7 +31,7 @@ package final class ScriptOvertime: Sendable {
 
     var isLong: Bool { earned >= .milliseconds(1000) }
 
-    /// Nil stands for a key that does not exist.
+    /// Counts one key that the script has read. `row` is nil if the key does not exist.
     package func count(_ row: FoundRow?) {
         state.withLock { state in
             state.readKeyCount += 1

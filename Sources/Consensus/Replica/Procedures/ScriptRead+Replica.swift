@@ -4,8 +4,8 @@ import DecreeRows
 import DecreeShardState
 
 extension ScriptRead {
-    /// Decides whether a procedure is a read (docs/internals/scripts.md, "Scripts that write nothing"). Like any read, it needs a table that has
-    /// the slot which `horizon` names for its keys.
+    /// Makes a read that runs the procedure, and answers `needsEntry` unless the run qualifies as a read (docs/internals/scripts.md,
+    /// "Scripts that write nothing"). Like any read, it needs a table that has applied the slot which `horizon` names for its keys.
     init(_ procedure: Procedure, port: any BudgetedProcedurePort, below horizon: ReadHorizon, level: FeatureLevel, stepsMax: Int) {
         let reached = horizon.slot(for: procedure.keys)
         self.init(procedure) { applied, machine, readTime in
@@ -19,7 +19,8 @@ extension ScriptRead {
             }
             let effects = try rows.run(procedure, with: port)?.effects
 
-            // Another replica may have shown an open write, and another leader might still find what has expired after the log's time.
+            // The run is no read if an undeclared key has an open write, which another replica may have shown to a client already. Nor is
+            // it one if a row has expired after the log's time, since another leader might still find that row.
             usedKeys.subtract(procedure.keys)
             let missesOpenWrite = !usedKeys.isEmpty && horizon.slot(for: usedKeys) > reached
             let isRead = effects?.isReadOnly == true && !missesOpenWrite && !hasExpiredRow

@@ -1,14 +1,15 @@
 import DecreeShardState
 import Synchronization
 
-/// Bounds how long a table's reads wait behind scripts. In a session, other commands can pass those.
+/// Bounds how long a table's reads wait behind read-only scripts. A script that has waited too long is sent again as a write in its node's
+/// session, where other commands can pass it.
 final class ScriptReadMeter: Sendable {
-    /// About 50 ms.
+    /// How many steps other scripts may run while one waits for its turn: about 50 ms.
     private static let waitStepsMax = 4_000_000
 
     private let stepCount = Atomic(0)
 
-    /// Returns a read that needs an entry if other scripts run for too long before its turn.
+    /// Wraps `read` so that it answers `needsEntry` without running if other scripts have run for too long before its turn.
     func limit(_ read: ScriptRead) -> ScriptRead {
         let countAtArrival = stepCount.load(ordering: .relaxed)
         return ScriptRead(read.procedure) { [self] rows, machine, time in

@@ -2,18 +2,20 @@ package import DecreeRows
 package import DecreeShardState
 import Synchronization
 
-/// The rows that a slow script reads on its own thread, without a trip to the table's. After a call has thrown, the run counts for nothing.
+/// A fixed state of the table that a slow script reads on its own thread, without a switch to the table's thread. Once a call has thrown,
+/// the run's result is discarded.
 package final class ScriptView: Sendable {
     private struct State {
-        /// Nil once the view is closed.
+        /// The table's rows. Nil once the view is closed.
         var rows: (any RowsView)?
-        /// The collections that the script has found before it had the view, by their numbers.
+        /// The collections that the script has read before it had the view, by their numbers. Each is compared with the view at its first
+        /// use.
         var unchecked: [UInt64: (key: Key, row: FoundRow)]
         var failure: LockedRows.Failure?
     }
 
     private let state: Mutex<State>
-    /// Nil if no key is locked or has left.
+    /// Kept to detect locked or moved keys. Nil if there are none.
     private let machine: StateMachine?
 
     package init(_ rows: any RowsView, _ machine: StateMachine, collections: [UInt64: (key: Key, row: FoundRow)]) {
@@ -23,7 +25,7 @@ package final class ScriptView: Sendable {
 
     var failure: LockedRows.Failure? { state.withLock { $0.failure } }
 
-    /// The row may have expired.
+    /// Returns the key's row, or nil if it has none. The caller has to check whether it has expired.
     package func row(of key: Key) throws -> FoundRow? {
         try read { rows in
             if let blocker = blocker(to: key) { throw blocker }
@@ -52,7 +54,8 @@ package final class ScriptView: Sendable {
         try state.withLock { state in
             do {
                 guard let rows = state.rows else { throw LockedRows.Failure.unavailable }
-                // A collection's row has the sum of its elements' checksums. So the same row stands for the same elements.
+                // Fail if the collection has changed since the script read its row. The row holds the sum of the elements' checksums, so an
+                // unchanged row means unchanged elements.
                 if let collection, let found = state.unchecked.removeValue(forKey: collection), try rows.row(of: found.key) != found.row {
                     throw LockedRows.Failure.conflict
                 }

@@ -3,8 +3,8 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// Runs the slow scripts of the leader's `WaitQueue` on the shard's own thread, one after the other (docs/internals/scripts.md). It also ends
-/// the waits of scripts that are overdue.
+/// Runs the scripts that exceed the budget of the table's thread (docs/internals/scripts.md). They wait in the leader's `WaitQueue`, and
+/// run one after the other on a thread that each shard has for them. This type also fails scripts that have waited or run for too long.
 final class SlowProcedures {
     private typealias Waiter = WaitQueue.Waiter
 
@@ -12,25 +12,27 @@ final class SlowProcedures {
         let waiter: Waiter
         let call: ProcedureCall
         let rows: LockedRows
-        /// The offset under which the script got its time. A clock reset may end during the run.
+        /// The clock offset under which the script got its time. It is saved, since a clock reset may change the offset during the run.
         let clockOffset: ClockOffset
         let startedAt: Instant
-        /// The engine's count of kills when the run began. `SCRIPT KILL` does not mean a script that waits for its next run.
+        /// The engine's count of `SCRIPT KILL` calls when the run began. Only a later call kills this run, and not one that came while the
+        /// script waited.
         let killCount: Int
     }
 
     private let port: any ProcedurePort
     private let replica: Replica
     private let requestTimeout: TimeSpan
-    /// The thread is busy while this is set, also after the script has been answered.
+    /// The run that occupies the script thread. It stays set until the thread is free, even if the script has been answered already.
     private var run: Run?
-    /// When a run was last answered or in overtime. One that is stopped is no progress: endless scripts would otherwise all get their turns.
+    /// When a run last finished or was in overtime, which restarts the timeouts of waiting scripts. A stopped run does not count: otherwise
+    /// a queue of endless scripts would all get their turns.
     private var runAdvancedAt: Instant = .zero
     /// Called after each run.
     var onFinish: () -> Void = {}
     /// Whether the conditions of this command's last attempt have failed.
     var hasConflicted: (CommandID) -> Bool = { _ in false }
-    /// Called when an entry has gone before quick scripts that `LogTail` may know already.
+    /// Called when an entry has been queued ahead of budgeted scripts, which invalidates the forecast of `LogTail`.
     var onReorder: () -> Void = {}
 
     init(port: any ProcedurePort, replica: Replica, requestTimeout: TimeSpan) {
@@ -39,7 +41,7 @@ final class SlowProcedures {
         self.requestTimeout = requestTimeout
     }
 
-    /// The replica is gone, and a script may outlive it. Its thread must not wait for rows.
+    /// A running script may outlive the replica. Fail its reads, so that its thread does not wait for rows forever.
     deinit { run?.rows.fail(.unavailable) }
 
     private var waiting: WaitQueue { replica.proposals.waiting }
@@ -49,7 +51,8 @@ final class SlowProcedures {
         if waiting.running === run.waiter { run.rows.tableHasAdvanced() } else { run.rows.fail(.unavailable) }
     }
 
-    /// A script's view may be the reader that stops the table, while the script waits for that table. So it runs again without one.
+    /// Fails a run that has a view, so that it runs again without one. The view's open read may be what blocks the table, while the script
+    /// waits for that table.
     func giveViewUp() { if let rows = run?.rows, rows.hasView { rows.fail(.unreadableView) } }
 
     func endOverdueWaits() {
@@ -73,21 +76,22 @@ final class SlowProcedures {
             run.waiter.isInOvertime = true
             runAdvancedAt = now
         }
-        // The engine stops a script at its limit, unless its thread hangs.
+        // The engine stops a script at its limit by itself. Answer here only some time later, in case its thread hangs.
         guard excess >= overtime + requestTimeout / 10 else { return }
         refuse(run.waiter, "ERR the script has run for more than half of request-timeout: nothing was written")
     }
 
-    /// A wait counts only from the last sign that the work before it goes on. A backlog is no reason to fail.
+    /// Whether a script has waited too long. The wait counts only from the last progress of the work ahead of it, since a backlog is no
+    /// reason to fail.
     private func isOverdue(_ waiter: Waiter, at now: Instant) -> Bool {
         let progressAt = max(runAdvancedAt, replica.stepAppliedAt)
         guard let lockedSince = waiter.lockedSince else { return now - max(waiter.since, progressAt) >= requestTimeout / 5 * 4 }
-        // That work may have nothing to do with the script's locks.
+        // That progress may have nothing to do with the script's locks, so a wait for locks also has an absolute limit.
         return now - max(lockedSince, progressAt) >= requestTimeout / 2 || now - lockedSince >= requestTimeout * 10
     }
 
     private func startNext() {
-        // The table lacks what earlier leaders have left in the log.
+        // No script starts until the table has applied what earlier leaders have left in the log.
         guard waiting.procedureCount > 0, replica.status.isReadable, replica.isTableCurrent, let time = replica.expiry.shardTime,
             let waiter = waiting.waiters.first(where: { $0.isSlow && ($0.state == .awaitsThread || $0.state == .retrying) }),
             let call = waiter.proposal.call, !replica.proposals.hasScript(before: waiter)
@@ -113,8 +117,8 @@ final class SlowProcedures {
         endRun()
     }
 
-    /// An event loop that went through these keys would miss its heartbeats, and the next leader would run the script again.
-    /// So the script's thread encodes the entry, which then counts as one that writes all keys.
+    /// Proposes a result with very many keys. The script's thread encodes the entry, which then counts as one that writes all keys. If the
+    /// event loop went through the keys, it would miss its heartbeats, and the next leader would run the script again.
     private func proposeLong(_ result: ProcedureResult, of run: Run) {
         port.encode { [call = run.call, preconditions = run.rows.preconditions, offset = run.clockOffset, level = replica.status.level] in
             call.entry(result.transaction, preconditions, offset, at: level).bytes
@@ -145,7 +149,8 @@ final class SlowProcedures {
         }
         guard run.killCount == port.killCount else { return refuse(run.waiter, Procedure.killedText) }
         if let result {
-            // The effects of an earlier script may fail, and then this one was stopped by a state that never exists.
+            // If the stopped script has read an earlier script's unapplied effects, its rows become conditions. Those effects may fail, and
+            // then a state that never existed would have stopped it.
             let expected: [ExpectedRow] = run.rows.usesUnapplied ? run.rows.expectedRows : []
             return propose(Transaction(conditions: [], expected: expected, commands: [], reply: result.effects.reply), of: run, onlyTime)
         }

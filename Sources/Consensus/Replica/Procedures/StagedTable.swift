@@ -1,15 +1,15 @@
 import DecreeRows
 import DecreeShardState
 
-/// Too much work for the table's thread, or a question that only the table as a whole can answer.
+/// Thrown when a procedure can't run on the table's thread: it exceeds its budget, or asks what the staged rows can't answer.
 struct NeedsOwnThread: Error {}
 
-/// A table's rows, and over them what unapplied commands will make of some keys. Each call costs steps, and throws `NeedsOwnThread` once
-/// there are none left. Confined to the table's thread.
+/// A table's rows, overlaid in memory with the changes that unapplied commands will make to some keys. Each call costs steps, and throws
+/// `NeedsOwnThread` once there are none left. Confined to the table's thread.
 final class StagedTable: Rows {
-    /// What outlasts a job.
+    /// The staged changes, which pass from one `ProcedureJob` to the next.
     struct Memory: Sendable {
-        /// Nil for a key that will not exist.
+        /// The staged row of each key. The value is nil for a key that will not exist.
         fileprivate var rows: [HashedKey: FoundRow?] = [:]
         fileprivate var elements: [UInt64: SortedMap] = [:]
         fileprivate var nextCollection: UInt64 = ExpectedRow.firstProvisionalID
@@ -35,7 +35,7 @@ final class StagedTable: Rows {
 
     func reserveCollection() -> UInt64 { exchange(&memory.nextCollection, with: memory.nextCollection + 1) }
 
-    /// The table has caught up with the key's staged commands.
+    /// Drops the key's staged row and elements, so that reads see the applied ones again.
     func forget(_ key: HashedKey) {
         if case .collection(let collection)? = memory.rows.removeValue(forKey: key)??.content { memory.elements[collection.id] = nil }
     }
@@ -52,12 +52,12 @@ final class StagedTable: Rows {
 
     // MARK: Reading
 
-    /// Also a row that has expired after the base's time.
+    /// Returns the key's staged row, or else its applied one. The row may have expired between `base.time` and `time`.
     func row(of key: Key) throws -> FoundRow? {
         try charge(Self.rowSteps)
         if !memory.rows.isEmpty, let row = memory.rows[HashedKey(key)] { return row }
         guard let row = try base.found(at: key, reading: .max) else { return nil }
-        // Pages have their digest at hand, and a change copies few of them.
+        // Only a flat string is charged by its length. A paged one has its digest stored, and a change copies few of its pages.
         if case .string(.flat(let value)) = row.content { try charge(value.count / Self.bytesOfStep) }
         return row
     }
@@ -74,7 +74,7 @@ final class StagedTable: Rows {
     func length(of key: Key) throws -> Int? { try string(of: key, reading: 0)?.count }
     func collection(of key: Key) throws -> Collection? { try existing(key)?.collection() }
 
-    /// A staged row has no slot yet, and no client can have watched it.
+    /// Returns the key's metadata. A staged row reports the slot 0: it has no slot yet, and no client can have watched it.
     func state(of key: Key) throws -> KeyState? {
         try charge(Self.rowSteps)
         let staged = memory.rows[HashedKey(key)].map { row in
@@ -93,7 +93,8 @@ final class StagedTable: Rows {
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
         try charge(Self.rowSteps)
-        // A page that is cut short here uses up the steps.
+        // Read no more than the budget pays for. If that cuts the result short, the charge below throws, so no caller sees a partial
+        // result.
         let limit = min(limit, stepsLeft / Self.elementSteps + 1)
         let layers = memory.elements[collection].map { [$0] } ?? []
         let found = try LayeredElements(layers).elements(in: range, limit: limit) { range, limit in
@@ -103,7 +104,7 @@ final class StagedTable: Rows {
         return found
     }
 
-    // Nothing that is staged depends on these: a command that lists keys changes none, and a flush is not staged.
+    // These four ignore staged rows. No staged row depends on them: a command that lists keys changes none, and a flush is not staged.
     func keys(after id: UInt64, limit: Int) -> [(id: UInt64, key: Key)] { [] }
     var count: UInt64 { base.count }
     var others: OtherDatabases { base.others }
@@ -163,7 +164,7 @@ final class StagedTable: Rows {
 
     func removeElements(of collection: Collection) { memory.elements[collection.id] = nil }
 
-    // `LogTail` sets the time. It stages neither a flush nor keys that move, which use the others.
+    // These do nothing. `LogTail` sets the time itself, and stages neither flushes nor key transfers, which are what calls the other three.
     func advance(to time: UInt64) {}
     func forgetTime() {}
     func removeAll() {}

@@ -2,11 +2,13 @@ import DecreeCommands
 import DecreePaxos
 import DecreeShardState
 
-/// Takes the queries that the clients of all nodes send to this replica, and sends back their answers.
+/// Receives the queries that the clients of all nodes send to this replica, and sends back their answers. Most go straight to the replica's
+/// `ReadQueue`. Some take several steps, and have a helper here: `WATCH`, blocking commands, reads of all keys, and a backup's query for
+/// the end of the log.
 final class ClientQueries {
     /// The replica's server. It carries out the commands that `WATCH` and blocked clients need.
     weak var executor: (any CommandExecutor)?
-    /// Nil before the first blocked client.
+    /// The clients that wait in commands such as `BLPOP`. Nil until the first one blocks.
     private(set) var blockedClients: BlockedClients?
     private var toldLevelAt: [NodeID: Instant] = [:]
     private let node: NodeID
@@ -54,9 +56,10 @@ final class ClientQueries {
         default:
             let id = QueryID(node: origin, token: token)
             if case .part(let read) = query, let holder = read.holder { transactions.renew(holder) }
-            // A node repeats overdue reads. The first copy's answer serves both.
+            // Ignore a duplicate. A node repeats overdue reads, and the first copy's answer serves both.
             guard !replica.reads.contains(id) else { return }
-            // Releases 0.4.0 to 0.6.0 name no connections just after a reconnect, so this read may have to follow one of those.
+            // Releases 0.4.0 to 0.6.0 send reads without a connection ID just after a reconnect. Refuse this read while such reads are
+            // open, since it may have to follow one of them.
             if origin != node, connection != nil, replica.reads.hasUnnamedReads(of: origin) { return refuse(id, .notLeader(nil)) }
             if case .modifiedSlots(let keys) = query, replica.status.level >= .v3 { watches.expect(keys, for: id) }
             let pipeline = connection == ConnectionID.node.rawValue ? nil : ReadPipeline.ID(node: origin, connection: connection)
@@ -68,7 +71,8 @@ final class ClientQueries {
         }
     }
 
-    /// A node without a replica may only ever read. It needs the feature level to know in which order answers come.
+    /// Sends the group's feature level to `origin`, at most once a second. A node without a replica that only reads would not learn it
+    /// otherwise, and needs it to know in which order answers come.
     func tellLevel(to origin: NodeID) {
         let now: Instant = replica.timing.now
         guard replica.status.level >= .v4, toldLevelAt[origin].map({ now - $0 >= .milliseconds(1000) }) ?? true else { return }
@@ -90,13 +94,15 @@ final class ClientQueries {
     /// Handles a query that the group's feature level does not have yet.
     private func takeBelowLevel(_ token: UInt64, from origin: NodeID) {
         guard replica.status.level == .v1 else { return take(.count, token: token, from: origin) }
-        // A new or restored group is about to raise its level, and a node without a replica can't know. Its `WATCH` would get no version.
+        // Refuse, so that the node retries. A new or restored group is about to raise its level, which a node without a replica can't know,
+        // and its `WATCH` would get no version now.
         loopback.send(.queryRefused(token: token, replica.notLeader), to: origin)
     }
 
     // MARK: Answers
 
-    /// Returns true if the answer is to one step of a longer query, which then goes on.
+    /// Passes an answer to the helper whose multi-step query it belongs to. Returns false if there is none, and the caller has to deliver
+    /// it.
     func takes(_ answer: ReplicaAnswer) -> Bool {
         watches.takes(answer) || keyLists.takes(answer) || backups.takes(answer) || blockedClients?.typeChecks.takes(answer) == true
     }

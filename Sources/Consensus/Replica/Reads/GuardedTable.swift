@@ -3,7 +3,7 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// Refuses the reads at once that open writes concern, unless the table has applied those meanwhile.
+/// Wraps a table so that it refuses an inline read until it has applied the open writes of that read's keys (see `OpenWrites`).
 final class GuardedTable: InlineTable {
     private let table: any InlineTable
     private let horizon: ReadHorizon

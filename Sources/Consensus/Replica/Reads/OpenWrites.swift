@@ -4,10 +4,11 @@ import DecreeShardState
 import DequeModule
 import Synchronization
 
-/// The entries that a client may have seen, and that a table lacks (docs/internals/distance.md, "Reads below the horizon"). Reads of other keys
-/// need not wait for them. Any thread may ask.
+/// The log entries between the chosen index and the horizon, indexed by the keys that they write (docs/internals/distance.md, "Reads below
+/// the horizon"). Another replica may have shown them to a client, so reads of their keys have to wait for them. Reads of other keys need
+/// not. Thread-safe.
 package final class OpenWrites: Sendable {
-    /// To decode a longer entry would hold up the reader's event loop.
+    /// A longer entry counts as a write of all keys, since decoding it would block the reader's event loop.
     private static let decodedBytesMax: Int = 256 << 10
 
     private struct State {
@@ -15,7 +16,8 @@ package final class OpenWrites: Sendable {
         var undecoded: Deque<SlottedEntry> = []
         var decoded: Deque<(slot: Slot, keys: KeySet)> = []
         var lastWriters: [Key: Slot] = [:]
-        /// Every read needs this slot: its entry is forgotten, or writes everything.
+        /// Every read has to wait for this slot, whatever its keys: the slot is chosen and no longer indexed here, or its entry may write
+        /// any key.
         var floor: Slot = .none
 
         mutating func decode() {
@@ -46,7 +48,7 @@ package final class OpenWrites: Sendable {
 
     package init() {}
 
-    /// `entries` follow those of earlier calls.
+    /// Appends entries, which follow those of earlier calls, and drops the entries up to the slot `chosen`.
     package func add(_ entries: [SlottedEntry], forgettingUpTo chosen: Slot) {
         state.withLock { state in
             state.forget(upTo: chosen)
@@ -54,7 +56,7 @@ package final class OpenWrites: Sendable {
         }
     }
 
-    /// No entry after the returned slot writes one of these keys.
+    /// Returns the slot that a read of these keys has to wait for. No later entry writes one of them.
     package func lastWriter(of keys: some Sequence<Key>) -> Slot {
         state.withLock { state in
             state.decode()

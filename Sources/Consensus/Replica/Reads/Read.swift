@@ -2,7 +2,7 @@ import DecreeCommands
 import DecreePaxos
 import DecreeShardState
 
-/// A query at a replica.
+/// A query that a replica has yet to answer, with the conditions for answering it.
 struct Read {
     enum Result {
         case outcome(Outcome)
@@ -14,13 +14,14 @@ struct Read {
     let arrivedAt: Instant
     /// The ballot under which this replica led, or held a read lease, when the read arrived. Nil for a local read.
     var ballot: Ballot?
-    /// The table has to be given this slot first.
+    /// The read starts only once the table has been given the log up to this slot.
     var needs: Slot = .none
-    /// `ReadHorizon.time` at its arrival.
+    /// The earliest time by which the read may expire keys: `ReadHorizon.time` when it arrived.
     var leastTime: UInt64 = 0
-    /// Nil if the read goes by the time at which the table gets it.
+    /// The time by which keys expire for this read. Nil to use the time at which the table gets the read.
     var time: ReadTime?
-    /// The node's own read waits here for deferred commands. A client's read first tries the log, and a script runs again.
+    /// Whether the read waits at this replica if its keys are locked, as the node's own reads do. Others fail as locked: a client's read
+    /// then goes through the log, and a script runs again.
     var waitsForLocks = false
     var result: Result?
 }
@@ -33,8 +34,8 @@ struct QueryID: Hashable {
 
 /// The receiver of a read's answer.
 enum Reader {
-    /// The read is linearizable. The node may be this one.
+    /// A client of some node, perhaps of this one. Its read is linearizable.
     case client(QueryID)
-    /// The read comes from this replica's table with bounded staleness, whichever node leads.
+    /// A caller on this node. It reads this replica's table with bounded staleness, whichever node leads.
     case local((ServiceReply) -> Void)
 }

@@ -2,15 +2,17 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// What a linearizable read has to see if it arrives at one moment (docs/internals/distance.md).
+/// The part of the log that a linearizable read has to see if it arrives at a given moment (docs/internals/distance.md). It reaches beyond
+/// the chosen index when followers may learn first that a slot is chosen.
 struct ReadHorizon: Sendable {
     private(set) var chosenUpTo: Slot
-    /// `Group.horizon`.
+    /// The horizon (`Group.horizon`): no replica takes a later slot for chosen.
     private(set) var upTo: Slot
-    /// The newest time in an open entry. A client may have been told that a key had expired by then.
+    /// The newest time in an open entry. Reads must not use an earlier one, since a client may have been told that a key had expired by
+    /// then.
     private(set) var time: UInt64 = 0
     private var ballot: Ballot?
-    /// Nil while the horizon is the chosen index.
+    /// The entries between the chosen index and the horizon. Nil while there are none.
     private var open: OpenWrites?
 
     init(chosenUpTo: Slot = .none) {
@@ -18,7 +20,8 @@ struct ReadHorizon: Sendable {
         upTo = chosenUpTo
     }
 
-    /// Call this after each step of the group. Earlier copies stay valid for their moments.
+    /// Catches up with the group's status. The replica does this after each step of the group, so that no read uses an outdated horizon. An
+    /// earlier copy of this value stays valid for the reads that arrived when it was made.
     mutating func follow(_ status: GroupStatus, entriesAfter: (Slot) -> [SlottedEntry]) {
         guard status.horizon > status.chosenUpTo, status.readsUnder != nil else { return self = ReadHorizon(chosenUpTo: status.chosenUpTo) }
         if ballot != status.readsUnder {
@@ -36,8 +39,8 @@ struct ReadHorizon: Sendable {
 
     /// The slot that the table has to have for a read of these keys.
     func slot(for keys: some Sequence<Key>) -> Slot {
-        guard let open else { return upTo }
-        return min(open.lastWriter(of: keys), upTo)
+        guard let writes = open else { return upTo }
+        return min(writes.lastWriter(of: keys), upTo)
     }
 
     func slot(for query: Query) -> Slot {

@@ -4,18 +4,19 @@ package import DecreeRows
 package import DecreeShardState
 import Synchronization
 
-/// The lease of a leader or a holder, as all event loops of its node see it (docs/internals/reads.md). The replica's loop publishes each change before it
-/// sends anything that follows from the change.
+/// Shares the lease of a leader, or of a follower with a read lease, with all event loops of its node, so that they can answer reads inline
+/// (docs/internals/reads.md). The replica's loop publishes each change before it sends any message that follows from the change.
 package final class ReadLease: Sendable {
-    /// Plain values only: each step compares them, and each check copies them.
+    /// What the lease allows, and until when. It has only plain values, since each step of the replica compares it, and each check copies
+    /// it.
     struct Terms: Equatable {
         let endsAt: Instant
         let chosenUpTo: Slot
         let horizon: Slot
         let level: FeatureLevel
-        /// Nil where keys expire by the log's time alone.
+        /// Converts this node's clock to the group's time. Nil where keys expire by the log's time alone.
         let clockLead: GroupClock.Lead?
-        /// The pauses of the machine that `endsAt` takes into account.
+        /// How many pauses of the machine `endsAt` takes into account. A further pause voids the lease.
         let pauseCount: Int
     }
 
@@ -33,7 +34,7 @@ package final class ReadLease: Sendable {
     /// When a client has last read under this lease.
     var checkedAt: Instant { state.withLock { $0.checkedAt } }
 
-    /// Nil ends the lease.
+    /// Replaces the lease's terms. Nil ends the lease.
     func publish(_ terms: Terms?, below horizon: ReadHorizon = ReadHorizon()) {
         state.withLock { state in
             state.terms = terms
@@ -41,7 +42,8 @@ package final class ReadLease: Sendable {
         }
     }
 
-    /// Nil unless the lease holds. The result covers the requests that have arrived before this call, and no others.
+    /// Returns a table for linearizable reads, or nil if the lease does not hold. It may answer only requests that arrived before this
+    /// call.
     package func check(for table: any InlineTable, _ clocks: any Clocks) -> LeasedTable? {
         let pauseCount: Int = leases.pauseCount(clocks)
         var guarded: GuardedTable?
@@ -70,10 +72,11 @@ package struct LeasedTable {
         self.level = level
     }
 
-    /// Nil if the read has to take the way through the replica's queue. Nothing has happened then.
+    /// Answers the query inline. Nil if it has to go through the replica's queue instead, and nothing has happened then.
     package func answer(_ query: Query) -> Outcome? { isKnownToGroup(query) ? table.answerInline(query, at: point) : nil }
 
-    /// `InlineTable.lendString`.
+    /// Passes the key's string to `body` without a copy, as `InlineTable.lendString` does. Returns false if the read has to go through the
+    /// replica's queue.
     package func lendString(of key: Key, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
         (level >= .newest || isKnownToGroup(.get(key: key))) && table.lendString(of: key, at: point, to: body)
     }

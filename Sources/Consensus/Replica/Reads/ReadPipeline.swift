@@ -8,11 +8,11 @@ import DequeModule
 final class ReadPipeline {
     struct ID: Hashable {
         let node: NodeID
-        /// Nil for all reads of a node whose link names no connections, as those of release 0.3.0 do not.
+        /// The client's connection. Nil if the node sends no connection IDs, as in release 0.3.0: all its reads then share one pipeline.
         let connection: UInt64?
     }
 
-    /// Names a read that the table has. It is void once the pipeline has paused.
+    /// Refers to a read that has been started, so that its result can be recorded. It is void once the pipeline has paused.
     struct Ticket {
         let pipeline: ReadPipeline
         fileprivate let number: Int
@@ -24,7 +24,7 @@ final class ReadPipeline {
         func record(_ result: Read.Result) { if let index { pipeline.reads[index].result = result } }
     }
 
-    /// Nil for a single read that keeps no order with others.
+    /// The connection that the reads come from. Nil for a single read that keeps no order with others.
     let id: ID?
     private(set) var reads: Deque<Read> = []
     private var firstNumber = 0
@@ -49,7 +49,8 @@ final class ReadPipeline {
         return reads.removeFirst()
     }
 
-    /// Drops all answers, also those that are yet to come. They would be older than the next answer to the first read.
+    /// Stops starting reads, because the first has to be repeated. Drops all answers, also those that are yet to come, since they would be
+    /// older than the next answer to the first read.
     func pause() {
         for index in 0..<startedCount { reads[index].result = nil }
         firstNumber += exchange(&startedCount, with: 0)

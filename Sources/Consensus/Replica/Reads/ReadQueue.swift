@@ -4,32 +4,34 @@ import DecreePaxos
 import DecreeShardState
 import DequeModule
 
-/// The places where a replica's reads wait: for slots, for the table, for the log's time, for locks, and for a quorum. None of them knows of
-/// a connection's order, which `ReadPipeline` keeps.
+/// The queues in which a replica's reads wait: for slots, for the table, for the log's time, for locks, and for a quorum to confirm the
+/// leader. None of them knows of the order within a connection, which `ReadPipeline` keeps.
 struct ReadQueue {
-    /// This many queries are worth a call of the table while the event loop still takes requests.
+    /// A batch of this many queries goes to the table immediately, so that the table works while the event loop still takes requests.
     static let batchSize = 16
 
     private var pipelines: [ReadPipeline.ID: ReadPipeline] = [:]
-    /// The clients' reads in all pipelines.
+    /// The IDs of the clients' reads in all pipelines.
     private var ids: Set<QueryID> = []
     private var openCount = 0
-    /// Ascending by slot.
+    /// The pipelines with a read that waits until the table has been given a slot, ascending by that slot.
     private var waiting: Deque<(needs: Slot, ballot: Ballot?, pipeline: ReadPipeline)> = []
-    /// The table answers in this order. It has yet to get the last ones, whose queries are `gathered`.
+    /// The started reads, in the order in which the table answers. The last ones have not been sent to it yet: their queries are in
+    /// `unsentQueries`.
     private var reading: Deque<ReadPipeline.Ticket> = []
     private(set) var gathered: [Query] = []
-    /// The time that the linearizable reads among `gathered` need. Nil if there are none.
+    /// The earliest time by which the linearizable reads in `unsentQueries` may expire keys. Nil if there are none.
     private(set) var leastTime: UInt64?
     /// When the table last answered a read, or got one while it had none.
     private var progressAt: Instant = .zero
-    /// Another thread answers these, in this order.
+    /// The reads that take too long for the table's thread. Another thread answers them, in this order.
     var long: Deque<ReadPipeline.Ticket> = []
-    /// The first read of each depends on a key that has expired after the log's time.
+    /// The pipelines that are paused until the log's time advances, since their first read depends on a key that has expired after that
+    /// time.
     var postponed: [ReadPipeline] = []
-    /// The first read of each waits for deferred commands.
+    /// The pipelines that are paused because their first read has met locked keys.
     var locked: [ReadPipeline] = []
-    /// The table has answered these while no lease held.
+    /// The reads that the table has answered while no lease held. They wait until a quorum confirms that this replica still leads.
     var confirming: Deque<(read: Read, outcome: Outcome)> = []
     var isConfirmationWanted = false
 
@@ -102,7 +104,7 @@ struct ReadQueue {
         return reading.removeFirst()
     }
 
-    /// Tells the table to drop its first reads, as far as they have arrived before `moment`.
+    /// Tells the table to drop the reads at the front of its queue that arrived before `moment`.
     func drop(arrivedBefore moment: Instant, at table: any TablePort) {
         let handedCount = reading.count - gathered.count
         let overdueCount = reading.prefix(handedCount).prefix { $0.arrivedAt < moment }.count

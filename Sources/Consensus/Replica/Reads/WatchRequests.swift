@@ -3,9 +3,10 @@ import DecreeShardState
 
 /// The leader's side of `WATCH`, from feature level 3 on. Keys that are absent and have no version get one through the log.
 ///
-/// The versions are read like any other query, in the order of arrival: a node of release 0.2.0 sends the client's next reads along.
+/// The versions are read like any other query, in the order of arrival. That order matters, since a node of release 0.2.0 sends the
+/// client's next reads without waiting for the answer to `WATCH`.
 final class WatchRequests {
-    /// The keys of the reads that are under way, once for each copy of a request.
+    /// The keys of each `WATCH` whose read is in flight. A request that its node has repeated has one list for each copy.
     private var reading: [QueryID: [[[UInt8]]]] = [:]
     /// Carries out a command like one of this node's clients.
     private let execute: (Command, @escaping (ServiceReply) -> Void) -> Void
@@ -38,7 +39,8 @@ final class WatchRequests {
         return keys
     }
 
-    /// The keys may never be free when a read comes. In the log it waits only for the commands before it.
+    /// Reads the versions of locked keys through the log. A plain read might never find the keys free, but in the log it waits only for the
+    /// commands before it.
     private func readInLog(_ keys: [[UInt8]], for id: QueryID) {
         let read = Transaction(conditions: [], commands: [.query(.modifiedSlots(keys: keys))])
         execute(.mutation(.transaction(read))) { [self] reply in

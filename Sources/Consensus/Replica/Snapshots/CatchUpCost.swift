@@ -8,7 +8,7 @@ package struct CatchUpCost: Hashable {
     /// Count and size of the rows that were read recently. Both are halved now and then, so that old rows weigh less.
     private var rowCount: UInt64 = 0
     private var rowBytes: UInt64 = 0
-    /// The newest snapshot that has been made; nil before the first.
+    /// The newest snapshot that has been made. Nil before the first, and after a failed attempt.
     private var newest: SnapshotOffer?
 
     package init() {}
@@ -22,7 +22,7 @@ package struct CatchUpCost: Hashable {
         }
     }
 
-    /// After nil, for a snapshot that could not be made, peers get the log.
+    /// Records the newest snapshot. `offer` is nil if none could be made, and peers then get the log.
     package mutating func made(_ offer: SnapshotOffer?) { newest = offer }
 
     package enum Choice: Hashable {
@@ -38,8 +38,8 @@ package struct CatchUpCost: Hashable {
         let (product, overflows) = UInt64(max(0, from.distance(to: through) + 1)).multipliedReportingOverflow(by: rowBytes / rowCount)
         let logBytes = overflows ? .max : product
         guard logBytes >= Self.logBytesMin, logBytes / 2 > tableBytes else { return .log }
-        // An older snapshot would not do, and the table may have grown since.
-        guard let newest, newest.slot >= from else { return .logUntilSizeIsKnown }
-        return logBytes / 2 > newest.byteCount ? .snapshot : .log
+        // Only a snapshot that reaches `from` tells the size. An older one would not help the peer, and the table may have grown since.
+        guard let offer = newest, offer.slot >= from else { return .logUntilSizeIsKnown }
+        return logBytes / 2 > offer.byteCount ? .snapshot : .log
     }
 }

@@ -1,4 +1,4 @@
-/// What a disk lacks to make or receive a snapshot.
+/// The free bytes and inodes that a disk lacks to make or receive a snapshot.
 package struct DiskShortage: Hashable, Sendable, CustomStringConvertible {
     package let bytes: UInt64
     package let inodes: UInt64

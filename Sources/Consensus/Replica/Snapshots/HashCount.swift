@@ -12,15 +12,15 @@ struct HashCount: Hashable {
         let isCopy: Bool
     }
 
-    /// False if the node has voted already.
+    /// Records the node's vote. Returns false if it has voted already.
     mutating func add(_ hash: TableHash, from node: NodeID) -> Bool {
         guard !votes.contains(where: { $0.node == node }) else { return false }
         votes.append(Vote(node: node, hash: hash.value, isCopy: hash.isCopy))
         return true
     }
 
-    /// The hash that a quorum had, not counting copies. If all voters have the same hash, copies count as well: no other table is left to
-    /// compare with.
+    /// Returns the hash that a quorum has reported, not counting copies, or nil if there is none. If all voters have the same hash, copies
+    /// count as well: no other table is left to compare with.
     func agreed(_ electorate: Electorate) -> UInt64? {
         let counted = votes.filter { electorate.voters.contains($0.node) }
         if let first = counted.first, counted.count == electorate.voters.count, counted.allSatisfy({ $0.hash == first.hash }) {

@@ -16,7 +16,7 @@ package struct SnapshotComparison: Hashable {
         case isWrong
         /// Some replicas had other rows, and no hash has a quorum.
         case disputed
-        /// Too few have answered.
+        /// Too few replicas have answered, and none has contradicted the snapshot.
         case unverified
     }
 
@@ -47,7 +47,7 @@ package struct SnapshotComparison: Hashable {
         if hash.slot == rows.slot { _ = count.add(hash, from: node) }
     }
 
-    /// Nil if there is nothing to do yet.
+    /// Returns the verdict, or the replicas that have to be asked for their hashes. Nil while it is too early for either.
     package mutating func step(_ electorate: Electorate, at now: Instant) -> Step? {
         if let agreed = count.agreed(electorate) { return .decided(agreed == rows.value ? .agreed : .isWrong) }
         let silent = electorate.voters.filter { node in !count.votes.contains { $0.node == node } }

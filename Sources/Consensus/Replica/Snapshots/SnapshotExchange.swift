@@ -2,8 +2,9 @@ import DecreePaxos
 import DecreeShardState
 import DequeModule
 
-/// Everything that one shard on one node does with snapshots: it fetches one, serves others, and makes and reads them for backups. Confined
-/// to its shard's thread.
+/// Drives everything that one replica does with snapshots, which let a replica catch up when the log that it lacks is compacted. It fetches
+/// one in chunks (`SnapshotFetch`), serves its own to peers (`SnapshotServing`), and makes and reads them for backups. An offer describes a
+/// snapshot that storage has ready, and is passed on only after a `SnapshotComparison`. Confined to its shard's thread.
 final class SnapshotExchange {
     /// The most requests of administrators that may wait for the disk.
     static let requestsMax = 8
@@ -25,13 +26,14 @@ final class SnapshotExchange {
     private var comparisons: [(comparison: SnapshotComparison, recipient: Recipient)] = []
     /// The last comparison in which the rows differed and no hash had a quorum.
     private var disputed: (dispute: TableDispute, at: Instant)?
-    /// What the disk lacked for the last snapshot, unless one has found room since.
+    /// What the disk lacked for the last snapshot, and when. Nil once a later snapshot has had enough free space.
     private var lacked: (shortage: DiskShortage, at: Instant)?
-    /// A node that lacks a snapshot keeps asking. If no new dispute or shortage arises for this long, the last one is over.
+    /// How long a dispute or a disk shortage is reported after it last occurred. A node that lacks a snapshot keeps asking, so a problem
+    /// that lasts would recur within this time.
     private static let problemMemory = TimeSpan.milliseconds(30_000)
     /// Peers whose program can't read this node's snapshots. Each is reported once.
     private var outdatedPeers: Set<NodeID> = []
-    /// Peers that have asked for rows which the log had dropped because of its size.
+    /// Peers that have asked for log entries which were already dropped because the log was too large.
     private var overtakenPeers: Set<NodeID> = []
     var onProblem: (ShardProblem) -> Void = { _ in }
 
@@ -50,7 +52,7 @@ final class SnapshotExchange {
     }
 
     private var timing: any TimingPort { replica.timing }
-    /// The voters to compare with; nil while the program of some member can't compare.
+    /// The voters whose hashes a snapshot is compared with. Nil while some member runs a release that can't compare.
     private var electorate: Electorate? { replica.status.level >= .v2 ? replica.tableElectorate : nil }
 
     var deadline: Instant { comparisons.reduce(fetch.deadline) { min($0, $1.comparison.deadline) } }
@@ -87,7 +89,7 @@ final class SnapshotExchange {
             let start = replica.group.logStart(for: node, atLeast: Slot(request.atLeast), isLogFull: overtakenPeers.remove(node) != nil)
             loopback.send(start.map { .snapshotChunk(SnapshotChunk($0)) } ?? .snapshotUnavailable, to: node)
         case .snapshotWanted(let request) where request.supportedLevel < replica.group.settings.supportedLevel.rawValue:
-            // The peer gets a snapshot from a node of its own release, or after its upgrade.
+            // The peer's release is too old to read this node's snapshot. It gets one from a node of its own release, or after its upgrade.
             loopback.send(.snapshotUnavailable, to: node)
             if outdatedPeers.insert(node).inserted { onProblem(.tooOldForSnapshot(node)) }
         case .snapshotWanted(let request):
@@ -106,7 +108,8 @@ final class SnapshotExchange {
     func completed(_ event: StorageEvent) {
         switch event {
         case .snapshotSealed(let slot):
-            // A replica keeps a hash that it was asked for. So the comparison finds it, however long the snapshot takes from here.
+            // Ask for the hashes now, while all replicas still have this slot's. A replica keeps a hash that it was asked for, so the
+            // comparison finds it however long the snapshot takes from here.
             for node in electorate?.voters ?? [] { loopback.send(.rowsHashWanted(slot: slot.rawValue), to: node) }
         case .snapshotLacksSpace(let lacking):
             if shortage == nil { onProblem(.snapshotLacksSpace(lacking)) }
@@ -152,7 +155,7 @@ final class SnapshotExchange {
         let electorate = self.electorate
         var decided: [(SnapshotOffer, SnapshotComparison.Verdict, Recipient)] = []
         for index in comparisons.indices.reversed() {
-            // There is no electorate if the members have changed meanwhile, and one of them can't answer.
+            // The electorate is nil if a member that can't compare has joined meanwhile. The snapshot then stays unverified.
             switch electorate.map({ comparisons[index].comparison.step($0, at: timing.now) }) ?? .decided(.unverified) {
             case nil: break
             case .ask(let nodes):
@@ -191,7 +194,8 @@ final class SnapshotExchange {
         return true
     }
 
-    /// False if too many requests wait.
+    /// Reads the snapshot's chunk at `offset`. With `isDoubted`, storage first checks the snapshot for damage. Returns false if too many
+    /// requests wait.
     func readSnapshot(slot: Slot, offset: UInt64, isDoubted: Bool = false, completion: @escaping (SnapshotChunk?) -> Void) -> Bool {
         guard localReads.count < Self.requestsMax else { return false }
         if isDoubted { port.judge(slot, .isDoubted) }

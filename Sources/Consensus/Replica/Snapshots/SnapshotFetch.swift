@@ -1,15 +1,15 @@
 package import DecreePaxos
 package import DecreeShardState
 
-/// The receiving side of a snapshot transfer. It pulls: it sends new requests only as earlier pieces are stored, so the disk sets the pace.
+/// The receiving side of a snapshot transfer. It pulls: it sends new requests only as earlier chunks are stored, so the disk sets the pace.
 ///
-/// Pieces are stored in order. After a lost piece, a broken connection or a silent peer, it requests again from the point that the disk has
+/// Chunks are stored in order. After a lost chunk, a broken connection or a silent peer, it requests again from the point that the disk has
 /// reached.
 package struct SnapshotFetch: Hashable {
-    /// How long to wait for the next piece of a transfer. Each timeout doubles this, up to `chunkTimeoutMax`, since the link may be slow.
+    /// How long to wait for the next chunk of a transfer. Each timeout doubles this, up to `chunkTimeoutMax`, since the link may be slow.
     package static let chunkTimeout = TimeSpan.milliseconds(2000)
     private static let chunkTimeoutMax = TimeSpan.milliseconds(16_000)
-    /// How long to wait for the first piece. The peer may have to make the snapshot first, or be down, so then another peer is asked as
+    /// How long to wait for the first chunk. The peer may have to make the snapshot first, or be down, so then another peer is asked as
     /// well.
     package static let firstChunkTimeout = TimeSpan.milliseconds(2000)
     /// The pause after a round in which no peer had a snapshot. It doubles from `pauseMin` up to `pauseMax`.
@@ -33,9 +33,10 @@ package struct SnapshotFetch: Hashable {
     }
 
     package private(set) var need: SnapshotNeed?
-    /// The level that this program supports. A peer with a newer program may have files that this one can't read.
+    /// The feature level that this program supports. Requests name it, since a peer with a newer program may have files that this one can't
+    /// read.
     private let supportedLevel: UInt16
-    /// A witness asks for a `LogStart`, which comes as a snapshot of one piece.
+    /// Whether this replica is a witness. A witness has no keys, so it asks only for a `LogStart`, which comes as a snapshot of one chunk.
     private let isWitness: Bool
     /// Every other node, in the order in which they are asked.
     private var peers: [NodeID] = []
@@ -45,7 +46,7 @@ package struct SnapshotFetch: Hashable {
 
     private enum Phase: Hashable {
         case idle
-        /// Any snapshot at the needed slot or above will do.
+        /// A peer has been asked for any snapshot at the needed slot or above, and no chunk has come yet.
         case asking(until: Instant)
         case receiving(Transfer)
         /// The disk has the whole snapshot.
@@ -57,10 +58,10 @@ package struct SnapshotFetch: Hashable {
         let slot: UInt64
         let byteCount: UInt64
         let hash: UInt64
-        /// The end of what has been handed to the disk, and the end of what the disk has stored.
+        /// The offset up to which chunks have been handed to the disk. `storedUpTo` is how far the disk has stored them.
         var received: UInt64 = 0
         var stored: UInt64 = 0
-        /// The end of what has been requested.
+        /// The offset up to which chunks have been requested.
         var asked: UInt64 = 0
         /// The offset of a gap that has already been requested again.
         var gapAt: UInt64?
@@ -82,7 +83,7 @@ package struct SnapshotFetch: Hashable {
         switch phase {
         case .idle, .installing: .distantFuture
         case .asking(let until), .pausing(let until): until
-        // If no piece is on its way from the peer, the disk is at work, and there is no timeout.
+        // If all requested chunks have come, the transfer waits for the disk, and that has no timeout.
         case .receiving(let transfer): transfer.asked > transfer.received ? transfer.progressedAt + transfer.timeout : .distantFuture
         }
     }
@@ -98,14 +99,15 @@ package struct SnapshotFetch: Hashable {
         }
     }
 
-    /// No peer had a snapshot in the last round. None is being received or installed.
+    /// Whether the fetch pauses because no peer had a snapshot in the last round.
     var isBackingOff: Bool { if case .pausing = phase { true } else { false } }
 
     private var source: NodeID? { peers.isEmpty ? nil : peers[peerIndex % peers.count] }
 
     // MARK: Input
 
-    /// `others` are all nodes but this one. The leader has enough to do, so it is asked last.
+    /// Starts to fetch a snapshot that meets `need`, unless one is already arriving or being installed. `others` are all nodes but this
+    /// one. The leader is the busiest, so a full replica asks it last.
     package mutating func wanted(_ need: SnapshotNeed, others: [NodeID], leader: NodeID?, at now: Instant) -> [Action] {
         self.need = need
         peers = others.sorted { rank($0, need, leader) < rank($1, need, leader) }
@@ -127,7 +129,7 @@ package struct SnapshotFetch: Hashable {
             guard transfer.matches(chunk) else { return chunk.slot == transfer.slot ? restart(now) : [] }
             return take(chunk, &transfer, now)
         case .asking, .pausing:
-            // The piece may also come from a peer that was asked earlier and had to make the snapshot first.
+            // Accept a first chunk from any peer. One that was asked earlier may answer late, because it had to make the snapshot first.
             guard chunk.offset == 0, let index = peers.firstIndex(of: node) else { return [] }
             peerIndex = index
             refusals = 0
@@ -148,7 +150,8 @@ package struct SnapshotFetch: Hashable {
         }
     }
 
-    /// After a restart the disk may have more than this process has received. The transfer then continues from there.
+    /// Records that the disk has stored the bytes below `upTo`, and requests more chunks or installs the snapshot. After a restart the disk
+    /// may have more than this process has received, and the transfer then continues from there.
     package mutating func stored(slot: Slot, upTo: UInt64, at now: Instant) -> [Action] {
         guard let need, case .receiving(var transfer) = phase, transfer.slot == slot.rawValue else { return [] }
         transfer.stored = min(max(transfer.stored, upTo), transfer.byteCount)
@@ -190,7 +193,7 @@ package struct SnapshotFetch: Hashable {
     private mutating func take(_ chunk: SnapshotChunk, _ transfer: inout Transfer, _ now: Instant) -> [Action] {
         defer { phase = .receiving(transfer) }
         guard chunk.offset <= transfer.received else {
-            // A piece before this one was lost. It is requested again once; the timeout takes care of further losses.
+            // A chunk before this one was lost. It is requested again once; the timeout takes care of further losses.
             guard transfer.gapAt != transfer.received else { return [] }
             transfer.gapAt = transfer.received
             transfer.asked = transfer.received
@@ -255,14 +258,14 @@ package struct SnapshotFetch: Hashable {
     }
 
     private func rank(_ node: NodeID, _ need: SnapshotNeed, _ leader: NodeID?) -> (Int, UInt16) {
-        // The leader knows best which slots the full replicas need from a witness.
+        // A witness asks the leader first, which knows best which slots the full replicas need from a witness.
         if isWitness, node == leader { return (-1, 0) }
         return (node == leader ? 2 : node == need.peer ? 0 : 1, node.rawValue)
     }
 
     private static func end(of chunk: SnapshotChunk) -> UInt64 { chunk.offset + UInt64(chunk.bytes.count) }
 
-    /// All pieces have the same size, except the last.
+    /// Whether the chunk has its expected length. All chunks have the same size, except the last.
     private static func isWhole(_ chunk: SnapshotChunk) -> Bool {
         end(of: chunk) == min(chunk.byteCount, chunk.offset + UInt64(SnapshotChunk.bytesMax))
     }

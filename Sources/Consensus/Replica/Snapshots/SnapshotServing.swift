@@ -2,7 +2,7 @@ package import DecreePaxos
 package import DecreeShardState
 import DequeModule
 
-/// The sending side of snapshot transfers. It reads pieces from disk as peers request them, a few at a time. A slow peer sends few
+/// The sending side of snapshot transfers. It reads chunks from disk as peers request them, a few at a time. A slow peer sends few
 /// requests, and costs nothing.
 package struct SnapshotServing {
     package static let readsMax = 8
@@ -13,13 +13,13 @@ package struct SnapshotServing {
     package static let logRetention = TimeSpan.milliseconds(30_000)
 
     package enum Action: Hashable {
-        /// A snapshot is wanted. The caller has to answer with `offered`.
+        /// Storage has to provide a snapshot at this slot or above. The caller has to report the result to `snapshotOffered`.
         case offer(atLeast: Slot)
         case read(ChunkRequest)
         case send(ServiceMessage, NodeID)
     }
 
-    /// Ascending by node.
+    /// The peers that have asked for snapshots, ascending by node.
     private var requesters: [Requester] = []
     private var reads: [UInt64: NodeID] = [:]
     private var isOffering = false
@@ -27,7 +27,7 @@ package struct SnapshotServing {
 
     private struct Requester {
         let node: NodeID
-        /// In order of arrival. The first request of a transfer has slot 0 until a snapshot is offered.
+        /// The peer's unanswered requests, in order of arrival. The first request of a transfer has slot 0 until a snapshot is offered.
         var requests: Deque<SnapshotRequest> = []
         var readCount = 0
         var slot = Slot.none
@@ -38,7 +38,8 @@ package struct SnapshotServing {
 
     package var load: Int { reads.count + requesters.reduce(0) { $0 + $1.requests.count } }
 
-    /// The slots that follow the snapshots under way. Their receivers will continue with the log from there.
+    /// The first slot after each snapshot that a peer has recently fetched from. The log has to be kept from there, since the peer will
+    /// continue with it.
     package func needed(at now: Instant) -> [Slot] {
         requesters.filter { $0.slot > .none && now < $0.lastRequestAt + Self.logRetention }.map(\.slot.next)
     }
@@ -47,7 +48,7 @@ package struct SnapshotServing {
         let index = requesterIndex(of: node, now)
         requesters[index].lastRequestAt = now
         if request.slot == 0 {
-            // This is a new transfer, so the peer no longer waits for the pieces of the old one.
+            // This is a new transfer, so the peer no longer waits for the chunks of the old one.
             requesters[index].requests.removeAll()
         }
         guard requesters[index].requests.count < Self.requestsPerPeerMax, !requesters[index].requests.contains(request) else { return [] }
@@ -55,7 +56,7 @@ package struct SnapshotServing {
         return proceed(isLeader: isLeader)
     }
 
-    /// Has to follow each `offer` action, with nil if no snapshot can be made.
+    /// Handles the result of an `offer` action, and has to follow each one. `offer` is nil if no snapshot can be made.
     package mutating func offered(_ offer: SnapshotOffer?, isLeader: Bool) -> [Action] {
         isOffering = false
         var actions: [Action] = []
@@ -75,7 +76,8 @@ package struct SnapshotServing {
         return actions + proceed(isLeader: isLeader)
     }
 
-    /// `chunk` is nil if the snapshot is not kept any more. Returns nil if the token does not come from a `read` action.
+    /// Sends a chunk that storage has read to its peer, and starts further reads. `chunk` is nil if the snapshot is not kept any more.
+    /// Returns nil if the token does not come from a `read` action.
     package mutating func read(_ request: ChunkRequest, _ chunk: SnapshotChunk?, isLeader: Bool) -> [Action]? {
         guard let node = reads.removeValue(forKey: request.token) else { return nil }
         let message = chunk.map(ServiceMessage.snapshotChunk) ?? .snapshotUnavailable
@@ -86,13 +88,14 @@ package struct SnapshotServing {
         return [.send(message, node)] + proceed(isLeader: isLeader)
     }
 
-    /// A leader reads only one piece at a time, so that its disk has time for its log.
+    /// Starts as many reads as the limits allow, and asks for a snapshot if a peer waits for one. A leader reads only one chunk at a time,
+    /// so that its disk has time for its log.
     private mutating func proceed(isLeader: Bool) -> [Action] {
         let readsMax = isLeader ? 1 : Self.readsMax
         var actions: [Action] = []
-        var isMoving = true
-        while isMoving {
-            isMoving = false
+        var hasStartedRead = true
+        while hasStartedRead {
+            hasStartedRead = false
             for index in requesters.indices where reads.count < readsMax && requesters[index].readCount < Self.readsPerPeerMax {
                 guard let request = requesters[index].requests.first, request.slot != 0 else { continue }
                 requesters[index].requests.removeFirst()
@@ -101,7 +104,7 @@ package struct SnapshotServing {
                 nextToken += 1
                 reads[nextToken] = requesters[index].node
                 actions.append(.read(ChunkRequest(token: nextToken, slot: Slot(request.slot), offset: request.offset)))
-                isMoving = true
+                hasStartedRead = true
             }
         }
         if !isOffering, let atLeast = requesters.compactMap({ $0.requests.first }).filter({ $0.slot == 0 }).map(\.atLeast).max() {
@@ -111,7 +114,8 @@ package struct SnapshotServing {
         return actions
     }
 
-    /// The peer's index in `requesters`, which holds at most as many peers as the cluster file has nodes.
+    /// Returns the peer's index in `requesters`, and adds the peer if it is new. None is ever removed: there are at most as many as the
+    /// cluster file has nodes.
     private mutating func requesterIndex(of node: NodeID, _ now: Instant) -> Int {
         if let index = requesters.firstIndex(where: { $0.node == node }) { return index }
         let index = requesters.firstIndex { $0.node > node } ?? requesters.count

@@ -4,7 +4,7 @@ import DequeModule
 
 /// Compares the tables of a shard's replicas. Each replica sends its hashes to the leader, which logs the hash of a quorum.
 final class TableHashExchange {
-    /// Further requests for a hash of the rows are dropped, and the peers retry.
+    /// The most requests for a hash of the rows that may wait. Further ones are dropped, and the peers retry.
     private static let requestersMax: Int = 16
 
     private let replica: Replica
@@ -59,7 +59,7 @@ final class TableHashExchange {
         }
     }
 
-    /// A peer wants to verify its snapshot.
+    /// Asks the table for the hash that its rows had at `slot`. The peer `node` needs it to verify its snapshot.
     func hashRows(at slot: Slot, for node: NodeID) {
         guard !replica.isWitness, requesters.count < Self.requestersMax else { return }
         requesters.append(node)

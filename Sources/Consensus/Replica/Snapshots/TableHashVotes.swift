@@ -9,11 +9,11 @@ package struct TableHashVotes: Hashable {
     /// How long to wait for votes that may settle a difference.
     package static let answerTimeout = TimeSpan.milliseconds(2000)
 
-    /// Ascending.
+    /// The votes for each slot, ascending by slot.
     private var polls: [Poll] = []
     /// When an agreement was last written to the log.
     private var agreedAt: Instant?
-    /// Tables differ, and none of them has a quorum of the votes. The next agreement ends the dispute.
+    /// Set while tables differ and no hash has a quorum of the votes. The next agreement ends the dispute.
     package private(set) var dispute: TableDispute?
 
     private struct Poll: Hashable {
@@ -23,7 +23,7 @@ package struct TableHashVotes: Hashable {
         var differsSince: Instant?
         /// The hash that a quorum had.
         var agreed: UInt64?
-        /// The agreement is in the log, or soon will be.
+        /// Whether the agreed hash is in the log, or soon will be.
         var isLogged = false
     }
 
@@ -56,7 +56,8 @@ package struct TableHashVotes: Hashable {
         dispute = nil
         let differing = polls[index].count.votes.filter { $0.hash != agreed }.map(\.node)
         result.differing = wasAgreed ? differing.filter { $0 == node } : differing
-        // A replica whose table differs has to learn of it. That is worth a log entry at any time.
+        // Log an agreement only once per `agreementIntervalMin`, unless a table differs: its replica has to learn of that from the log
+        // without delay.
         let isDue = agreedAt.map { now >= $0 + Self.interval } ?? true
         guard !polls[index].isLogged, isDue && !wasAgreed || !result.differing.isEmpty else { return result }
         polls[index].isLogged = true
@@ -68,11 +69,11 @@ package struct TableHashVotes: Hashable {
     /// When an unsettled difference becomes a dispute.
     package var deadline: Instant { polls.compactMap(\.differsSince).min().map { $0 + Self.answerTimeout } ?? .distantFuture }
 
-    /// A new dispute; nil if it is already known, or if there is none.
+    /// Turns a difference that has stayed unsettled for too long into a dispute. Returns the dispute only if none was known before.
     package mutating func tick(at now: Instant) -> TableDispute? {
         guard now >= deadline else { return nil }
         let isKnown = dispute != nil
-        // The newest slot wins, because replicas keep their hashes of the last slots only.
+        // Report the newest slot that differs, because replicas keep their hashes of the last slots only.
         for index in polls.indices {
             guard let since = polls[index].differsSince, now >= since + Self.answerTimeout else { continue }
             polls[index].differsSince = nil
@@ -81,7 +82,7 @@ package struct TableHashVotes: Hashable {
         return isKnown ? nil : dispute
     }
 
-    /// Nil for a slot that is older than all those kept.
+    /// Returns the index of the slot's poll, and adds the poll if it is new. Nil if `polls` is full, and the slot is older than all in it.
     private mutating func pollIndex(of slot: Slot) -> Int? {
         if let index = polls.firstIndex(where: { $0.slot == slot }) { return index }
         var index = polls.firstIndex { $0.slot > slot } ?? polls.count
@@ -98,9 +99,9 @@ package struct TableHashVotes: Hashable {
 /// Tables that differ at one slot while no hash has a quorum. An operator has to say which of them is right.
 package struct TableDispute: Hashable, Sendable {
     package let slot: Slot
-    /// The hashes cover only the tables' rows.
+    /// Whether the hashes cover only the tables' rows, as when a snapshot is compared.
     package let isOfRows: Bool
-    /// Ascending by node.
+    /// The hash of each node's table, ascending by node.
     package let tables: [Table]
 
     package struct Table: Hashable, Sendable {

@@ -1,14 +1,15 @@
 package import DecreePaxos
 
-/// How many pieces of a transfer may be requested and not yet stored. The window doubles as long as that makes the transfer faster. So it
+/// How many chunks of a snapshot may be requested and not yet stored. The window doubles as long as that makes the transfer faster. So it
 /// adapts to the link, with its delay and bandwidth, and to the disk.
 package struct TransferWindow: Hashable {
     package static let least = 4
     package static let most = 32
 
     package private(set) var chunks = TransferWindow.least
+    /// This transfer's limit for the window, which falls after a lost chunk.
     private var most = TransferWindow.most
-    /// The current measurement runs from byte `start`, which was stored at `startedAt`, to byte `end`.
+    /// The current measurement of throughput runs from `startOffset`, which was stored at `startedAt`, to `endOffset`.
     private var start: UInt64 = 0
     private var startedAt: Instant
     private var end: UInt64 = 0
@@ -17,7 +18,8 @@ package struct TransferWindow: Hashable {
 
     package init(at now: Instant) { startedAt = now }
 
-    /// `asked`: the end of what has been requested so far.
+    /// Records that the disk has stored the bytes below `upTo`, and doubles the window if throughput has risen by a quarter. `asked` is the
+    /// offset up to which chunks have been requested.
     package mutating func stored(upTo: UInt64, asked: UInt64, at now: Instant) {
         guard upTo >= end, upTo > start else { return }
         let seconds = (now - startedAt).milliseconds / 1000
@@ -31,7 +33,8 @@ package struct TransferWindow: Hashable {
         end = max(asked, upTo + 1)
     }
 
-    /// Something was lost, so the window shrinks. A peer of the first release drops requests beyond a few pieces.
+    /// Halves the window after a lost chunk, and keeps it from growing again: a peer of the first release drops requests beyond a few
+    /// chunks.
     package mutating func missed() {
         most = max(Self.least, chunks / 2)
         chunks = most

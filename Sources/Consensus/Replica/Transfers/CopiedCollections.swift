@@ -5,20 +5,21 @@ import DequeModule
 struct CopiedCollections {
     private struct Progress {
         let key: [UInt8]
-        /// Elements from here on have not been copied yet. Nil once all have been.
+        /// The subkey from which elements have not been copied yet. Nil once all have been.
         var next: [UInt8]?
-        /// How many elements it had at most when its copy began.
+        /// An upper bound for the collection's elements when its copy began.
         let size: Int
-        /// Its part of `changed`.
+        /// How many entries of `changedElements` belong to this collection.
         var changedCount: Int = 0
-        /// An upper bound for its original elements that are not copied yet.
+        /// An upper bound for the elements that the collection had when its copy began, and that are not copied yet.
         var firstLeft: Int
-        /// `firstLeft`, plus the elements that have changed ahead of the copy.
+        /// An estimate of all elements left to copy: `originalRemainingCount`, plus those that have changed where the copy has not been
+        /// yet.
         var left: Int
-        /// The sum of the checksums of the elements from `next` on. Nil once the collection has changed.
+        /// The sum of the checksums of the elements from `nextSubkey` on, to detect lost elements. Nil once the collection has changed.
         var unreadHash: UInt64?
 
-        func hasCopied(_ place: [UInt8]) -> Bool { next.map(place.precedes) ?? true }
+        func hasCopied(_ subkey: [UInt8]) -> Bool { next.map(subkey.precedes) ?? true }
     }
 
     typealias Unfinished = (id: UInt64, key: [UInt8], next: [UInt8], limit: Int)
@@ -28,9 +29,9 @@ struct CopiedCollections {
 
     private var progress: [UInt64: Progress] = [:]
     private var ids: [[UInt8]: UInt64] = [:]
-    /// May still name collections that are finished or forgotten.
+    /// The IDs of the collections whose original elements are being copied. Some may be finished or forgotten already.
     private var unfinished: Deque<UInt64> = []
-    /// The collections whose original elements have been copied. The copy chases what writers add to them.
+    /// The IDs of the collections whose original elements have been copied. The elements that writers have added since are still to come.
     private var growing: Deque<UInt64> = []
     private var changed = UniqueQueue<ElementChange>()
 
@@ -39,23 +40,24 @@ struct CopiedCollections {
     /// An estimate of the elements that have yet to be copied, or copied again.
     var backlog: Int { growing.reduce(changed.count) { sum, id in sum + (progress[id].map { $0.next == nil ? 0 : max($0.left, 0) } ?? 0) } }
 
-    /// How many elements a collection has at most. Only a list has one for each that a client sees: the other kinds also have indexes.
+    /// An upper bound for the element rows of a collection. A list has one for each element that a client sees. The other kinds also have
+    /// index rows.
     static func size(of collection: Collection) -> Int { Int(min(collection.count, 1 << 48)) * (collection.kind == .list ? 1 : 4) }
 
-    /// The receiver has the elements of the key's collection below `next`.
+    /// Starts to track a collection whose elements below the subkey `next` have been read for the receiver.
     mutating func add(_ collection: Collection, key: [UInt8], next: [UInt8], unreadHash: UInt64?) {
         let id = collection.id
         let count = Self.size(of: collection)
-        // The collection has been renamed.
+        // A collection that is tracked already has been renamed, so forget its former key.
         if let former = progress[id] { ids[former.key] = nil }
         progress[id] = Progress(key: key, next: next, size: count, firstLeft: count, left: count, unreadHash: unreadHash)
         ids[key] = id
         unfinished.append(id)
     }
 
-    /// Call it after reading `key` again. `id` is the key's collection, or nil if it has none. Returns whether the receiver has the same
-    /// collection. The remains of a different collection must not be copied into the key: its elements stay in the table for a while, or
-    /// belong to another key by now.
+    /// Compares a key that has just been read again with the collection that is tracked for it. `id` is the key's collection now, or nil if
+    /// it has none. Returns true if they are the same. Otherwise it forgets the tracked one, whose remaining elements must not be copied
+    /// into the key: they stay in the table for a while, or belong to another key by now.
     mutating func confirm(_ key: [UInt8], has id: UInt64?) -> Bool {
         guard let known = ids[key] else { return false }
         if known != id {
@@ -65,7 +67,8 @@ struct CopiedCollections {
         return known == id
     }
 
-    /// Whether a collection still has some of its first elements to copy.
+    /// Returns whether a collection still has original elements to copy. On the way, it drops finished collections from the front of
+    /// `unfinishedIDs`, and moves those with only added elements to `growingIDs`.
     mutating func hasUnfinished() -> Bool {
         while let id = unfinished.first {
             if let copied = progress[id], copied.next != nil {
@@ -108,7 +111,7 @@ struct CopiedCollections {
         progress[id]?.unreadHash? &-= elements.checksumSum
     }
 
-    /// Whether an unchanged collection has ended without the elements that its row sums up.
+    /// Whether elements are missing: the collection is unchanged and fully read, but their checksums do not add up to the hash in its row.
     func lacksElements(_ id: UInt64) -> Bool { progress[id].map { $0.next == nil && $0.unreadHash ?? 0 != 0 } ?? false }
 
     mutating func note(_ change: ElementChange) -> Effect {
@@ -123,7 +126,8 @@ struct CopiedCollections {
         return .copiedAgain
     }
 
-    /// Forgets a collection that has many more changes than elements, as a queue soon has. Returns its key, which has to be copied again from the start.
+    /// Forgets a collection that has many more changes than elements, as a busy queue soon has. Returns its key, which has to be copied
+    /// again from the start, or nil if the collection stays.
     mutating func dropIfOutdated(_ id: UInt64, slack: Int) -> [UInt8]? {
         guard let copied = progress[id], copied.changedCount > 2 * copied.size + slack else { return nil }
         ids[copied.key] = nil
@@ -132,7 +136,7 @@ struct CopiedCollections {
         return copied.key
     }
 
-    /// Changed elements with the keys of their collections, ascending by collection and place.
+    /// Removes and returns changed elements, with the keys of their collections, ascending by collection and subkey.
     mutating func takeChanges(atMost limit: Int) -> [(key: [UInt8], change: ElementChange)] {
         let taken = changed.removeFirst(atMost: limit).sorted {
             $0.collection == $1.collection ? $0.subkey.precedes($1.subkey) : $0.collection < $1.collection

@@ -6,7 +6,7 @@ import DequeModule
 struct CopyBacklog {
     enum Step {
         case read(Read)
-        /// Little enough is left to copy it while no shard serves the keys.
+        /// Stop serving the keys: so little is left that it can be copied while no shard serves them.
         case handOver
         /// The keys have been handed over, and nothing is left to copy.
         case finish
@@ -23,12 +23,12 @@ struct CopyBacklog {
     private enum FirstPass {
         /// The scan has not reached the rows with higher ids.
         case scanning(after: UInt64)
-        /// The first `changedKeyCount` of `changedKeys` changed before the scan ended. Some of them have never been copied.
+        /// The scan has ended. The first `changedKeyCount` of `changedKeys` changed before that, and some of them have never been copied.
         case scanned(changedKeyCount: Int)
         case complete
     }
 
-    /// Beyond this many, changed keys are copied first, which bounds their memory.
+    /// With more changed keys than this, they are copied before all else, which bounds their memory.
     private static let changedKeysMax: Int = 65_536
 
     var collections = CopiedCollections()
@@ -36,7 +36,8 @@ struct CopyBacklog {
     /// Keys that the scan has found, and that have not been read.
     private var scannedKeys: Deque<[UInt8]> = []
     private var changedKeys = UniqueQueue<[UInt8]>()
-    /// The last step has read all changed keys. Each of them might have been a large collection.
+    /// Whether the last step that read changed keys has read them all, and no collection has been continued since. The hand-over waits for
+    /// such a step, since any changed key might be a large collection.
     private var hasReadChangedKeys: Bool = false
 
     var isFirstPass: Bool { if case .complete = firstPass { false } else { true } }
@@ -46,10 +47,10 @@ struct CopyBacklog {
     /// Whether the log has changed the key since its last read began.
     func hasChanged(_ key: Key) -> Bool { changedKeys.contains(key) }
 
-    /// How many changed rows wait. Nil while other rows have yet to be copied for the first time.
+    /// Returns how many changed rows wait to be copied again. Nil while other rows have yet to be copied for the first time.
     mutating func changedRowCount() -> Int? { isFirstPass || collections.hasUnfinished() ? nil : changedKeys.count + collections.backlog }
 
-    /// `next` is the cursor of the scan's next page, or 0 after its last page.
+    /// Queues the keys of one page of the scan. `next` is the cursor of the next page, or 0 after the last one.
     mutating func add(scanned keys: [[UInt8]], next: UInt64) {
         scannedKeys += keys.filter { !changedKeys.contains($0) }
         firstPass = next == 0 ? .scanned(changedKeyCount: changedKeys.count) : .scanning(after: next)
@@ -57,7 +58,8 @@ struct CopyBacklog {
 
     /// Queues the changes within `keys`, and charges `throttle` for those that delay the end of the copy.
     mutating func add(_ changes: KeyChanges, in keys: KeyBounds, _ sizes: BatchSizes, charging throttle: inout WriteThrottle) {
-        // The first pass ends however much changes behind it, unless a collection grows ahead of it.
+        // Changes during the first pass are free, unless too many keys pile up. That pass ends however much changes behind it, and only a
+        // collection that grows ahead of it delays it.
         let isThrottled: Bool = !isFirstPass || changedKeys.count > Self.changedKeysMax
         for change in changes.changes where keys.contains(change.key) {
             if changedKeys.append(change.key), isThrottled { throttle.added(1, perStep: sizes.keys.count) }
@@ -71,8 +73,8 @@ struct CopyBacklog {
         }
     }
 
-    /// Rows that were never copied come before changed ones. Otherwise hot keys would starve them.
-    /// - Parameter isStalled: holding writes back does not shrink the backlog.
+    /// Chooses the next step, and removes its rows from the backlog. Rows that were never copied come before changed ones, which would
+    /// otherwise starve them. `isStalled` says that holding writes back does not shrink the backlog.
     mutating func nextStep(_ sizes: BatchSizes, isStalled: Bool, isHandedOver: Bool) -> Step {
         if changedKeys.count > Self.changedKeysMax { return takeChangedKeys(sizes) }
         if !scannedKeys.isEmpty { return takeScannedKeys(sizes) }
@@ -80,12 +82,12 @@ struct CopyBacklog {
         if collections.hasUnfinished() { return continueCopy(of: collections.nextUnfinished(elementCount: sizes.elements.count)) }
         if case .scanned(let changedKeyCount) = firstPass, changedKeyCount > 0 { return takeChangedKeys(sizes) }
         firstPass = .complete
-        // The same keys change again and again. After the hand-over, only the commands on the moving keys wait.
+        // If the same keys change again and again, hand over with what is left. After that, only the commands on the moving keys wait.
         if isStalled { return .handOver }
         if let growing = collections.nextGrowing(elementCount: sizes.elements.count) { return continueCopy(of: [growing]) }
         if collections.changedCount > sizes.elements.count { return takeChangedElements(sizes) }
         if changedKeys.count > (hasReadChangedKeys ? sizes.keys.count : 0) { return takeChangedKeys(sizes) }
-        // The rest takes one or two more steps.
+        // What is left takes one or two more steps, which is little enough for the hand-over.
         if !isHandedOver { return .handOver }
         if !changedKeys.isEmpty { return takeChangedKeys(sizes) }
         if collections.changedCount > 0 { return takeChangedElements(sizes) }

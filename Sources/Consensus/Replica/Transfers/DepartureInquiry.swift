@@ -3,13 +3,14 @@ import DecreePaxos
 import DecreeShardState
 import DecreeSharding
 
-/// Finds out for a group that begins empty which keys a lost group of its shard has given away (docs/internals/moving-keys.md, "A shard that
-/// begins empty"). It asks every shard that the map leads these keys to, since the first receiver may have been lost too.
+/// Finds out which keys a shard has given to other shards, after it has lost all its replicas and begun again empty
+/// (docs/internals/moving-keys.md, "A shard that begins empty"). It asks every shard that these keys pass through according to the map,
+/// since the first receiver may have been lost too.
 final class DepartureInquiry {
-    /// One step of the keys' way.
+    /// One split or merge that takes keys to `receiver`.
     private struct Move: Hashable {
         let receiver: ShardID
-        /// Nil for a split.
+        /// The shard that is merged into the receiver. Nil for a split.
         let mergedShard: ShardID?
 
         func progress(at receiver: KeyTransfers) -> Progress {
@@ -31,19 +32,20 @@ final class DepartureInquiry {
         let laterMoves: [Move]
     }
 
-    /// The shard serves none of its keys meanwhile, so a receiver that is down must not hold it up for long.
+    /// How long to wait for a silent receiver. The shard serves none of its keys meanwhile, so the wait is short.
     private static let timeMax = TimeSpan.milliseconds(1000)
 
     let history: ShardHistory
     private let endsAt: Instant
     private let departures: [Departure]
-    /// Lacks the moves whose receivers have not answered.
+    /// How far each move has come, according to its receiver. A move is missing until its receiver has answered.
     private var progress: [Move: Progress] = [:]
     private var asked: Set<Move> = []
 
     init(of shard: ShardDescription, in history: ShardHistory, at now: Instant) {
         self.history = history
-        // A shard that has got keys serves none of them again. So it may as well wait to learn whether it has passed all on.
+        // Wait without a limit if this shard is merged away and had got keys from another one. It will not serve those again, so it may as
+        // well wait to learn whether it has passed all keys on.
         let mayBeEmptied = shard.target != nil && (shard.source != nil || history.isTarget(shard))
         endsAt = mayBeEmptied ? .distantFuture : now + Self.timeMax
         let splits = history.receivers(of: shard) + history.removedReceivers(of: shard)
@@ -77,19 +79,20 @@ final class DepartureInquiry {
         }
     }
 
-    /// A shard is removed only after it has got its keys, and passed them on.
+    /// Whether the move's receiver has been removed from the map. That happens only after it has got its keys and passed them on.
     private func isRemoved(_ move: Move) -> Bool { history[move.receiver]?.isRemoved == true }
 
     private func hasPassedOn(_ departure: Departure) -> Bool {
         isRemoved(departure.move) || departure.laterMoves.contains { isRemoved($0) || progress[$0] ?? .untouched != .untouched }
     }
 
-    /// The shard is merged, and all its keys have arrived elsewhere. So the lost group had got them all, and had none left.
+    /// Whether the shard is merged into another one, and all its keys have arrived elsewhere. The lost group had then got all its keys, and
+    /// had none left.
     var isEmptied: Bool {
         departures.last?.move.mergedShard != nil && departures.allSatisfy { hasPassedOn($0) || progress[$0.move] == .arrived }
     }
 
-    /// What the group has to record. Nil while it has to wait for answers.
+    /// Returns the outgoing transfers that the new group has to record in its log. Nil while it has to wait for answers.
     func transfers(numbered attempt: UInt64, at now: Instant) -> [KeyTransfer]? {
         var transfers: [KeyTransfer] = []
         for departure in departures {
@@ -99,7 +102,7 @@ final class DepartureInquiry {
                 guard departure.laterMoves.allSatisfy({ progress[$0] != nil }), progress[move] != nil || now >= endsAt else { return nil }
                 if progress[move] == .untouched { continue }
             }
-            // From `handingOver`, a `KeySender` takes the keys back unless the receiver serves them.
+            // When in doubt, record `handingOver`. From that stage, a `KeySender` takes the keys back unless the receiver serves them.
             let link: KeyTransfer.Link = move.mergedShard == nil ? .split(to: move.receiver.rawValue) : .mergeInto(move.receiver.rawValue)
             transfers.append(KeyTransfer(link, keys: departure.keys, attempt: attempt, stage: hasLeft ? .finished : .handingOver))
         }

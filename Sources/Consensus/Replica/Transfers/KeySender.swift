@@ -5,11 +5,11 @@ package import DecreeRows
 package import DecreeShardState
 package import DecreeSharding
 
-/// Moves keys of this shard to another one while both serve (docs/internals/moving-keys.md). It runs on this shard's leader. The next
-/// leader begins a new attempt.
+/// Moves keys of this shard to another one, the receiver, for a split or a merge while both serve clients (docs/internals/moving-keys.md).
+/// It runs on this shard's leader. Each try is a numbered attempt, and the next leader begins a new one.
 ///
-/// In each step `RowReader` reads some rows, and the other shard writes them. Keys that change meanwhile are copied again. Once few are
-/// left, this shard hands the keys over: it refuses them from then on, the last changes follow, and the other shard serves them.
+/// In each step `RowReader` reads some rows, and the receiver writes them. Keys that change meanwhile are copied again. Once few are left,
+/// this shard hands the keys over: it refuses them from then on, the last changes follow, and the receiver serves them.
 package final class KeySender {
     /// The progress of this node's attempt. A new attempt returns to `copying` from any phase.
     private enum Phase {
@@ -18,7 +18,8 @@ package final class KeySender {
         case copying
         /// The copy continues, because long commands or transactions block the hand-over.
         case awaitingLocks(LockWait)
-        /// No shard serves the keys, so the attempt copies their final state. The values are this shard's at the hand-over.
+        /// No shard serves the keys, so the attempt copies their final state. `time` and `slotsUsed` are this shard's at the hand-over, and
+        /// the receiver continues from them.
         case handedOver(time: UInt64, slotsUsed: UInt64)
         /// The receiver serves the keys, and this shard deletes its rows of them.
         case removingRows
@@ -41,7 +42,7 @@ package final class KeySender {
     private let reader: RowReader
     private let pass = RowPass()
 
-    /// Nil if no transfer has begun, as far as this node knows.
+    /// The stage that the transfer has reached. Nil if it has not begun, as far as this node knows.
     package private(set) var stage: KeyTransfer.Stage?
     /// Why the keys can't move.
     package private(set) var refusal: CommandFailure?
@@ -53,7 +54,7 @@ package final class KeySender {
     /// The libraries that this attempt has sent to the receiver.
     private var libraries: [FunctionLibrary]?
 
-    /// A write of a client is held back for `holdMax` at most.
+    /// `holdMax` is the longest time for which a client's write is held back so that the copy can catch up.
     package init(
         _ receiver: ShardDescription, _ access: TransferAccess, _ timing: any TimingPort, limits: ShardLimits, holdMax: TimeSpan,
         electionTimeout: TimeSpan
@@ -70,7 +71,7 @@ package final class KeySender {
 
     var access: TransferAccess { requests.access }
     var copiedCount: Int { reader.keyCount }
-    /// Counts only the collections that take several steps.
+    /// How many elements have been copied, counting only the collections that take several steps.
     var copiedElementCount: Int { reader.elementCount }
 
     /// Whether the table has to report each change.
@@ -110,7 +111,7 @@ package final class KeySender {
         resetAttempt(to: .stopped)
     }
 
-    /// Call this once the log has recorded that the transfer is called off.
+    /// Stops the transfer for good. This only follows the log, which has to have recorded already that the transfer is called off.
     func callOff() {
         stage = .calledOff
         stop()
@@ -126,7 +127,7 @@ package final class KeySender {
         requests.tick()
     }
 
-    /// `changes` is nil if any key may have changed.
+    /// Queues changed keys to be copied again. `changes` is nil if any key may have changed. Then, or after a flush, a new attempt begins.
     package func changed(_ changes: KeyChanges?) {
         guard needsChanges else { return }
         guard let changes, !changes.isFlushed else { return beginAttempt() }
@@ -175,7 +176,8 @@ package final class KeySender {
         }
     }
 
-    /// The receiver of a merge first deletes the rows that earlier attempts have copied.
+    /// Starts to copy rows. The receiver of a split first gets the function libraries, and that of a merge first deletes the rows that
+    /// earlier attempts have copied.
     private func beginCopy(clearingAfter id: UInt64 = 0) {
         guard access.isMerge else { return copyLibraries { [self] in nextStep() } }
         writeToReceiver(.clear(attempt: attempt, after: pass.position(after: id, access.readReceiver))) { [self] outcome in
@@ -202,7 +204,7 @@ package final class KeySender {
         if heldWrites != holdsWrites { timing.requestIteration() }
     }
 
-    /// A retry may write the same rows twice. Later rows wait until the receiver has acknowledged these.
+    /// Writes rows to the receiver. Later rows wait until it has acknowledged these, since a retry may write the same rows twice.
     private func send(_ rows: [TransferredRow], withOrders: Bool = true) {
         let sentAt: Instant = timing.now
         let onReply: TransferAccess.Completion = { [weak self] reply in
@@ -213,7 +215,7 @@ package final class KeySender {
         requests.writeToReceiver(.put(attempt: attempt, withOrders ? rows : rows.map(Self.withoutOrder)), onReply: onReply)
     }
 
-    /// A receiver below feature level 4 can't read the order of a small collection.
+    /// Returns the row without the element order of a small collection, which a receiver below feature level 4 can't read.
     private static func withoutOrder(_ row: TransferredRow) -> TransferredRow {
         guard case .collection(let key, var collection, let expiresAt, let isNew, let modifiedSlot) = row else { return row }
         collection.order = nil
@@ -248,14 +250,15 @@ package final class KeySender {
         requests.writeToReceiver(command, then: measured)
     }
 
-    /// Every shard has the same function libraries. The receiver gets them from this shard until it serves its keys.
+    /// Sends the function libraries to the receiver, unless this attempt has sent the same ones. Every shard has the same libraries, and
+    /// the receiver gets them from this shard until it serves its keys.
     private func copyLibraries(then: @escaping () -> Void) {
         requests.read(.libraries) { [self] outcome in
             guard case .values(let all) = outcome else { return retryLater() }
             let found: [FunctionLibrary] = all.compactMap { $0.flatMap { try? FunctionLibrary(bytes: $0) } }
             guard found != libraries else { return then() }
             libraries = found
-            // One entry might not hold all libraries.
+            // Send each library by itself, since one log entry might not hold them all.
             send([.load([], .flush)] + found.map { .load([$0], .replace) }, then: then)
         }
     }
@@ -265,7 +268,8 @@ package final class KeySender {
         writeToReceiver(.libraries(attempt: attempt, first)) { [self] _ in send(Array(changes.dropFirst()), then: then) }
     }
 
-    /// Only checksums name the absent keys, so the receiver gets the versions of all of them.
+    /// Sends the versions that `WATCH` has given to absent keys. These keys are stored only as checksums, and can't be filtered by range,
+    /// so the receiver gets all of them.
     private func copyAbsentKeys(then: @escaping () -> Void) {
         requests.read(.absentKeys) { [self] outcome in
             guard case .value(let bytes?) = outcome, let absent = try? AbsentKeys(bytes: bytes) else { return retryLater() }
@@ -279,11 +283,11 @@ package final class KeySender {
     private func handOver() {
         invariant(reader.backlog.hasReadScannedKeys && reader.outbox.isEmpty, "every key has been copied once before the hand-over")
         if !reader.throttle.isDraining { releaseWrites() }
-        // The script would run in vain, and the commands behind it would miss the keys' move.
+        // Wait for a script that is in overtime. It would run in vain, and the commands behind it would miss the keys' move.
         guard !access.hasLongScript() else { return wait { $0.nextStep() } }
         requests.write(.handOver(receiver: receiver.id.rawValue, attempt: attempt)) { [self] outcome in
             guard outcome != .failed(.locked) else { return awaitLocks() }
-            // Holding writes back would not bring an overdue decision sooner either.
+            // Release held writes after any other outcome. If a transaction's decision is overdue, holding them would not bring it sooner.
             releaseWrites()
             phase = .copying
             guard outcome != .failed(.undecided) else { return wait(Self.undecidedDelay) { $0.nextStep() } }
@@ -294,7 +298,8 @@ package final class KeySender {
         }
     }
 
-    /// The copy keeps following the writes of long commands. If one long command follows another, new writes have to wait.
+    /// Tries the hand-over again later, and meanwhile keeps copying what long commands write. If one long command follows another, new
+    /// writes have to wait.
     private func awaitLocks() {
         let current: LockWait = lockWait ?? LockWait(since: timing.now)
         phase = .awaitingLocks(current)
@@ -302,7 +307,8 @@ package final class KeySender {
         wait { $0.nextStep() }
     }
 
-    /// Keys that have expired during the hand-over are gone for the receiver's first command.
+    /// Tells the receiver to serve the keys. It gets this shard's current time, so that keys which have expired during the hand-over are
+    /// gone for its first command.
     private func open() {
         guard case .handedOver(let time, let slotsUsed) = phase, reader.outbox.isEmpty else {
             violated("the receiver opens only after the hand-over, and with all rows that were read")

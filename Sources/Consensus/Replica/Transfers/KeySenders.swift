@@ -4,7 +4,7 @@ import DecreeRows
 package import DecreeShardState
 import DecreeSharding
 
-/// All shards that get keys from this one, on the node that leads it.
+/// Owns one `KeySender` for each shard that gets keys from this one. They run only while this node leads the shard.
 final class KeySenders {
     /// What the senders need of their replica.
     struct Host {
@@ -21,7 +21,8 @@ final class KeySenders {
     private let senders: [KeySender]
     private let host: Host
     private let timing: any TimingPort
-    /// False until a shard that comes from a split is known to have its keys. It would give an empty range away.
+    /// Whether this shard has its own keys. One that comes from a split must not pass keys on before it is known to have them, or it would
+    /// give an empty range away.
     private var hasKeys: Bool
     private var ballot: Ballot?
     private var asksAt = Instant.distantFuture
@@ -68,12 +69,12 @@ final class KeySenders {
 
     func tick() {
         if timing.now >= asksAt { ask() }
-        // The holds of several senders must not add up.
+        // End all holds as soon as one runs out, so that a write does not wait for several senders in turn.
         if senders.contains(where: \.isHoldOver) { for sender in senders { sender.endHold() } }
         for sender in senders { sender.tick() }
     }
 
-    /// A new leader resumes the transfers that the log shows as begun.
+    /// Stops all senders when the leadership changes. If this node is the new leader, resumes the transfers that the log shows as begun.
     func followLeader(_ ballot: Ballot?) {
         guard !senders.isEmpty, ballot != self.ballot else { return }
         self.ballot = ballot
@@ -108,7 +109,7 @@ final class KeySenders {
             return .progress("waits until the shard that it names after 'from' has got its keys")
         }
         let refusal = sender.refusal
-        // The cause of the refusal may be gone.
+        // Start again even after a refusal, since its cause may be gone.
         sender.start()
         switch refusal {
         case .shardNotEmpty?: return .error("\(sender.receiver.name) has keys of its own: keys can only move to a shard that has none")
@@ -140,7 +141,7 @@ final class KeySenders {
         }
     }
 
-    /// Leaves out transfers that were refused.
+    /// The progress of each transfer that has begun and was not refused. Empty unless this node leads.
     var progress: [KeyMoveProgress] {
         guard ballot != nil else { return [] }
         return senders.filter { $0.refusal == nil }.compactMap { sender in
@@ -157,7 +158,8 @@ final class KeySenders {
 package struct KeyMoveProgress: Hashable, Sendable {
     package let receiver: ShardID
     package let isMerge: Bool
-    /// A merged shard is needed as long as other participants may ask it about a transaction.
+    /// Whether the merged shard still has records of transactions across shards. It can't be removed while other participants may ask it
+    /// about one.
     package let hasParts: Bool
     package let stage: KeyTransfer.Stage
     package let copiedCount: Int

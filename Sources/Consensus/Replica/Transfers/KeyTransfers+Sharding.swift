@@ -3,7 +3,7 @@ package import DecreeShardState
 package import DecreeSharding
 
 extension KeyTransfers {
-    /// What the table of a shard says once all its splits and merges are finished.
+    /// Makes the transfers that a shard's table records once all its splits and merges are finished.
     package init(finished shard: ShardDescription, in history: ShardHistory) {
         func transfer(_ link: KeyTransfer.Link, _ keys: KeyRange, _ stage: KeyTransfer.Stage, attempt: UInt64 = 1) -> KeyTransfer {
             KeyTransfer(link, keys: KeyBounds(keys), attempt: attempt, stage: stage)
@@ -18,7 +18,8 @@ extension KeyTransfers {
         self.init(all)
     }
 
-    /// Keys that the shard has handed over, and that this description still gives it.
+    /// Returns a range that the shard has handed over although `shard` still assigns it, which shows that the description is outdated. Nil
+    /// if there is none.
     package func handedOverPart(of shard: ShardDescription) -> KeyBounds? {
         all.first { $0.hasLeft && shard.keys.contains($0.keys.lower) && $0.link != shard.target.map { .mergeInto($0.rawValue) } }?.keys
     }

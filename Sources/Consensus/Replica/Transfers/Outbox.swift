@@ -1,7 +1,7 @@
 import DecreeShardState
 import DequeModule
 
-/// The rows that a split has read, and that its receiver does not have yet.
+/// The rows that a split or merge has read, and has not yet sent to the receiving shard.
 struct Outbox {
     private var rows: Deque<TransferredRow> = []
 
@@ -26,7 +26,7 @@ struct Outbox {
         if !part.isEmpty { rows.append(.elements(key: key, part)) }
     }
 
-    /// The first rows that fit into `byteCount`, or a single larger one.
+    /// Removes and returns the first rows that fit into `byteCount`, or a single larger one.
     mutating func take(byteCount: Int) -> [TransferredRow] {
         var taken = [TransferredRow]()
         var remaining = byteCount

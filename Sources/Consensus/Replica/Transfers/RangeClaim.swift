@@ -8,7 +8,7 @@ final class RangeClaim {
 
     private let range: KeyRange
     private var keys: KeyBounds { KeyBounds(range) }
-    /// The keys have yet to come from another shard.
+    /// Whether the shard comes from a split, so that its keys have to come from another shard.
     private let isAwaited: Bool
     private var settings: ShardServer.Settings
     private let replica: Replica
@@ -21,11 +21,12 @@ final class RangeClaim {
     private var inquiry: DepartureInquiry?
     private var ballot: Ballot?
     private var ballotSince: Instant = .zero
-    /// The log has the range. That does not change while this process runs.
+    /// Whether the log has the shard's range. Once true, that does not change while this process runs.
     private var isRecorded: Bool = false
-    /// The log has this range or an earlier one, so the table refuses the keys that have not arrived.
+    /// Whether the log has this range or an earlier one. The table then refuses the keys that have not arrived.
     private var hasSomeRange: Bool = false
-    /// The map merges keys into the shard, and its table might take them for absent. So scripts must not use them here.
+    /// Whether scripts must not use the keys that the map merges into this shard. Without a range in its log, the table might take those
+    /// keys for absent.
     private var hidesMergedKeys: Bool = false
     private(set) var deadline: Instant = .distantFuture
 
@@ -40,10 +41,11 @@ final class RangeClaim {
         use(settings)
     }
 
-    /// The leader is about to know more. A script that strayed now would be taken for one across shards from then on.
+    /// Whether scripts have to wait until the leader has read the range, which it is about to do. A script that used a merged key now would
+    /// be remembered as one that needs several shards.
     var holdsScripts: Bool { hidesMergedKeys && replica.status.level >= .v3 }
 
-    /// Nil unless the replica awaits its range. Only a leader counts the time.
+    /// How long this replica has waited for its range as the leader; zero if it does not lead. Nil unless it awaits its range.
     var wait: TimeSpan? {
         guard replica.hasTable, replica.awaitsRange else { return nil }
         return ballot == nil ? .zero : replica.timing.now - ballotSince
@@ -63,9 +65,9 @@ final class RangeClaim {
 
     func tick() {
         guard !isRecorded else { return }
-        // The holder of a read lease runs scripts too, so it has to know whether the log has a range.
-        let ofHolder: Ballot? = hidesMergedKeys ? replica.status.readsUnder : nil
-        let current: Ballot? = replica.status.level >= .v3 ? replica.status.leads ?? ofHolder : nil
+        // A follower with a read lease runs scripts too, so it also has to find out whether the log has a range.
+        let readLeaseBallot: Ballot? = hidesMergedKeys ? replica.status.readsUnder : nil
+        let current: Ballot? = replica.status.level >= .v3 ? replica.status.leads ?? readLeaseBallot : nil
         if current != ballot {
             ballot = current
             ballotSince = replica.timing.now
@@ -81,7 +83,7 @@ final class RangeClaim {
 
     /// Proposes the first range of an empty group. Returns false if that has to wait.
     private func establish() -> Bool {
-        // An outdated cluster file may lack shards to which a lost group of this shard has given keys.
+        // Wait for the agreed map. An outdated cluster file may lack shards to which a lost group of this shard has given keys.
         guard knowsMap, replica.status.leads != nil else { return false }
         guard let command = firstCommand() else { return false }
         replica.proposeOwn(.transfer(command))
@@ -96,7 +98,8 @@ final class RangeClaim {
         let now = replica.timing.now
         if inquiry?.history != history { inquiry = DepartureInquiry(of: settings.shard, in: history, at: now) }
         inquiry?.ask(shard) { [weak self] in self?.wake() }
-        // No group has used as many slots as there have been milliseconds. So the receivers take this group's attempts for later ones.
+        // Number the attempts by the wall clock's milliseconds. No group has used that many slots, so the receivers take these attempts for
+        // later than the lost group's.
         guard let departures = inquiry?.transfers(numbered: replica.timing.stamp.rawValue, at: now) else { return nil }
         return inquiry?.isEmptied == true ? .establish(KeyTransfers(finished: settings.shard, in: history)) : command(departures)
     }
@@ -108,7 +111,8 @@ final class RangeClaim {
             use(settings)
             isRecorded = isAwaited || !own.isFirstRange || own.keys == keys && own.stage == .finished
             guard !isRecorded else { return deadline = .distantFuture }
-            // A connected peer has started with these ranges, and has found no key that they would hide.
+            // Change the range only once all peers are connected. A connected peer has started with these ranges, and has found no stored
+            // key that they would hide.
             guard settings.peers.allSatisfy(connectedNodes.contains) else { return retry() }
         }
         if replica.status.leads != nil { replica.proposeOwn(.transfer(.claim(keys, isAwaited: isAwaited))) }

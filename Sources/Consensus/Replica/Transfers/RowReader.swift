@@ -13,15 +13,15 @@ final class RowReader {
     var sizes: BatchSizes
     var throttle: WriteThrottle
     private(set) var backlog = CopyBacklog()
-    /// Keys read in all attempts.
+    /// How many keys have been read, over all attempts.
     private(set) var keyCount: Int = 0
-    /// Elements read in all attempts, of the collections that take several steps.
+    /// How many elements have been read, over all attempts, from the collections that take several steps.
     private(set) var elementCount: Int = 0
 
     private let keys: KeyBounds
     private let requests: TransferRequests
     private let pass: RowPass
-    /// The last page of the scan. Its keys are read before the next page.
+    /// The scan's latest page: its cursor, and those of its keys that are still unread and unchanged. They are read before the next page.
     private var page: (after: UInt64, keys: Set<Key>) = (0, [])
     /// The rows that the current step has not found, although no logged change explains that.
     private var missing: [MissingRows] = []
@@ -68,8 +68,8 @@ final class RowReader {
         }
     }
 
-    /// The receiver would take a row that this table has lost for a removed one, and all replicas would then delete theirs. So the outbox
-    /// waits for one more read, which a damaged table does not answer.
+    /// Has the table check whether it has lost the missing rows, before the outbox is sent. The receiver would take a lost row for a
+    /// removed one, and all replicas would then delete theirs. So `then` waits for one more read, which a damaged table does not answer.
     private func checkMissing(then: @escaping () -> Void) {
         guard !missing.isEmpty else { return then() }
         for rows in exchange(&missing, with: []) { requests.access.check(rows) }
@@ -117,7 +117,8 @@ final class RowReader {
         }
     }
 
-    /// Small collections are copied whole. Larger ones continue from where their first elements end.
+    /// Reads the first elements of collections that the receiver does not have. That copies a small one whole. A larger one joins the
+    /// backlog, and continues from there.
     private func readFirstElements(of new: [NewCollection], then: @escaping () -> Void) {
         guard !new.isEmpty else { return then() }
         readElements(new.map { ($0.collection.id, .all, sizes.firstElementCount) }) { [self] found in
@@ -133,8 +134,8 @@ final class RowReader {
                 backlog.collections.add(collection, key: key, next: last.subkey + [0], unreadHash: unreadHash)
                 unreadCount += CopiedCollections.size(of: collection)
             }
-            // Two more steps are charged: this one, and the last one, which is seldom full. With less, a client that replaces one
-            // collection again and again could keep the copy busy without any debt.
+            // Charge the writers for the unread elements and two more steps: this one, and the last one, which is seldom full. With less, a
+            // client that replaces one collection again and again could keep the copy busy without being throttled.
             if !backlog.isFirstPass, unreadCount > 0 {
                 throttle.added(unreadCount + 2 * sizes.elements.count, perStep: sizes.elements.count)
             }
@@ -176,7 +177,7 @@ final class RowReader {
         let queries: [Command] = parts.map { .query(.elements(of: $0.collection, $0.range, limit: $0.limit)) }
         requests.read(.transaction(Transaction(conditions: [], commands: queries))) { [self] outcome in
             guard case .transaction(let outcomes?) = outcome else { return requests.onFailure(.transient) }
-            // A part that has failed is not an empty one.
+            // Retry if any of the reads has failed. It must not be taken for an empty range.
             let found: [[Element]] = outcomes.compactMap { [Element]($0) }
             guard found.count == parts.count else { return requests.onFailure(.transient) }
             then(found)

@@ -1,28 +1,30 @@
 import DecreePaxos
 import DecreeShardState
 
-/// How many bytes and elements one write of a split's receiver takes. A single larger part goes alone.
+/// Adapts how many bytes and elements one step of a transfer writes to the receiver. A single larger row is sent alone.
 ///
-/// Small steps leave room for clients, but each costs a round trip. So steps grow with the distance, and further while
-/// clients wait for the copy, as far as the link carries them in time: heartbeats may have to wait behind them.
+/// Small steps leave capacity for clients, but each costs a round trip. So steps grow with the distance to the receiver, and further while
+/// clients wait for the copy. They grow only as far as the link carries them in time, since heartbeats may have to wait behind them.
 struct StepSize {
-    /// How many times the usual size a step has.
+    /// The multiple of the base size in `limits` that a step has now.
     private var factor: Int = 1
     private let limits: ShardLimits
-    /// How much longer than the quickest write a step may take. The rest is distance, which keeps no heartbeat waiting.
+    /// How much longer than the fastest round trip a step may take. The fastest one is only network latency, which keeps no heartbeat
+    /// waiting.
     private let timeMax: TimeSpan
     private var quickest: TimeSpan?
-    /// A step may have the usual size for each such part of its round trip.
+    /// A step may have the base size once for each such span in its round trip.
     private static let spacing: TimeSpan = .milliseconds(20)
     private static let factorMax: Int = 16
-    /// What elements cost depends on the machine. Steps of them also grow once they can take less than half of `spacing`.
-    /// Queues and jitter only add time, so the quickest of so many steps counts.
+    /// How many round trips `recentRoundTrips` holds. The cost of elements depends on the machine, so steps also grow if the fastest of
+    /// these exceeds the latency by less than half of `timePerBaseSize`. The fastest counts, since queues and jitter only add time.
     private static let sampleCount: Int = 16
-    /// Of the last steps that were full of elements, at the present size.
+    /// The round trips of the last steps that were full of elements, at the present size.
     private var times: [TimeSpan] = []
-    /// How many steps in a row have taken much longer than the quickest.
+    /// How many steps in a row have taken much longer than the fastest round trip.
     private var slowCount: Int = 0
-    /// Since steps have been slow. A single probe may have met a queue.
+    /// The round trip of the last empty step since steps became slow. The latency is raised only after a second such probe, since a single
+    /// one may have met a queue.
     private var lastProbe: TimeSpan?
 
     init(_ limits: ShardLimits, electionTimeout: TimeSpan) {
@@ -32,10 +34,11 @@ struct StepSize {
 
     var byteCount: Int { max(limits.movedBytesMax, min(factor * limits.movedBytesMax, limits.encodedBytesMax / 4)) }
     var elementCount: Int { factor * limits.movedElementsMax }
-    /// An empty step shows whether the receiver's leader has moved farther away. On a slow link it is needed ever more seldom.
+    /// Whether to send an empty step, which shows whether the receiver's leader has moved farther away. That happens after 8, 16, 32, …
+    /// slow steps, so that a slow link gets few probes.
     var needsProbe: Bool { slowCount >= 8 && slowCount.nonzeroBitCount == 1 }
 
-    /// `rows` is empty for a write that copies nothing.
+    /// Adapts the size to a write whose round trip took `time`. `rows` is empty for a write that copies nothing.
     mutating func sent(_ rows: [TransferredRow], in time: TimeSpan, clientsWait: Bool) {
         if rows.isEmpty, needsProbe {
             quickest = lastProbe ?? quickest
@@ -46,7 +49,8 @@ struct StepSize {
         quickest = base
         if !rows.isEmpty { (slowCount, lastProbe) = time < base + Self.spacing ? (0, nil) : (slowCount + 1, lastProbe) }
         let isSmallForDistance: Bool = Int64(2 * factor) <= base.nanoseconds / Self.spacing.nanoseconds
-        // Only a full step shows that a larger one would be in time. A step keeps room for up to four times the elements that it finds.
+        // Grow only after a full step, since only that shows that a larger one would be in time. A quarter of the elements counts as full:
+        // a step reserves capacity for up to four times the elements that it finds.
         var count: Int = 0
         for case .elements(_, let elements) in rows { count += elements.count }
         let isFullOfElements: Bool = 4 * count >= elementCount

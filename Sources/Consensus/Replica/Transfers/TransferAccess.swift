@@ -1,22 +1,22 @@
 package import DecreeShardState
 
-/// How a `KeySender` reaches both shards.
+/// The calls by which a `KeySender` reads and writes its own shard and the receiving one.
 package struct TransferAccess {
     package typealias Completion = (ServiceReply) -> Void
 
-    /// The number of the sender's own shard, if all its keys go to a shard that has others.
+    /// The number of the sender's own shard if it is merged into the receiver. Nil for a split.
     private let mergedShard: UInt32?
     private let own: (Mutation, @escaping Completion) -> Void
     /// Reads this node's own table.
     let read: (Query, @escaping Completion) -> Void
-    /// See `TablePort.check`.
+    /// Has the table check whether it has lost these rows. If so, it fails as damaged (`TablePort.check`).
     let check: (MissingRows) -> Void
     private let receiver: (Command, @escaping Completion) -> Void
     /// The group's time; 0 if it is not known.
     let time: () -> UInt64
     /// Whether a transaction that is expected to end has locked one of these keys.
     let hasLocks: (KeyBounds) -> Bool
-    /// Whether a script runs that may go on for much longer than its time limit.
+    /// Whether a script is running that may go on for much longer than its time limit.
     let hasLongScript: () -> Bool
 
     package init(

@@ -14,11 +14,11 @@ final class TransferRequests {
     }
 
     let access: TransferAccess
-    /// Called in place of a request's `then`.
+    /// Called when a request fails, instead of that request's `then`.
     var onFailure: (Failure) -> Void = { _ in }
 
     private let timing: any TimingPort
-    /// Counts the calls of `cancelAll`.
+    /// Counts the calls of `cancelAll`. A reply is dropped if this has changed since its request was sent.
     private var generation: Int = 0
     private var timer: (deadline: Instant, action: () -> Void)?
 
@@ -64,7 +64,8 @@ final class TransferRequests {
         access.writeToReceiver(command, completion: unlessCancelled(onReply))
     }
 
-    /// Of all failures, `then` gets only `locked` and `undecided`.
+    /// Returns a reply handler that passes outcomes to `then`, also the failures `locked` and `undecided`. All other failures go to
+    /// `onFailure`.
     private func completion(_ then: @escaping (Outcome) -> Void) -> TransferAccess.Completion {
         unlessCancelled { [self] reply in
             if reply == .failed(.below(.v3)) { return onFailure(.needsUpgrade) }

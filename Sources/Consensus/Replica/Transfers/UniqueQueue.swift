@@ -1,6 +1,6 @@
 import DequeModule
 
-/// Elements in the order of their arrival. One that waits already is not added again.
+/// A FIFO queue without duplicates: an element that is queued already is not added again.
 struct UniqueQueue<Element: Hashable> {
     private var order: Deque<Element> = []
     private var waiting: Set<Element> = []
@@ -10,7 +10,7 @@ struct UniqueQueue<Element: Hashable> {
 
     func contains(_ element: Element) -> Bool { waiting.contains(element) }
 
-    /// Returns false if the element waits already.
+    /// Adds the element at the end. Returns false, and does nothing, if it is queued already.
     mutating func append(_ element: Element) -> Bool {
         guard waiting.insert(element).inserted else { return false }
         order.append(element)

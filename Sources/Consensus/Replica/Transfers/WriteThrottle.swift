@@ -14,27 +14,29 @@ struct WriteThrottle {
 
     /// The longest time for which a write is held back.
     private let holdMax: TimeSpan
+    /// The work that writers have added beyond their share, in steps of the copy.
     private var debt: Double = 0
-    /// Nil while writes are not held back.
+    /// When the current hold on writes runs out. Nil while writes are not held back.
     private(set) var holdsUntil: Instant?
 
-    /// Writes are held back whatever the debt is, so that the long commands on the keys come to an end.
+    /// Whether writes are held back whatever the debt is, so that the long commands on the keys come to an end.
     var isDraining: Bool = false
 
     private var hasHoldRunOut: Bool = false
-    /// The fewest rows that were left to copy when a hold had run out, and how many holds have not got below that.
+    /// The smallest backlog that was left when a hold had run out. `stalledHoldCount` counts the holds in a row that have not got below it.
     private var leastBacklog: Int = .max
     private var stalledHoldCount: Int = 0
 
-    /// Holds make no progress: after each one, writers change as much as it has copied.
+    /// Whether holding writes back has stopped helping: after each hold, writers change as much as was copied during it.
     var isStalled: Bool { stalledHoldCount >= Self.stalledHoldsMax }
 
     init(holdMax: TimeSpan) { self.holdMax = holdMax }
 
-    /// Writers have added `count` rows to the copy's work, of which one step takes `perStep`.
+    /// Records that writers have added `count` rows to the copy's work. One step copies `perStep` of them.
     mutating func added(_ count: Int, perStep: Int) { debt = min(debt + Double(count) / Double(perStep), Self.debtMax) }
 
-    /// `backlog` counts the changed rows that wait; nil while others are copied for the first time.
+    /// Pays off one step's share of the debt, and decides whether writes are held back during this step. `backlog` counts the changed rows
+    /// that wait, and is nil while other rows are copied for the first time.
     mutating func beginStep(backlog: Int?, at now: Instant) {
         if hasHoldRunOut, let backlog {
             stalledHoldCount = backlog < leastBacklog ? 0 : stalledHoldCount + 1
@@ -45,7 +47,7 @@ struct WriteThrottle {
         holdsUntil = isDraining || debt > Self.burstMax && !isStalled ? holdsUntil ?? now + holdMax : nil
     }
 
-    /// Writes have waited for as long as they may.
+    /// Releases the held writes, once they have waited for as long as they may.
     mutating func endHold() {
         if holdsUntil != nil { hasHoldRunOut = true }
         holdsUntil = nil

@@ -4,13 +4,13 @@ package import DecreeShardState
 
 /// Runs a command, a transaction or a script whose keys lie in several shards, at the client's node.
 package protocol CrossShardPort: ScriptPort {
-    /// Calls `completion` once, on the caller's thread. Nil if `rows` has refused a read.
+    /// Runs the command on `rows`, and calls `completion` once, on the caller's thread. It gets nil if `rows` has refused a read.
     func run(_ command: Command, rows: any ProcedureRows, completion: @escaping (CrossShardResult?) -> Void)
 }
 
 package struct CrossShardResult: Sendable {
     package let outcome: Outcome
-    /// Each concerns one key, or is a flush.
+    /// The writes that the command makes. Each changes one key, or is a flush.
     package let writes: [AnyWrite]
 
     package init(outcome: Outcome, writes: [AnyWrite]) {

@@ -1,13 +1,13 @@
 import DecreeCommands
 import DecreeShardState
 
-/// Makes linearizable reads of all keys wait for the transactions across shards that were prepared when they came. Such a transaction may have
-/// been acknowledged. Later ones are not waited for: a busy shard always has some.
+/// Makes linearizable reads of all keys, such as `KEYS`, wait for the transactions across shards that were prepared when the read came.
+/// Such a transaction may have been acknowledged to its client already. Later ones are not waited for, since a busy shard always has some.
 final class KeyListReads {
     private let recovery: TransactionRecovery
     private let read: (Query, QueryID, ReadPipeline.ID?) -> Void
     private let deliver: (ReplicaAnswer) -> Void
-    /// Those that the table answers for the first time, and `changeCount` at their arrival.
+    /// The reads whose first answer is outstanding, each with `changeCount` at its arrival.
     private var reading: [QueryID: (query: Query, changeCount: Int)] = [:]
     private var waiting: [(id: QueryID, query: Query, awaited: [TransactionID])] = []
     private var changeCount: Int = 0
@@ -21,13 +21,14 @@ final class KeyListReads {
         self.deliver = deliver
     }
 
-    /// The table may not have applied all that is chosen yet. So the first answer counts only if no part has changed, and none is undecided.
+    /// Starts a read. The table may not have applied all that is chosen yet, so the first answer counts only if no transaction's record has
+    /// changed meanwhile, and none is undecided.
     func begin(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID?) {
         guard !waiting.contains(where: { $0.id == id }), reading.updateValue((query, changeCount), forKey: id) == nil else { return }
         read(query, id, pipeline)
     }
 
-    /// Returns true if the read has to be repeated.
+    /// Withholds a first answer that does not count, and returns true. That read is repeated once the undecided transactions have ended.
     func takes(_ answer: ReplicaAnswer) -> Bool {
         guard !reading.isEmpty else { return false }
         if case .readRefused(let id, _) = answer { reading[id] = nil }

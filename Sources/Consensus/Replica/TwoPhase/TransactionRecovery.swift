@@ -3,27 +3,29 @@ package import DecreePaxos
 package import DecreeShardState
 import DecreeSharding
 
-/// A transaction that has had a part in a shard for longer than its coordinator should need.
+/// A transaction across shards that has been undecided in a shard for longer than its coordinator should need.
 package struct OverdueTransaction: Hashable, Sendable {
     package let open: OpenTransaction
-    /// Since this replica has known of it.
+    /// How long this replica has known of the transaction.
     package let age: TimeSpan
     /// The participants that have not answered the leader.
     package let awaited: [String]
 }
 
-/// Knows a replica's parts of transactions across shards. At the leader it ends those that their coordinators have left
-/// (docs/internals/transactions.md, "Transactions across shards").
+/// Tracks the transactions across shards that this shard takes part in. A part is the shard's record of one, with its locks and its state
+/// in the two-phase commit. If a coordinator stops renewing a part, the leader ends the transaction itself, by asking the other
+/// participants for their votes (docs/internals/transactions.md, "Transactions across shards").
 final class TransactionRecovery {
     private struct Part {
         var open: OpenTransaction
         let since: Instant
-        /// The distant future while a round is under way.
+        /// When the leader next tries to recover the transaction. The distant future while a round of requests is in flight.
         var dueAt: Instant
         var awaited: Set<String> = []
     }
 
-    /// A coordinator that lives renews its parts more often. Recovery is safe at any time, and may only cost it another attempt.
+    /// How long a part may go without renewal before it is recovered. A live coordinator renews more often. Recovery is safe at any time,
+    /// and at worst costs the coordinator another attempt.
     private static let recoveryDelay: TimeSpan = .milliseconds(1000)
     private static let interval: TimeSpan = .milliseconds(100)
     private static let retryDelay: TimeSpan = .milliseconds(250)
@@ -47,15 +49,15 @@ final class TransactionRecovery {
 
     var hasParts: Bool { !parts.isEmpty }
 
-    /// A stalled part does not count: it may stay for good.
+    /// Whether a transaction that is expected to end has locked keys in `range`. A stalled one does not count, since it may stay for good.
     func hasLocks(in range: KeyBounds) -> Bool { parts.values.contains { $0.open.state != .stalled && $0.open.locks.uses(range) } }
 
     func state(of id: TransactionID) -> OpenTransaction.State? { parts[id]?.open.state }
 
-    /// Those that may have been committed, and that the table does not show yet.
+    /// The transactions that may have been committed, and whose writes the table does not show yet.
     var undecided: [TransactionID] { parts.values.filter(\.open.isUndecided).map(\.open.id) }
 
-    /// Oldest first.
+    /// The transactions that have been undecided for at least `recoveryDelay`, oldest first.
     var overdue: [OverdueTransaction] {
         let now: Instant = timing.now
         return parts.values.filter { $0.open.isUndecided && now - $0.since >= Self.recoveryDelay }
@@ -63,7 +65,8 @@ final class TransactionRecovery {
             .map { OverdueTransaction(open: $0.open, age: now - $0.since, awaited: $0.awaited.sorted()) }
     }
 
-    /// The transaction's coordinator lives, and still works on it. A prepared part is recovered in any case before it would stall.
+    /// Postpones recovery, since the transaction's coordinator is alive and still works on it. A prepared part is recovered in any case
+    /// before it would be marked as stalled.
     func renew(_ id: TransactionID) {
         guard let part = parts[id], part.open.state == .locked || part.open.state == .prepared else { return }
         let end: Instant = part.open.state == .locked ? .distantFuture : part.since + waitMax - Self.recoveryDelay
@@ -108,7 +111,7 @@ final class TransactionRecovery {
         parts[open.id]?.dueAt = .distantFuture
         let others: [String] = open.participants.map(\.shard).filter { $0 != shard }
         switch open.state {
-        // An abort might meet a prepare that has come meanwhile.
+        // Release the locks with `ask`, and not with an abort, which might undo a prepare that has come meanwhile.
         case .locked: round(.ask(open.id), for: open, at: [shard]) { _ in }
         case .prepared, .stalled: ask(others, about: open)
         case .committed:
@@ -129,7 +132,8 @@ final class TransactionRecovery {
         }
     }
 
-    /// `then` gets the outcomes of the shards that have applied the command. If the part stays as it is, another round follows.
+    /// Sends `command` to `shards`, and calls `then` with the outcomes of those that have applied it. If the part stays as it is, another
+    /// round follows after `retryDelay`.
     private func round(
         _ command: TwoPhaseCommand, for open: OpenTransaction, at shards: [String], then: @escaping ([String: Outcome]) -> Void
     ) {
@@ -155,12 +159,12 @@ final class TransactionRecovery {
     }
 
     private func send(_ command: TwoPhaseCommand, to name: String, completion: @escaping (ServiceReply) -> Void) {
-        // This node's map may be older than the coordinator's.
+        // The shard may be unknown here, since this node's map may be older than the coordinator's.
         guard let executor = executor(ShardID(name: name)) else { return completion(.failed(.unavailable("there is no such shard"))) }
         executor.execute(.mutation(.twoPhase(command)), isLocal: false, completion: completion)
     }
 
-    /// An operator decides in this shard alone, since another participant is lost for good.
+    /// Commits or aborts a stalled transaction in this shard alone. An operator asks for that when another participant is lost for good.
     func decide(_ id: TransactionID, commits: Bool, completion: @escaping (AdministrationReply) -> Void) {
         guard let open = parts[id]?.open, open.state == .stalled else {
             return completion(.error("no transaction \(id) is waiting in \(shard): decree status names those that are"))
