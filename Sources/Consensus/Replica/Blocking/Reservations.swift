@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreePaxos
 import DecreeRows
 import DequeModule
@@ -57,5 +58,6 @@ struct Reservations {
         byKey[key]?.remove(at: index).isOver = true
         if byKey[key]?.isEmpty == true { byKey[key] = nil }
         while byDeadline.first?.isOver == true { byDeadline.removeFirst() }
+        invariant(byKey.isEmpty == byDeadline.isEmpty, "both indexes are empty once the last reservation has ended")
     }
 }

@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreePaxos
 import DecreeShardState
 import DequeModule
@@ -47,6 +48,7 @@ final class TypeChecks {
     }
 
     private func startReads() {
+        invariant(reading.count <= Self.readsMax, "the type checks in flight are bounded")
         while let (waiter, read) = ready.first, waiter.isGone || reading.count < Self.readsMax {
             ready.removeFirst()
             guard !waiter.isGone else { continue }

@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreePaxos
 import DecreeRows
 import DequeModule
@@ -81,6 +82,7 @@ struct WaitingLines {
         byClient[waiter.client]?.removeAll { $0 === waiter }
         if byClient[waiter.client]?.isEmpty == true { byClient[waiter.client] = nil }
         while byDeadline.first?.isGone == true { byDeadline.removeFirst() }
+        invariant(byClient.isEmpty == byDeadline.isEmpty, "both indexes are empty once the last waiter is removed")
         for question in waiter.questions {
             guard let index = lines[question].flatMap({ Self.index(of: waiter, in: $0.waiters) }) else { continue }
             lines[question]?.waiters.remove(at: index)

@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreeRows
 import DecreeShardState
 import DequeModule
@@ -221,6 +222,7 @@ final class LogTail {
     /// Stages the last entry, which holds the effects of the script that has just run, by copying that run's `changes`. That saves
     /// executing its commands again.
     func stageLast(_ changes: StagedChanges) throws {
+        invariant(!log.entries.isEmpty, "a script's effects are appended before they are staged")
         let offset = log.entries.count - 1
         // Skip this if one of the keys has an earlier unstaged entry. That happens when a command names a key that it never reads.
         guard log.entries[offset].keys.allSatisfy({ log.byKey[$0]?.unstaged.count == 1 }) else { return }

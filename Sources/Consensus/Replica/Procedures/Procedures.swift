@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreePaxos
 import DecreeRows
 import DecreeShardState
@@ -127,6 +128,7 @@ final class Procedures {
     }
 
     private func startJob() {
+        invariant(job == nil, "at most one job is in flight")
         // Without a budgeted port, a known time or feature level 3, all procedures go to the slow scripts' thread. Below that level the
         // effects are applied as of another time, and can't expect a collection that has no number yet.
         guard let budgeted = port.budgeted, replica.status.level >= .v3, let time = replica.expiry.time else {

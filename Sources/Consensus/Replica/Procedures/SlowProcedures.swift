@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreePaxos
 import DecreeRows
 import DecreeShardState
@@ -91,6 +92,7 @@ final class SlowProcedures {
     }
 
     private func startNext() {
+        invariant(run == nil, "slow scripts run one at a time")
         // No script starts until the table has applied what earlier leaders have left in the log.
         guard waiting.procedureCount > 0, replica.status.isReadable, replica.isTableCurrent, let time = replica.expiry.shardTime,
             let waiter = waiting.waiters.first(where: { $0.isSlow && ($0.state == .awaitsThread || $0.state == .retrying) }),

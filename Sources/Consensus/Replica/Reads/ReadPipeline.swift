@@ -38,6 +38,7 @@ final class ReadPipeline {
     func append(_ read: Read) { reads.append(read) }
 
     func startNext() -> Ticket {
+        invariant(startedCount < reads.count, "only a read that waits can start")
         defer { startedCount += 1 }
         return Ticket(pipeline: self, number: firstNumber + startedCount, arrivedAt: reads[startedCount].arrivedAt)
     }

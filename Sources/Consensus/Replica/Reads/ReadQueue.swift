@@ -67,6 +67,7 @@ struct ReadQueue {
         if case .client(let query) = pipeline.removeFirst().reader { ids.remove(query) }
         if pipeline.reads.isEmpty, let id = pipeline.id { pipelines[id] = nil }
         openCount -= 1
+        invariant(openCount >= 0, "each read leaves its pipeline once")
     }
 
     // MARK: Waiting for slots

@@ -1,3 +1,4 @@
+import DecreeInvariants
 package import DecreePaxos
 package import DecreeShardState
 
@@ -209,6 +210,7 @@ package struct SnapshotFetch: Hashable {
     }
 
     private mutating func requestMore(_ transfer: inout Transfer) -> [Action] {
+        invariant(transfer.stored <= transfer.received, "a byte counts as received once it is stored")
         defer { phase = .receiving(transfer) }
         guard let need, let source else { return [] }
         var actions: [Action] = []

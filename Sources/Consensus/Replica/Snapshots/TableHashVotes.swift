@@ -1,3 +1,4 @@
+import DecreeInvariants
 package import DecreePaxos
 
 /// The table hashes that a leader receives from the replicas, slot by slot. A table that differs from a quorum's is corrupt.
@@ -92,6 +93,7 @@ package struct TableHashVotes: Hashable {
             index -= 1
         }
         polls.insert(Poll(slot: slot), at: index)
+        invariant(polls.count <= Self.slotsMax, "votes are kept for a bounded number of slots")
         return index
     }
 }

@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DequeModule
 
 /// A FIFO queue without duplicates: an element that is queued already is not added again.
@@ -26,6 +27,7 @@ struct UniqueQueue<Element: Hashable> {
         let taken = Array(order.prefix(limit))
         order.removeFirst(taken.count)
         waiting.subtract(taken)
+        invariant(order.count == waiting.count, "the queue and the set hold the same elements")
         return taken
     }
 }
