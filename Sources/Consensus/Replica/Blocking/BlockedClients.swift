@@ -3,8 +3,8 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// Clients of all nodes that wait for an element of a list or a sorted set, or for an entry of a stream (`BLPOP` and its relatives). The leader keeps
-/// them in order of arrival, and wakes one client for each element. That client then sends the command that takes the element.
+/// Clients of all nodes that wait for an element of a list or a sorted set, or for an entry of a stream (`BLPOP` and its relatives). The
+/// leader keeps them in order of arrival, and wakes one client for each element. That client then sends the command that takes the element.
 ///
 /// Nothing is lost with the leader: the nodes retry at its successor, with their clients' arrival times.
 final class BlockedClients {

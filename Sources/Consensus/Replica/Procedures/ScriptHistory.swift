@@ -1,8 +1,8 @@
 package import DecreeRows
 import Synchronization
 
-/// Remembers how a node's scripts and functions have run, by their hashes and names. It holds only guesses: a script that does something else
-/// next time has no effect, and runs again in another way.
+/// Remembers how a node's scripts and functions have run, by their hashes and names. It holds only guesses: a script that does something
+/// else next time has no effect, and runs again in another way.
 package final class ScriptHistory: Sendable {
     package struct Record: Sendable {
         /// Whether the script has always kept to the keys of one shard; nil before its first answer. Only then may a pipeline's later

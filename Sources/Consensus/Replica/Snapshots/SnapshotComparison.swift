@@ -5,8 +5,8 @@ package import DecreePaxos
 package struct SnapshotComparison: Hashable {
     /// The time after which replicas that have not answered are asked again.
     package static let interval = TimeSpan.milliseconds(200)
-    /// How long to wait for answers. After that, a snapshot that no replica contradicts is served unverified: its copies do not count as votes
-    /// of their own.
+    /// How long to wait for answers. After that, a snapshot that no replica contradicts is served unverified: its copies do not count as
+    /// votes of their own.
     package static let answerTimeout = TimeSpan.milliseconds(1000)
 
     package enum Verdict: Hashable {

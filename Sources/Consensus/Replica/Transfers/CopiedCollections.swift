@@ -1,7 +1,8 @@
 import DecreeRows
 import DequeModule
 
-/// The collections of a transfer that are too large for one step: how far each has been copied, and which copied elements have changed since.
+/// The collections of a transfer that are too large for one step: how far each has been copied, and which copied elements have changed
+/// since.
 struct CopiedCollections {
     private struct Progress {
         let key: [UInt8]

@@ -2,8 +2,8 @@ import DecreePaxos
 
 /// Slows a shard's writers down while they change moving keys faster than these are copied. Otherwise the copy would never end.
 ///
-/// It counts in steps of the copy. Writers may add three quarters of a step's work during each step. Beyond that the leader holds their writes
-/// back until the copy has caught up.
+/// It counts in steps of the copy. Writers may add three quarters of a step's work during each step. Beyond that the leader holds their
+/// writes back until the copy has caught up.
 struct WriteThrottle {
     private static let share: Double = 0.75
     /// A burst of this many steps is not throttled.
