@@ -6,21 +6,33 @@ import DecreeShardState
 import DecreeSharding
 import DequeModule
 
-/// Drives one group. Input that arrives while the ledger syncs goes into the next write as one batch. Batching needs no timer, and an event
-/// loop iteration has no `await`.
+/// One node's replica of a shard. It feeds events to the Paxos `Group`, a pure state machine, and carries out the group's output: it writes
+/// the ledger, sends messages, and gives chosen entries to the table. One such event is a *step*, and an *iteration* is one turn of the
+/// event loop. Input that arrives while the ledger syncs goes into the next write as one batch, so batching needs no timer. An iteration
+/// has no `await`.
+///
+/// `ShardServer` owns the replica, and connects it to the other folders of this target:
+///
+/// `Ports` declares what a replica needs from storage, the network and the clocks. `Writes` and `Reads` queue the clients' commands, and
+/// `Waiting` holds the writes that can't be proposed yet. `Log` commits and compacts the ledger, `Leadership` paces elections and shares
+/// leases among a node's replicas, and `Limits` has the settings and limits.
+///
+/// `Expiry` deletes expired keys, `Procedures` runs scripts, `Blocking` serves commands such as `BLPOP`, and `Changes` reports changed
+/// keys. `TwoPhase` recovers transactions across shards, `Transfers` moves keys to other shards, and `Snapshots` lets replicas catch up.
+/// `Backups` and `Administration` serve operators.
 final class Replica {
     private(set) var group: Group
     /// The group's status after its last step. Asking the group itself would copy all of it.
     private(set) var status: GroupStatus
-    /// Nil from each step until a read needs it.
+    /// Caches `Group.readStatus`. Each step clears it, and the next read computes it again.
     private var cachedReadStatus: ReadStatus?
-    /// The ledger decides this, not the cluster file.
+    /// Whether this replica only votes and keeps the log. The role comes from the ledger, even if the cluster file says otherwise.
     let isWitness: Bool
-    /// The shard has a range, and its group has not been restored from a backup.
+    /// Whether the table starts without knowing which keys it serves: the shard has a key range, and was not restored from a backup.
     private let beginsWithoutRange: Bool
     private let shard: ShardDescription
     private let stalenessMax: TimeSpan
-    /// A read that begins later would end after its client's timeout.
+    /// How long a read may wait for the table. It is dropped after that, since its answer would come after its client's timeout.
     private let readWaitMax: TimeSpan
     let limits: ShardLimits
     let table: any TablePort
@@ -29,14 +41,15 @@ final class Replica {
     let leases: SharedLeases
     let readLease: ReadLease
     private(set) var horizon = ReadHorizon()
+    /// Whether read leases were enabled at any time since this replica opened, so that a follower may have answered linearizable reads.
     private var mayHaveHadHolders: Bool
-    /// As they were last published.
+    /// The terms that `readLease` was last given. They are kept so that only changes are published.
     private var leaseTerms: ReadLease.Terms?
     /// The number of machine pauses that the group has been told of.
     private var pauseCount: Int = 0
     private var elections: ElectionGate
     private(set) var recentElections = RecentElections()
-    /// A closed replica sends, writes and grants nothing. Another one may have its files already.
+    /// Once this is set, the replica sends no message, writes nothing and grants no lease, since a new replica may already use its files.
     private(set) var isClosed = false
 
     let proposals: ProposalQueue
@@ -86,7 +99,7 @@ final class Replica {
         }
     }
 
-    /// Gives up the lease, and this replica's part in what the node's replicas share.
+    /// Stops the replica. It gives up its lease, and leaves the node's shared heartbeats and election counts.
     func close() {
         if status.isQuiescent { leases.remove(&group) }
         elections.close()
@@ -94,20 +107,22 @@ final class Replica {
         readLease.publish(nil)
     }
 
-    /// The requests since the last call, in order. The owner calls this after each call that may step the group.
+    /// Removes and returns the requests for `ShardServer`, oldest first. Any step of the group may add some, so the server collects them
+    /// after each call that may step it.
     func takeRequests() -> [ReplicaRequest] { requests.isEmpty ? [] : exchange(&requests, with: []) }
 
-    /// A client that is redirected to the node which it has just asked would not retry. So a leader names none.
+    /// The refusal that redirects a client to the leader. If this replica is the leader, the refusal names no node: a client would not
+    /// retry if it were redirected to the node that it has just asked.
     var notLeader: Refusal { .notLeader(status.leads == nil ? status.leader?.rawValue : nil) }
 
-    /// Whether the group has begun empty, and does not know yet which keys it serves. It answers nothing before that: it may be the
-    /// successor of a lost group, and take the keys that are in other shards by now for absent.
+    /// Whether the group started empty, and its log does not say yet which keys it serves. The replica answers nothing meanwhile. The group
+    /// may replace a lost one, and would then report keys as absent that have moved to other shards.
     var awaitsRange: Bool { beginsWithoutRange && status.firstLevel >= .v7 && !table.hasRange }
 
     /// Whether this replica applies the log.
     var hasTable: Bool { status.isMember && !isWitness }
 
-    /// The voters that have tables to compare. Witnesses have none.
+    /// The voters whose table hashes are compared. Witnesses are left out, since they have no table.
     var tableElectorate: Electorate? { group.configuration.map { Electorate($0.members.filter { !$0.isWitness }) } }
 
     // MARK: Input
@@ -122,9 +137,11 @@ final class Replica {
         step(.received(envelope))
     }
 
+    /// Whether this node leads so many active groups that their heartbeats are a heavy load.
     private var isCrowded: Bool { elections.limiter.isCrowded(backoff: leases.backoff) }
 
-    /// Where many leaders get their replies too late for a lease, their own heartbeats may be the load that delays them.
+    /// Records a heartbeat's round trip. If a node with many active leaders gets replies too late to keep its lease, its own heartbeats may
+    /// be the load that delays them. So the delay is then reported to the node's back-off, which slows the heartbeats down.
     private func record(roundTrip: TimeSpan, to node: NodeID) {
         pacing.recordRoundTrip(roundTrip, to: node)
         guard isCrowded, status.isReadable, !readStatus.leaseHolds(at: timing.now) else { return }
@@ -139,7 +156,8 @@ final class Replica {
         if isLeaderNew { step(.wakeWanted) }
     }
 
-    /// Call this before reading a quiescent group's lease or staleness.
+    /// Brings a quiescent group's lease and staleness up to date. The node's shared heartbeats renew both without a step of the group, so
+    /// the group's own values are outdated until this runs.
     func updateLease() {
         guard status.isQuiescent else { return }
         leases.update(&group)
@@ -147,7 +165,8 @@ final class Replica {
         publishLease()
     }
 
-    /// Call this after each change of the group or of its clock, before a message leaves.
+    /// Publishes the current lease to the node's other event loops, which answer reads under it. This runs after each change of the group
+    /// or its clock and before any message leaves, so that no loop reads under a lease that a message has given up.
     private func publishLease() {
         var terms: ReadLease.Terms?
         let hasTime: Bool = status.leads == nil ? expiry.clockLead != nil : expiry.hasTimeForReads(at: status.level)
@@ -162,19 +181,21 @@ final class Replica {
 
     // MARK: Writes
 
-    /// Whether the table has been given all that is chosen.
+    /// Whether the table has been given all chosen entries.
     var isTableCurrent: Bool { status.chosenUpTo <= feed.handedUpTo }
 
     var hasProposalCapacity: Bool { proposals.count < limits.proposalsMax }
 
-    /// Takes a command if this replica leads, and has taken the session's previous one. A procedure comes with its `call`.
+    /// Queues a client's command for the log. Refuses it unless this replica leads, and has queued the session's command `previous`. `call`
+    /// is set if the command is a procedure, which has to run before it is proposed.
     func propose(from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8], call: ProcedureCall? = nil)
     {
         func refuse(_ refusal: Refusal) { onAnswer(.refused(origin, session, sequence, refusal)) }
         guard let ballot = status.leads else { return refuse(.notLeader(status.leader?.rawValue)) }
         expiry.clientRequested(at: timing.now)
         sessions.follow(ballot)
-        // The first copy's outcome also answers this retry. Otherwise retries would fill the window of a leader without followers.
+        // Ignore a retry of a command in flight: the first copy's outcome answers both. Otherwise retries would use up the open slots of a
+        // leader that can't reach its followers.
         if sessions.isInFlight(sequence, of: session) { return }
         guard sessions.follows(previous, of: session), !awaitsRange else { return refuse(.notLeader(nil)) }
         guard hasProposalCapacity else { return refuse(.busy) }
@@ -193,14 +214,15 @@ final class Replica {
         timing.requestIteration()
     }
 
-    /// Asks the followers for a longer lease before a long command.
+    /// Asks the followers for a longer lease if the command is so large that replicating it could outlast the usual lease.
     func announce(commandOf byteCount: Int) {
         guard byteCount >= Settings.longEntryBytes else { return }
         step(.longCommandComes(byteCount: byteCount))
         network.flush()
     }
 
-    /// Nil if there is room for the command. A procedure needs room on the disk only if it turns out to write.
+    /// Returns the refusal for a command that exceeds the free disk space or a limit, and nil if the command fits. A procedure is not
+    /// refused for a full disk here, since it may turn out not to write.
     func refusal(of command: [UInt8], isProcedure: Bool = false) -> Refusal? {
         if status.refusesWrites, !isProcedure, SessionCommand.needsDiskSpace(command) { return .diskFull }
         if isProcedure, proposals.procedureCount >= limits.proceduresMax { return .busy }
@@ -208,12 +230,12 @@ final class Replica {
             ? nil : .busy
     }
 
-    /// What a script is answered whose effects have met this refusal.
+    /// The error that a script's client gets if the entry with the script's effects is refused.
     func errorText(of refusal: Refusal) -> String {
         (refusal == .diskFull ? ServiceFailure.diskFull(in: shard.name) : .leaderBusy(in: shard.name)).errorText
     }
 
-    /// Proposes a command of the leader itself.
+    /// Proposes a command that comes from the leader itself, and from no client's session.
     func proposeOwn(_ mutation: Mutation) {
         proposals.addOwn(SessionCommand(session: .none, sequence: 0, answeredBelow: 0, mutation: mutation).bytes, of: group.identity.node)
         timing.requestIteration()
@@ -228,11 +250,12 @@ final class Replica {
             atMost: status.proposalCapacity, commandCapacity: isNear ? ProposalPacing.batchMax : .max,
             byteCapacity: status.proposalByteCapacity)
         guard !commands.isEmpty else { return }
-        // With a near quorum the leader's answer is as quick as a mark, and its reads need not wait.
+        // `origins` are the nodes that may learn these slots early (docs/internals/distance.md). With a near quorum none is named: the
+        // leader's answer is just as fast, and the leader's reads then need not wait for those slots.
         step(.proposed(commands, stamp: timing.stamp, origins: isNear ? [] : proposals.takenOrigins))
     }
 
-    /// Whether all replicas that a write waits for are near.
+    /// Whether all replicas that a write waits for, a quorum and every holder of a read lease, have a short round trip.
     var isQuorumNear: Bool {
         let now: Instant = timing.now
         let (heard, needed): ([NodeID], Int) = group.lend {
@@ -242,9 +265,10 @@ final class Replica {
         return pacing.areNear(heard, atLeast: needed) && pacing.areNear(holders, atLeast: holders.count)
     }
 
+    /// The round trip to the nearest peer if the quorum is far away, and nil if the quorum is near.
     private var farRoundTrip: TimeSpan? { isQuorumNear ? nil : pacing.shortestRoundTrip }
 
-    /// These commands were never proposed, so the refusal is definite.
+    /// Tells the clients of these commands that this replica does not lead. The commands never got a slot, so a retry is safe.
     private func refuse(_ refused: [Proposal]) {
         for proposal in refused where proposal.session != .none {
             onAnswer(.refused(proposal.origin, proposal.session, proposal.sequence, notLeader))
@@ -253,10 +277,10 @@ final class Replica {
 
     // MARK: Reads
 
-    /// Whether this follower has a read lease, which may have just ended.
+    /// Whether this replica is a follower that was granted a read lease. This does not check whether the lease has run out.
     var isHolder: Bool { status.readsUnder != nil && status.leads == nil }
 
-    /// A linearizable read. The leader answers those of any node, and the holder of a read lease those of its own.
+    /// Starts a linearizable read. The leader takes such reads from any node, and a follower with a read lease only from its own node.
     func read(_ query: Query, for id: QueryID, in pipeline: ReadPipeline.ID? = nil) {
         let mayRead: Bool = !isHolder || id.node == group.identity.node && !query.needsLeader && holdsLeaseAndTime
         guard mayRead, let ballot = status.readsUnder else { return onAnswer(.readRefused(id, notLeader)) }
@@ -267,12 +291,14 @@ final class Replica {
         add(read, to: pipeline)
     }
 
-    /// `SCAN` has to show only the writes from before its first page. This table has those, unless a holder may have read that page.
+    /// Whether the query is a later page of a `SCAN` that this leader's table can answer without waiting for open slots. A `SCAN` has to
+    /// show only the writes from before its first page. This table has those, unless a follower with a read lease has served that page.
     private func continuesOwnScan(_ query: Query) -> Bool {
         if case .scan(after: 1..., _, _, _, _) = query { !isHolder && !mayHaveHadHolders } else { false }
     }
 
-    /// For reads without a queue or another thread. Nil unless the published lease holds. A read through the queue renews that of a quiescent group.
+    /// The table for linearizable reads that are answered inline, without the read queue. Nil unless the published lease holds. For a
+    /// quiescent group, the next read through the queue publishes a renewed lease.
     var leasedTable: LeasedTable? { readLease.check(for: table, timing) }
 
     /// Whether this replica holds the leader's lease or a read lease, and knows the group's time.
@@ -280,12 +306,12 @@ final class Replica {
         guard !isClosed else { return false }
         watchClocks()
         let now = timing.now
-        // An update can only extend the lease, and costs more than a read.
+        // Refresh the lease only if it seems to have run out: a refresh can only extend it, and costs more than a read.
         if !readStatus.leaseHolds(at: now) { updateLease() }
         return readStatus.leaseHolds(at: now) && expiry.clockLead != nil
     }
 
-    /// Reads this replica's table with bounded staleness. A read that does not wait for locks may be answered `locked`.
+    /// Reads this replica's table with bounded staleness. Unless `waitsForLocks` is set, a read of locked keys fails with `locked`.
     func readLocally(_ query: Query, waitsForLocks: Bool, completion: @escaping (ServiceReply) -> Void) {
         add(Read(query: query, reader: .local(completion), arrivedAt: timing.now, waitsForLocks: waitsForLocks), to: nil)
     }
@@ -295,7 +321,7 @@ final class Replica {
         add(Read(query: query, reader: .local(completion), arrivedAt: timing.now, time: ReadTime(wait: wait)), to: nil)
     }
 
-    /// The view has all entries that the table has been given.
+    /// Opens a read-only view of the table for another thread. The view includes all entries that the table has been given so far.
     func openView(completion: @escaping ((any RowsView)?, StateMachine) -> Void) {
         viewCompletions.append(completion)
         table.openView()
@@ -310,12 +336,14 @@ final class Replica {
         finishReads { record(.outcome(outcome), for: pipeline.startNext()) }
     }
 
-    /// Answers a read inline while the reads of other connections wait for the table, perhaps for its disk.
+    /// Tries to answer a read inline, so that it does not queue behind other connections' reads, which may be waiting for the disk. Returns
+    /// nil if the table has no such reads, or can't answer inline.
     private func answerPastTable(_ read: Read) -> Outcome? {
         guard reads.tableBusySince != nil, read.query.isOfClient, status.level >= .v4 else { return nil }
         return table.answerInline(read.query, at: ReadPoint(slot: feed.handedUpTo, time: arrivalTime(of: read)))
     }
 
+    /// The time by which keys expire for this read: the group's time at its arrival, or the newest time in an open entry if that is later.
     private func arrivalTime(of read: Read) -> ReadTime {
         ReadTime(time: max(expiry.time(at: read.arrivedAt) ?? 0, read.leastTime), followsLog: true)
     }
@@ -341,7 +369,9 @@ final class Replica {
         }
     }
 
-    /// Returns whether the pipeline's first read will be repeated. Only a leader can advance the log's time, and a local read does not need it.
+    /// Pauses the pipeline if its first read has failed for a passing reason, and returns whether that read will be repeated. A read of a
+    /// key that has just expired waits for the log's time to advance, which only a leader can cause. A local read need not wait for that,
+    /// so it is repeated immediately.
     private func pauseIfNeeded(_ pipeline: ReadPipeline, after failure: CommandFailure, of read: Read) -> Bool {
         switch failure {
         case .expiryPending where read.ballot == nil:
@@ -370,7 +400,7 @@ final class Replica {
         if read.time != nil { handOverReads() }
         reads.gather(read, as: ticket)
         if let time = read.time { reads.handOver(to: table, at: time, now: timing.now) }
-        // The table reads a full batch while the event loop still takes requests.
+        // Send a full batch now, so that the table's thread reads while the event loop goes on taking requests.
         if reads.gathered.count >= ReadQueue.batchSize { handOverReads() }
     }
 
@@ -402,8 +432,9 @@ final class Replica {
         }
     }
 
-    /// Checks leadership after the table has been read. Either the lease still holds, or a quorum has to confirm this ballot after the
-    /// read's arrival. A holder has checked its lease at the arrival.
+    /// Delivers a read's outcome if it is fresh enough. A local read needs a table within the staleness bound. For a leader's read, either
+    /// the lease still holds, or a quorum has to confirm the ballot after the read's arrival. A follower's read needs no further check: its
+    /// read lease was checked when the read arrived.
     private func finish(_ read: Read, _ outcome: Outcome) {
         guard let ballot = read.ballot else {
             if isFresh {
@@ -437,10 +468,12 @@ final class Replica {
         return status
     }
 
-    /// Each read goes by the time of its arrival. Otherwise a pipeline would wait again for each key that has expired meanwhile.
+    /// Repeats the reads that have waited for the log's time. Each one expires keys as of its own arrival, and not as of now. Otherwise a
+    /// pipeline would wait again for each key that has expired meanwhile.
     private func retryPostponed() { resume(exchange(&reads.postponed, with: []), at: arrivalTime) }
 
-    /// A step may have freed their keys. They need not be fresher than the table, so they pass commands that have not begun.
+    /// Repeats the local reads that have met locked keys, since the locks may have ended. These reads need not be fresher than the table,
+    /// so they wait only for deferred commands that are already running.
     private func retryLocked() {
         resume(exchange(&reads.locked, with: [])) { _ in ReadTime(time: expiry.time ?? 0, wait: .runningWriters) }
     }
@@ -451,9 +484,11 @@ final class Replica {
         advance(ticket.pipeline)
     }
 
+    /// Whether the table is within the staleness bound for local reads.
     var isFresh: Bool { !awaitsRange && readStatus.staleness(at: timing.now).map { $0 <= stalenessMax } ?? false }
 
-    /// Runs `body` with the lease up to date, and then asks for what the reads that it has answered still need.
+    /// Refreshes the lease, and runs `body`, which records the results of reads. Then asks a quorum to confirm leadership if one of those
+    /// reads needs that, and drops the reads that have waited too long.
     private func finishReads(_ body: () -> Void) {
         updateLease()
         watchClocks()
@@ -478,7 +513,8 @@ final class Replica {
             endIteration()
         case .ledgerEntries(let read, let rows):
             guard let request = log.takeRequest(of: read) else { return }
-            // This replica has not compacted these rows: the ledger has dropped them for lack of room.
+            // The rows are gone although this replica has not asked to compact them. So the ledger has dropped them for lack of space,
+            // which the operator should know.
             if rows.entries.isEmpty, request.from > log.compactedUpTo, rows.compactedUpTo >= request.from {
                 requests.append(.notice(.logTooLarge(for: request.peer, needs: request.from)))
             }
@@ -514,7 +550,7 @@ final class Replica {
 
     private func applied(_ commands: [AppliedCommand], upTo slot: Slot) {
         steps.tableApplied(commands, hasMore: slot < feed.handedUpTo, timing)
-        // The step may complete a handover.
+        // Read this before the step, which may complete a handover and so end the leadership.
         let isLeader = status.leads != nil
         step(.applied(upTo: slot))
         for command in commands {
@@ -528,7 +564,7 @@ final class Replica {
             case .changes: break
             case .late: onAnswer(.applied(command, isLeader: isLeader))
             case .entry where command.session == .none:
-                // A leader's own entry has advanced the log's time.
+                // An entry without a session is a leader's own, and has advanced the log's time. Reads may be waiting for that.
                 if command.outcome != .done { expiry.removalApplied() }
                 retryPostponed()
                 timing.requestIteration()
@@ -541,8 +577,8 @@ final class Replica {
 
     // MARK: The end of an iteration
 
-    /// False if a message has changed only a deadline since `earlier`, as most heartbeats do. Call it before `takeRequests`, because the
-    /// requests may set deadlines too.
+    /// Whether a message has left work for `endIteration`. False if only a deadline has changed since `earlier`, as after most heartbeats.
+    /// Pending requests count as work, since they may set deadlines too. So the result is valid only before `takeRequests` removes them.
     func needsIteration(since earlier: GroupStatus) -> Bool {
         status.differs(from: earlier) || !requests.isEmpty || !feed.isEmpty || log.hasBatch || proposals.hasWork || reads.hasWaiting
             || !reads.gathered.isEmpty || !reads.locked.isEmpty
@@ -578,7 +614,8 @@ final class Replica {
         return elections.mayStand(status, preferredPeer: preferredPeer, at: timing.now)
     }
 
-    /// Call this before relying on a lease or on the table's staleness.
+    /// Tells the group if the machine has been paused since the last check. The monotonic clock stands still during a pause, so leases and
+    /// the table's staleness can be trusted only after this check.
     private func watchClocks() {
         let count = leases.pauseCount(timing)
         guard count != pauseCount else { return }
@@ -587,6 +624,7 @@ final class Replica {
         step(.pauseNoticed)
     }
 
+    /// Gives one input to the group, and carries out its output. Returns the notices of that step.
     @discardableResult func step(_ input: Input) -> [Notice] {
         guard !isClosed else { return [] }
         if status.isQuiescent { leases.remove(&group) }
@@ -637,9 +675,11 @@ final class Replica {
 
     var awaited: AwaitedCompletions { AwaitedCompletions(status, hasNextWrite: log.hasBatch || proposals.hasWork, isTableCurrent) }
 
-    /// Reads rows for a peer. If a snapshot is cheaper, the peer is told that the rows have been compacted.
+    /// Reads log rows for a peer that is behind. If a snapshot is cheaper, the peer is told that the rows have been compacted, so that it
+    /// asks for a snapshot.
     private func serve(_ request: LogRequest) {
-        // A peer that awaits a snapshot would not take the log from a witness, if this replica failed.
+        // Always send the log in a group with witnesses. If this replica failed, a peer that awaits a snapshot would not take the log from
+        // a witness, and a witness has no snapshot.
         guard !group.hasWitnesses else { return log.read(request) }
         switch log.catchUpCost.choice(from: request.from, through: status.chosenUpTo, tableBytes: table.byteCount) {
         case .log: log.read(request)
@@ -652,6 +692,7 @@ final class Replica {
 }
 
 extension Group {
-    /// The compiler copies a whole group out of its owner for a call that does not mutate it.
+    /// Calls `body` with the group in place. This is `mutating` only for speed: for a call that does not mutate, the compiler would copy
+    /// the whole group out of its owner.
     @inline(never) fileprivate mutating func lend<Value>(_ body: (inout Group) -> Value) -> Value { body(&self) }
 }

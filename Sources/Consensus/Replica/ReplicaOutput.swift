@@ -7,9 +7,9 @@ import DecreeShardState
 enum ReplicaRequest {
     case notice(Notice)
     case snapshot(SnapshotNeed)
-    /// The size of a snapshot at this slot or above decides how peers catch up.
+    /// Asks for the size of a snapshot at this slot or above, to decide whether a peer catches up by log or by snapshot.
     case snapshotSize(atLeast: Slot)
-    /// Nil if any key may have changed.
+    /// Keys have changed. The value is nil if any key may have changed.
     case keysChanged(KeyChanges?)
 }
 

@@ -4,12 +4,13 @@ package import DecreeRows
 package import DecreeShardState
 import DecreeSharding
 
-/// One shard on one node: its replica, and the client that finds the leader for this node's clients. Confined to one thread: all calls to
-/// it, and all its calls to its ports, are made there.
+/// One shard on one node. It owns the shard's `Replica` and the components around it, and the client that sends this node's commands to the
+/// shard's leader. Confined to one thread: all calls to it, and all its calls to its ports, are made there.
 package final class ShardServer: CommandExecutor {
-    /// If the staleness bound is below this, idle leaders send as many heartbeats as busy ones.
+    /// The smallest staleness bound that lets an idle leader send fewer heartbeats. With a tighter bound, followers need the full rate to
+    /// stay fresh.
     private static let stalenessOfIdle = TimeSpan.milliseconds(1000)
-    /// About 50 µs of a script. The event loop serves nobody else meanwhile.
+    /// The most steps of a script that runs inline, about 50 µs. The limit is low because the event loop serves nobody else meanwhile.
     private static let inlineStepsMax = 5000
 
     package private(set) var settings: Settings
@@ -18,7 +19,8 @@ package final class ShardServer: CommandExecutor {
     private let loopback: Loopback
     private let timing: any TimingPort
     private var timer = WakeTimer()
-    /// The client or the replica is handling input. A command that arrives now comes from one of their completions.
+    /// True while the client or the replica handles input. A command that arrives meanwhile comes from one of their completions, so
+    /// `execute` must not deliver local messages to them.
     private var isHandlingInput: Bool = false
     private let procedurePort: (any ProcedurePort)?
     private let proposals: ClientProposals
@@ -34,24 +36,26 @@ package final class ShardServer: CommandExecutor {
     private let hashes: TableHashExchange
     private let transactions: TransactionRecovery
 
-    /// Called for elections, and for what the replica waits for.
+    /// Called with the group's notices, such as an election or the reason why the replica waits.
     package var onNotice: (Notice) -> Void = { _ in }
 
-    /// Called for the keys that this node's replica has changed, if `reportChanges` has asked for it. Nil if any key may have changed.
+    /// Called with the keys that have changed, if `reportChanges` is on. The argument is nil if any key may have changed.
     package var onChanges: (KeyChanges?) -> Void {
         get { changes.onChanges }
         set { changes.onChanges = newValue }
     }
 
-    /// Finds the shards that get keys from this one, and the other participants of its transactions.
+    /// Looks up another shard by its ID: one that receives keys from this shard, or another participant of a transaction.
     package var shard: (ShardID) -> (any CommandExecutor)? = { _ in nil }
 
-    /// Called if this replica has to be made again, with the role of the member that it is to replace.
+    /// Called if this empty replica is a witness and has to replace a full member, or the reverse. The owner has to create the replica
+    /// again in the given role.
     package var onWrongRole: (_ isWitness: Bool) -> Void = { _ in }
-    /// Called if the group has replaced this replica, and would take an empty one at this node.
+    /// Called if the group has replaced this replica. The owner has to set its directory aside and start an empty replica, which can join.
     package var onReplaced: () -> Void = {}
 
-    /// Called if the replica has to be closed and opened again, with the reason.
+    /// Called with the reason if the table is damaged. The owner has to close the replica and open it again, which checks or rebuilds the
+    /// table.
     package var onTableDamaged: (String) -> Void = { _ in }
 
     /// Called for problems with tables and snapshots that an operator should know of.
@@ -59,7 +63,8 @@ package final class ShardServer: CommandExecutor {
 
     /// `recovered`, `appliedUpTo` and `rolledUpTo` are what `Storage` found when it opened the replica's directory. Before it answers
     /// anything, the table applies the ledger's rows up to `appliedUpTo`; it has already applied them up to `rolledUpTo`. No earlier
-    /// process of this node has run since `aloneSince`. The group can become quiescent if it has its node's `leases`, and its `ordinal` there.
+    /// process of this node has run since `aloneSince`. `leases` are shared by the node's replicas, and `ordinal` is this shard's number in
+    /// them. Without `leases` the group never becomes quiescent.
     package init(
         settings: Settings, recovered: LedgerState, appliedUpTo: Slot, rolledUpTo: Slot? = nil, aloneSince: Instant? = nil,
         ledger: any LedgerPort, table: any TablePort,
@@ -117,19 +122,20 @@ package final class ShardServer: CommandExecutor {
         operatorTasks.onStep = { [unowned self] in carryOutRequests() }
     }
 
-    /// The completions that must wake the event loop. The shard may receive the others later: before its next input, or at its next
+    /// The storage completions that must wake the event loop. The shard may receive the others later: before its next input, or at its next
     /// deadline.
     package var awaited: AwaitedCompletions { replica.awaited }
 
     // MARK: Input
 
-    /// Switches to other nodes, another placement, other receivers or another way to read. Limits and timing have to stay the same.
+    /// Adopts changed settings: the nodes, the placement of replicas, the shards that receive keys, or the read mode. Limits and timing
+    /// must not change.
     package func use(_ next: Settings) {
         let areReceiversNew =
             next.receivers.map(\.id) != settings.receivers.map(\.id) || next.receivers.map(\.keys) != settings.receivers.map(\.keys)
             || next.target?.id != settings.target?.id
         settings = next
-        if let claim { claim.use(next) } else { procedurePort?.use(keys: next.possibleKeys) }
+        if let existing = claim { existing.use(next) } else { procedurePort?.use(keys: next.possibleKeys) }
         clients.use(next)
         snapshots.peers = next.peers
         replica.use(
@@ -161,18 +167,18 @@ package final class ShardServer: CommandExecutor {
         }
     }
 
-    /// `nodes` are those with which this node has streams in both directions. Called at each change.
+    /// Tells the replica to which `nodes` this node now has streams in both directions. The owner calls this at each change.
     package func streamsChanged(with nodes: [NodeID]) {
         claim?.connectedNodes = nodes
         step(.streamsChanged(with: nodes))
     }
 
-    /// The settings are those of the cluster's map, and not only of this node's cluster file.
+    /// Tells the server that its settings now come from the map that the cluster has agreed on, and not only from this node's cluster file.
     package func mapIsKnown() { claim?.mapIsKnown() }
 
     package func streamClosed(to node: NodeID) { if replica.status.leader == node { step(.streamClosed(node)) } }
 
-    /// The node's heartbeats no longer replace those of the group.
+    /// Wakes a quiescent group, which then sends its own heartbeats again instead of relying on the node's shared ones.
     package func endQuiescence() { step(.wakeWanted) }
 
     private func step(_ input: Input) {
@@ -210,7 +216,7 @@ package final class ShardServer: CommandExecutor {
     package func completed(_ event: StorageEvent) {
         isHandlingInput = true
         defer { isHandlingInput = false }
-        // This comes before the group learns of it, since the group may want the next snapshot at once.
+        // End the fetch before the group learns of the installed snapshot, since the group may immediately ask for another one.
         if case .snapshotInstalled = event { snapshots.endFetch() }
         replica.completed(event)
         carryOutRequests()
@@ -230,7 +236,7 @@ package final class ShardServer: CommandExecutor {
         case .hashed(let hash): hashes.hashed(hash)
         case .rowsHashed(let hash): hashes.rowsHashed(hash)
         case .tableDurable(let slot): compactLog(durable: slot)
-        // An idle table reports no further slot, and its log would keep a tail that a full disk has no room for.
+        // Compact as soon as the disk is full. An idle table sends no further `tableDurable`, so the log would otherwise keep its tail.
         case .freeSpaceChanged(let hasFreeSpace): if !hasFreeSpace { compactLog(durable: replica.log.durableUpTo) }
         case .ledgerCommitted, .ledgerEntries, .answers, .readsDropped, .longAnswer, .answeredLate, .wantsStep,
             .expiry, .snapshotInstalled, .viewOpened:
@@ -279,7 +285,7 @@ package final class ShardServer: CommandExecutor {
         arm()
     }
 
-    /// Tells this node's clients the group's level. A leader also tells the nodes that have no replica.
+    /// Passes a raised feature level on to this node's client. A leader also tells the nodes that have no replica.
     private func shareLevel() {
         guard clients.featureLevel < replica.status.level else { return }
         clients.raiseLevel(to: replica.status.level)
@@ -304,13 +310,14 @@ package final class ShardServer: CommandExecutor {
         }
     }
 
-    /// Delivers the messages between the client and the leader on this node. They wait in the queue until neither is handling something.
+    /// Delivers the queued messages between this node's client and its own replica. They are queued so that neither is called while it is
+    /// still handling other input.
     private func deliverLocal() {
         while let message = loopback.next() { received(message, from: settings.node) }
     }
 
     private func arm() {
-        // `min` of many arguments would allocate an array in each iteration.
+        // Find the earliest deadline one by one, since `min` of many arguments would allocate an array in each iteration.
         var deadline: Instant = replica.status.deadline
         func include(_ other: Instant?) { if let other, other < deadline { deadline = other } }
         include(replica.expiry.deadline(under: replica.status.leads))
@@ -329,8 +336,9 @@ package final class ShardServer: CommandExecutor {
 
     // MARK: Commands
 
-    /// A witness has no table, nor has a replica that awaits a snapshot a current one. A non-member gets no heartbeats that bound its
-    /// staleness. The leader's answer is newer in any case.
+    /// Whether local reads go to the leader, because this replica can't answer them. A witness has no table, a replica that fetches a
+    /// snapshot has an outdated one, and a non-member gets no heartbeats that bound its staleness. The leader's answer is always fresh
+    /// enough.
     package var forwardsLocalReads: Bool {
         replica.isWitness || snapshots.isFetching || !replica.status.isMember && [.notMember, .bootstrapped].contains(replica.status.stage)
     }
@@ -349,21 +357,23 @@ package final class ShardServer: CommandExecutor {
         shareLevel()
         if case .query(let query) = command, isLocal, !forwardsLocalReads, replica.status.level >= .v4 || !command.awaitsFourthLevel {
             replica.readLocally(query, waitsForLocks: !query.isOfClient) { [weak self] reply in
-                // Its keys may never be free. In the log it has a place among the deferred commands.
+                // A read of locked keys goes to the leader, since the keys may never be free here. In the log it gets its turn among the
+                // deferred commands.
                 guard case .outcome(.failed(.locked)) = reply else { return completion(reply) }
                 self?.passOnLocalRead(query, of: connection, completion: completion)
             }
         } else {
             clients.execute(command, of: connection, completion: completion)
         }
-        // The table reads for some clients while the event loop still takes requests of others.
+        // Deliver a full batch now, so that the table's thread reads while the event loop takes other clients' requests.
         if loopback.count >= ReadQueue.batchSize, !isHandlingInput { deliverLocal() }
-        // The command has a deadline, even if it could not be sent.
+        // The iteration sets the timer for the command's deadline, which applies even if the command could not be sent.
         timing.requestIteration()
     }
 
-    /// If the leader has handed the keys over, their lock has ended, and this replica is only behind. The router would ask this replica where
-    /// the keys are, learn nothing new, and give up. So the read waits here until the lock ends.
+    /// Sends a local read of locked keys to the leader. If the leader answers that the keys have moved to another shard, this replica is
+    /// only behind, and its lock will end. The router would ask this replica where the keys are, learn nothing new, and give up. So the
+    /// read then waits here until the lock ends.
     private func passOnLocalRead(_ query: Query, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void) {
         clients.execute(.query(query), of: connection) { [weak self] reply in
             guard case .outcome(.failed(.keysElsewhere)) = reply, let self, !replica.isClosed, !forwardsLocalReads else {
@@ -374,7 +384,7 @@ package final class ShardServer: CommandExecutor {
         timing.requestIteration()
     }
 
-    /// For the node's other event loops.
+    /// The replica's lease, under which the node's other event loops read its table.
     package var readLease: ReadLease { replica.readLease }
 
     package func leasedTable() -> LeasedTable? { replica.leasedTable }
@@ -414,11 +424,12 @@ package final class ShardServer: CommandExecutor {
 
     package func reportChanges(_ isWanted: Bool) {
         changes.reportToClients(isWanted)
-        // A quiescent replica has no other reason to set its timer.
+        // The iteration sets the timer for invalidating clients' caches. A quiescent replica might otherwise not run one.
         timing.requestIteration()
     }
 
-    /// A former server of this process has had the events up to `slot`, and this one may apply those entries again.
+    /// Suppresses keyspace notifications up to `slot`. An earlier server of this shard in this process has sent them, and this one may
+    /// apply the same entries again.
     package func skipEvents(through slot: Slot) { if report.appliedUpTo < slot { changes.lastRepeated = slot } }
 
     // MARK: Moving keys
@@ -426,11 +437,11 @@ package final class ShardServer: CommandExecutor {
     private func makeSenders() -> KeySenders {
         let host = KeySenders.Host(
             execute: { [unowned self] command, isLocal, completion in
-                // The table has to report changes from a sender's first read on.
+                // Turn on the table's change reports before a sender's first read, or the sender would miss writes after that read.
                 if isLocal { changes.update() }
                 execute(command, isLocal: isLocal, completion: completion)
             }, shard: { [unowned self] in shard($0) }, time: { [unowned self] in replica.expiry.shardTime ?? 0 },
-            // Blocked clients have to move to the new shard, and no change of a key would wake them.
+            // Wake all blocked clients, so that they follow their keys to the new shard. No change of a key would wake them here.
             keysHaveLeft: { [weak self] in self?.queries.blockedClients?.changed(nil) }, transactions: transactions,
             check: { [unowned self] in replica.table.check($0) },
             hasLongScript: { [unowned self] in replica.proposals.waiting.running?.overtime?.isLong == true })
@@ -450,7 +461,7 @@ package final class ShardServer: CommandExecutor {
         timing.requestIteration()
     }
 
-    /// Ends the replica as a crash would.
+    /// Stops the replica abruptly, as a crash would. Local reads and operators' tasks that still wait get an error.
     package func close() {
         replica.close()
         senders.followLeader(nil)

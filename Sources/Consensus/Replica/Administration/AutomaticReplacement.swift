@@ -1,14 +1,14 @@
 import DecreePaxos
 
-/// Finds in introductions the members that have come back empty (docs/internals/membership.md, "Automatic replacement").
-/// A non-member repeats its introduction, so no step needs a timer.
+/// Detects from peers' introductions that a member has come back with an empty directory, and decides how to replace it
+/// (docs/internals/membership.md, "Automatic replacement"). No retry needs a timer, since a non-member keeps repeating its introduction.
 struct AutomaticReplacement {
     enum Step {
-        /// This leader asks its group for what `decree replace` would.
+        /// This replica leads, and should replace the node's lost member with its empty replica, as `decree replace` would.
         case replace(NodeID)
-        /// An outdated cluster file has given this empty replica another role than the lost member had.
+        /// This empty replica has to be created again in the lost member's role. An outdated cluster file has given it the other role.
         case changeRole(isWitness: Bool)
-        /// The group has replaced this replica while its directory was away. An empty one has to take its place.
+        /// This replica's directory has to be set aside for an empty one, since the group has replaced the replica while it was away.
         case setAside
     }
 
@@ -20,14 +20,15 @@ struct AutomaticReplacement {
             return lost.incarnation.isWitness == group.identity.incarnation.isWitness
                 ? nil : .changeRole(isWitness: lost.incarnation.isWitness)
         }
-        // A newcomer may have a snapshot from before its admission, whose configuration does not name it.
+        // Conclude that this replica was replaced only if its own configuration names it. Otherwise it may be a newcomer whose snapshot is
+        // from before its admission.
         if group.stage == .notMember, message.stage == .bootstrapped, let own = group.configuration, envelope.configuration > own.number,
             own.member(group.identity.node)?.memberID == group.identity.memberID
         {
             let isReplaced = message.members.contains { $0.node == group.identity.node && $0.memberID != group.identity.memberID }
             return isReplaced ? .setAside : nil
         }
-        // A snapshot would overwrite what a former member or a restored directory holds.
+        // Admit only an empty replica: a snapshot would overwrite the data of a former member or of a restored directory.
         let isEmpty: Bool = envelope.configuration == 0 && message.origin == .empty
         guard group.leads != nil, message.stage == .notMember, isEmpty, let lost = group.configuration?.member(envelope.from.node) else {
             return nil
@@ -36,10 +37,11 @@ struct AutomaticReplacement {
         return newcomer != lost.incarnation && newcomer.isWitness == lost.incarnation.isWitness ? .replace(lost.node) : nil
     }
 
-    /// A lasting refusal would fill the log.
+    /// Remembers the answer to a replacement, and returns true if the notice only repeats the last one. Otherwise a lasting refusal would
+    /// flood the server's log.
     mutating func isRepeated(_ notice: Notice) -> Bool {
         guard case .replacement(let node, let answer) = notice else { return false }
-        // The newcomer goes on introducing itself while its own replacement is under way.
+        // This refusal is no news: the newcomer goes on introducing itself while its own replacement is in flight.
         if case .proposed? = lastAnswers[node], answer == .refused(.changeInFlight) { return true }
         return lastAnswers.updateValue(answer, forKey: node) == answer
     }

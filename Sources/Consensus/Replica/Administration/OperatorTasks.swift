@@ -2,10 +2,10 @@ import DecreePaxos
 
 /// Carries out what operators ask of one replica: backups, changes of members, moves of keys, repairs, and hand-overs of leadership.
 final class OperatorTasks {
-    /// Called after each input to the group. The server has to carry out the group's requests before the task goes on.
+    /// Called after a task has stepped the group, so that the server carries out the replica's requests before the task goes on.
     var onStep: () -> Void = {}
     private var handovers = Handovers()
-    /// The completions of the tasks that have no answer yet, by a number that ascends.
+    /// The completions of the tasks that have no answer yet, by task number. `close` answers those that are left.
     private var open: [UInt64: (AdministrationReply) -> Void] = [:]
     private var lastNumber: UInt64 = 0
     private let shardName: String
@@ -34,14 +34,14 @@ final class OperatorTasks {
     var deadline: Instant { handovers.deadline }
     var handoverCount: Int { handovers.count }
 
-    /// `dispute` finds the tables that differ, as the replica's report shows them.
+    /// Starts a task, and calls `answer` once with its result. `dispute` says which replicas' tables differ, and only `trustTable` evaluates it.
     func perform(
         _ task: ShardTask, senders: KeySenders, dispute: @autoclosure () -> TableDispute?,
         completion answer: @escaping (AdministrationReply) -> Void
     ) {
         lastNumber += 1
         open[lastNumber] = answer
-        let completion: (AdministrationReply) -> Void = { [weak self, lastNumber] in self?.open.removeValue(forKey: lastNumber)?($0) }
+        let completion: (AdministrationReply) -> Void = { [weak self, number = lastNumber] in self?.open.removeValue(forKey: number)?($0) }
         switch task {
         case .checkSnapshot(let slot): backups.checkSnapshot(slot: slot, completion: completion)
         case .makeSnapshot: backups.makeSnapshot(completion: completion)
@@ -71,7 +71,7 @@ final class OperatorTasks {
         handovers.add(until: timing.now + replica.group.settings.handoverTimeout, completion: completion)
     }
 
-    /// Answers all who wait, since the replica ends.
+    /// Completes all waiting handovers and fails all open tasks, since the replica is closing.
     func close() {
         while let done = handovers.takeFinished(isLeader: false, at: timing.now) { done() }
         while let answer = open.keys.min().flatMap({ open.removeValue(forKey: $0) }) {
@@ -90,7 +90,8 @@ final class OperatorTasks {
 
     private func changeMembers(_ input: Input) -> AdministrationReply {
         guard replica.group.leads != nil else { return .notLeader(replica.group.leader) }
-        // Only the first members know that the group has begun empty. A later one would lead without a range.
+        // Change no members until the log has the shard's range. Only the first members know that the group started empty, so a later
+        // member would lead and serve keys without a range.
         guard !replica.awaitsRange else { return .notLeader(nil) }
         defer { onStep() }
         for notice in replica.step(input) {

@@ -4,7 +4,7 @@ package import DecreePaxos
 package struct ShardReport: Hashable, Sendable {
     package enum Role: String, Hashable, Sendable {
         case leader, follower
-        /// The group is bootstrapping; `awaited` names the members that are missing.
+        /// The group is bootstrapping; `awaitedMembers` names the members that are missing.
         case bootstrapping = "unborn"
         /// The membership has another incarnation of this node, or none. This replica does not vote.
         case notMember = "stranger"
@@ -15,32 +15,33 @@ package struct ShardReport: Hashable, Sendable {
     package let promised: Ballot
     package let incarnation: Incarnation
     package let boot: Boot
-    /// Set if this replica's directory is an older copy of itself: the node that remembers a newer state of it.
+    /// The peer that remembers a newer state of this replica than its directory holds. Set only if the directory was put back to an older
+    /// copy.
     package let olderCopy: NodeID?
     package let chosenUpTo: Slot
     package let horizon: Slot
     package let appliedUpTo: Slot
     package let lastSlot: Slot
-    /// To compare with another replica's hash at the same slot; nil until the first one is due.
+    /// The table's newest hash, to compare with another replica's at the same slot. Nil until the first one is computed.
     package let tableHash: TableHash?
     /// Tables that differ while no hash has a quorum, as far as this replica knows.
     package let dispute: TableDispute?
-    /// Tells this group from one that a restore has made. 0 before the bootstrap.
+    /// Identifies the group, and differs for a group that was restored from its backup. 0 before the bootstrap.
     package let genesisChecksum: UInt64
     package let configurationNumber: UInt64
     package let members: [Configuration.Member]
-    /// An earlier configuration still governs some open slots, so its quorum is needed too.
+    /// Whether an earlier configuration still governs some open slots, so that its quorum is needed too.
     package let isConfigurationPending: Bool
-    /// The ledger has recorded that the newest configuration governs all open slots.
+    /// Whether the ledger has recorded that the newest configuration governs all open slots.
     package let isConfigurationStored: Bool
     /// First members that have not made contact yet.
     package let awaited: [NodeID]
     package let bootstrapBlocker: BootstrapBlocker?
-    /// Set while the leader keeps changing: the elections of the last two minutes.
+    /// The number of elections in the last two minutes. Nil unless the leader keeps changing.
     package let recentElections: Int?
     /// How many times longer than usual the replica waits for its peers.
     package let timeoutFactor: Int64
-    /// `Group.handoverDelay`.
+    /// How long this leader still waits before it hands over to the preferred leader. Nil unless it has backed off.
     package let handoverDelay: TimeSpan?
     /// The follower for which this leader slows writes down.
     package let slowsWritesFor: NodeID?
@@ -49,43 +50,44 @@ package struct ShardReport: Hashable, Sendable {
     package let holdsReadLease: Bool
     /// The followers that this leader has granted read leases.
     package let holders: [NodeID]
-    /// `ClientPort.forwardedReadCount`.
+    /// How many reads of this node's connections have gone to a leader on another node.
     package let forwardedReadCount: Int
     package let isQuiescent: Bool
     package let isHandingOver: Bool
-    /// The group does not need this node, as far as the replica knows.
+    /// Whether the replica knows that the group has removed it, and no longer needs its files.
     package let isDispensable: Bool
-    /// Nil if nothing bounds the age of the table.
+    /// How far the table may be behind the leader, in time. Nil if no bound is known.
     package let staleness: TimeSpan?
     /// The log has deleted its rows up to here, or soon will.
     package let compactedUpTo: Slot
-    /// Whether this replica's own disk has room.
+    /// Whether this replica's own disk has free space.
     package let hasFreeSpace: Bool
     /// How long a sync takes, if the disk is slow.
     package let slowSyncTime: TimeSpan?
-    /// How long the ledger has owed a sync, if it stalls.
+    /// How long the ledger's pending sync has taken so far. Nil unless the ledger stalls.
     package let ledgerStall: TimeSpan?
-    /// How long the table has owed an entry or a read without progress, if it stalls.
+    /// How long the table has had entries or reads pending without progress. Nil unless that has reached `tableStallLimit`.
     package let tableStall: TimeSpan?
-    /// Set while a group that has begun empty does not know its keys: how long its leader has waited.
+    /// How long the leader of a group that started empty has waited to learn which keys it serves. Nil unless the replica awaits that.
     package let rangeWait: TimeSpan?
-    /// Nil if the replica awaits no snapshot.
+    /// The progress of the snapshot that this replica fetches. Nil if it awaits none.
     package let fetching: SnapshotFetch.Progress?
     /// The last snapshot that was made or offered here since the process started.
     package let newestSnapshot: SnapshotOffer?
-    /// What the disk has lately lacked to make or receive a snapshot.
+    /// The disk space that was recently lacking to make or receive a snapshot, if any.
     package let snapshotShortage: DiskShortage?
     /// What a leader knows about the other replicas.
     package let peers: [PeerProgress]
     package let level: FeatureLevel
     package let alpha: Int
-    /// Keys that a leader sends to other shards.
+    /// The progress of this leader's moves of keys to other shards.
     package let keyMoves: [KeyMoveProgress]
     package let transactions: [OverdueTransaction]
-    /// How far the shard's time is ahead of this node's wall clock. Nil unless the replica has a recent table, which knows of clock resets.
+    /// How far the shard's time is ahead of this node's wall clock. Nil unless the table is recent, since an outdated one may have missed a
+    /// clock reset.
     package let clockLeadMilliseconds: Int64?
 
-    /// The largest entries take a few seconds.
+    /// A table without progress for this long is reported as stalled. The limit is high because the largest entries take a few seconds.
     private static let tableStallLimit: TimeSpan = .milliseconds(5000)
 
     init(
@@ -139,7 +141,8 @@ package struct ShardReport: Hashable, Sendable {
         ledgerStall = group.ledgerStall(at: now)
         let isAwaiting = group.awaitsSnapshot != nil
         fetching = snapshots.progress ?? (isAwaiting ? SnapshotFetch.Progress.none : nil)
-        // A replay after a start and the installation of a snapshot take as long as their size demands.
+        // Report no stall during the replay after a start or while a snapshot is fetched and installed, since both take long for a large
+        // table.
         let isServing: Bool = replica.status.isRolledForward && fetching == nil
         let busyTime: TimeSpan = now - min(group.tableBusySince ?? now, replica.reads.tableBusySince ?? now)
         tableStall = isServing && busyTime >= Self.tableStallLimit ? busyTime : nil

@@ -1,8 +1,9 @@
 package import DecreePaxos
 
-/// When clients have to empty their caches, because this node may have missed changes of a shard for too long (docs/internals/reads.md, "Staleness").
+/// The moment at which clients have to empty their caches, because this node may have missed a shard's changes for too long
+/// (docs/internals/reads.md, "Staleness").
 ///
-/// The deadline recurs while that lasts: the leader may still answer reads, which fill the caches again.
+/// The deadline repeats for as long as the node stays out of date, since the leader may still answer reads, which fill the caches again.
 package struct CacheDeadline {
     private let ageMax: TimeSpan
     package private(set) var instant: Instant
@@ -12,10 +13,10 @@ package struct CacheDeadline {
         instant = now + ageMax
     }
 
-    /// Clients have been told of all changes before this moment.
+    /// Postpones the deadline, given that clients have been told of all changes before `moment`.
     package mutating func extend(from moment: Instant) { instant = max(instant, moment + ageMax) }
 
-    /// Returns true if the caller has to invalidate all keys now.
+    /// Returns true if the deadline has passed, and then sets the next one. The caller has to invalidate all keys.
     package mutating func expire(at now: Instant) -> Bool {
         guard now >= instant else { return false }
         extend(from: now)

@@ -3,26 +3,27 @@ package import DecreeRows
 import DecreeShardState
 
 extension KeyChanges {
-    /// These changes empty clients' caches, and cause no keyspace notifications.
+    /// The same changes without their events. They still invalidate clients' caches, but cause no keyspace notifications.
     package var withoutEvents: KeyChanges {
         KeyChanges(changes.map { KeyChange(key: $0.key, events: []) }, isFlushed: isFlushed, elements: elements, cause: cause)
     }
 }
 
-/// Has the table report changed keys while they are needed, and sends them to subscribed nodes, which do not apply the shard's log.
+/// Sends changed keys to subscribers: nodes that do not apply the shard's log, and so can't see its changes themselves. It turns the
+/// table's change reports on only while someone needs them.
 final class ChangePublisher {
     private static let subscriptionTimeout: TimeSpan = .milliseconds(10_000)
-    /// A healthy replica would exceed a shorter bound on staleness now and then.
+    /// The lower limit for `stalenessMax`. A healthy replica would exceed a shorter bound now and then, and empty the caches for nothing.
     private static let ageMin: TimeSpan = .milliseconds(1000)
 
     private let replica: Replica
     private let ageMax: TimeSpan
     private let table: any TablePort
     private let loopback: Loopback
-    /// The number of each node's last message, by which the node detects a gap.
+    /// The subscribed nodes. `number` is that of the last message to the node, by which it detects a gap. The subscription ends at `until`.
     private var subscribers: [NodeID: (number: UInt64, until: Instant)] = [:]
     private var isTableReporting: Bool = false
-    /// Nil while no client and no node relies on this table's changes.
+    /// When caches have to be emptied unless the table proves fresh. Nil while no client and no node relies on this table's changes.
     private var caches: CacheDeadline?
 
     init(_ replica: Replica, stalenessMax: TimeSpan, table: any TablePort, loopback: Loopback) {
@@ -48,7 +49,8 @@ final class ChangePublisher {
 
     var deadline: Instant { caches?.instant ?? .distantFuture }
 
-    /// Returns true if the table has been stale for so long that this node's clients have to empty their caches. Subscribers are told here.
+    /// Returns true if the table has been stale for so long that this node's clients have to empty their caches. In that case it also tells
+    /// the subscribers to empty theirs.
     func expireCaches(hasClients: Bool, at now: Instant) -> Bool {
         caches = hasClients || !subscribers.isEmpty ? caches ?? CacheDeadline(ageMax: ageMax, at: now) : nil
         guard now >= deadline else { return false }
@@ -64,7 +66,7 @@ final class ChangePublisher {
         return replica.group.staleness(at: now)
     }
 
-    /// A stale replica does not answer, so the subscriber moves on to another one.
+    /// Confirms a subscription with an empty message. A stale replica sends none, so that the subscriber moves on to another replica.
     func confirmSubscription(of node: NodeID) {
         guard let age = staleness(at: replica.timing.now), age <= ageMax else { return }
         if let number = subscribers[node]?.number { loopback.send(.changes(number: number, KeyChanges()), to: node) }

@@ -3,13 +3,15 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// Tells this node's clients and subscribed nodes which keys have changed. Asks this replica's table for the changes or, without one, a peer.
+/// Tells this node's clients and subscribed nodes which keys have changed, for keyspace notifications and client-side caching. The changes
+/// come from this replica's table or, if it has none, from a peer.
 final class ChangeReporting {
-    /// Called for this node's clients. Nil if any key may have changed.
+    /// Passes changed keys to this node's clients. The argument is nil if any key may have changed.
     var onChanges: (KeyChanges?) -> Void = { _ in }
     /// Whether the shard itself needs the changes, for blocked clients or for keys that move.
     var isNeededByShard: () -> Bool = { false }
-    /// Until this slot is applied, this node's clients have had the events already.
+    /// The last slot whose keyspace notifications this node's clients have already had, so that they are not sent again. Nil once it is
+    /// applied.
     var lastRepeated: Slot?
     private var isWantedByClients: Bool = false
     private let publisher: ChangePublisher
@@ -31,7 +33,8 @@ final class ChangeReporting {
         update()
     }
 
-    /// The table has to report changes before the other node can rely on them. So the first answer comes after a read of the table.
+    /// Adds or renews another node's subscription. A new one is confirmed only after an empty read of the table, which shows that the table
+    /// has begun to report changes.
     func subscribe(_ node: NodeID, readingFrom shard: some CommandExecutor) {
         guard replica.hasTable else { return }
         let isNew: Bool = publisher.subscribe(node, firstNumber: timing.random(), at: timing.now)
@@ -40,7 +43,8 @@ final class ChangeReporting {
         shard.execute(.query(.read(CountExisting(keys: []))), isLocal: true) { [publisher] _ in publisher.confirmSubscription(of: node) }
     }
 
-    /// Turns the reports of the table and of the peer on or off. Call it when `isNeededByShard` may have changed.
+    /// Turns the change reports of the table and of the peer on or off, as they are needed now. A change of `isNeededByShard` takes effect
+    /// only here.
     func update() {
         clients.watchChanges(isWantedByClients && !replica.hasTable)
         publisher.updateTable(isNeededLocally: isWantedByClients || isNeededByShard())

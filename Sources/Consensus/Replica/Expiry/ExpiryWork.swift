@@ -1,22 +1,22 @@
 package import DecreeRows
 
-/// Measures the removal of expired keys and fields. The unit is one short key (docs/internals/expiry.md).
+/// Measures the work of removing expired keys and hash fields. One unit is the removal of one short key (docs/internals/expiry.md).
 ///
-/// While expired keys wait, each write of a TTL causes a debt. The leader pays it with removals, which enter the log ahead of later writes.
-/// So no load makes keys faster than they are removed, whatever the distance.
+/// While expired keys await removal, each write that sets a TTL adds a *debt* of such units. The leader pays it with removals, which enter
+/// the log ahead of later writes. So clients can't create expiring keys faster than they are removed, however far away the quorum is.
 package enum ExpiryWork {
-    /// The keys of one entry delay other commands by a few milliseconds.
+    /// The most keys that one entry removes. This many delay other commands by a few milliseconds.
     package static let keysOfEntry: Int = 128
-    /// The usual work limit of an entry allows this many fields.
+    /// The most hash fields that one entry removes. This many fit into an entry's usual work limit.
     package static let fieldsOfEntry: Int = 300
     package static let ofField: Int = 4
-    /// A write owes more than its own removal, so that a backlog shrinks.
+    /// A write's debt is this multiple of the work of its own removal. It is above 1, so that a backlog shrinks.
     package static let debtFactor: Int = 2
     private static let keyBytesOfUnit: Int = 256
 
     package static func of(_ key: Key) -> Int { 1 + key.count / keyBytesOfUnit }
 
-    /// Divides expired keys among entries. A hash with many expired fields stands in several.
+    /// Divides expired keys among entries. A hash with many expired fields appears in several entries.
     static func entries(of keys: [Key], fieldCounts: [Key: Int]) -> [[Key]] {
         var entries: [[Key]] = []
         var fieldBudget: Int = 0

@@ -9,14 +9,15 @@ package struct GroupClock {
     /// How many nanoseconds the group's time is ahead of this node's monotonic clock. Nil while this replica does not know the time.
     private var lead: Int64?
     private var correctedAt = Instant.zero
-    /// The same offset for each node's wall clock.
+    /// How many nanoseconds each node's wall clock is ahead of this node's monotonic clock.
     private var wallLeads: [NodeID: Int64] = [:]
     private var notedAt: [NodeID: Instant] = [:]
     /// The group's time is meant to be this far ahead of the wall clocks.
     var offset: ClockOffset = .zero
-    /// The nodes whose last readings came with promises. A promise may have been delayed for long, and no newer reading has followed it.
+    /// The nodes whose last clock reading came with a Paxos promise. Such a reading is less reliable than one from a heartbeat reply, since
+    /// a promise may have been delayed for long.
     private var promisers: Set<NodeID> = []
-    /// When a leader without a time stops waiting for more and newer readings of wall clocks.
+    /// The deadline at which a leader that does not know the time stops waiting for better readings of wall clocks, and uses those it has.
     private var beginsAt: Instant?
 
     /// A correction makes the time run faster or slower by at most this.
@@ -26,15 +27,15 @@ package struct GroupClock {
     /// The leader corrects the time about this often.
     private static let correctionInterval = TimeSpan.milliseconds(1000)
     private static let firstCorrectionInterval = TimeSpan.milliseconds(10)
-    /// Wall clocks that differ by more than this are not all right.
+    /// If wall clocks differ by more than this, one of them is taken to be wrong.
     private static let agreement: TimeSpan = .milliseconds(100)
     private static let waitForClocks: TimeSpan = .milliseconds(500)
-    /// A clock reset goes by readings that are no older than this, and no further apart.
+    /// A clock reset uses only wall clock readings that are at most this old, and that agree within this span.
     private static let resetPrecision: TimeSpan = .milliseconds(1000)
 
     package init() {}
 
-    /// All that another thread needs to tell the group's time.
+    /// The offset of the group's time from the monotonic clock. With a copy of it, another thread can compute the group's time.
     struct Lead: Equatable {
         fileprivate let nanoseconds: Int64
 
@@ -45,10 +46,10 @@ package struct GroupClock {
     var knownLead: Lead? { lead.map(Lead.init) }
     var isKnown: Bool { lead != nil }
 
-    /// In milliseconds since 1970.
+    /// The group's time in milliseconds since 1970, or nil while this replica does not know it.
     package func time(at now: Instant) -> UInt64? { knownLead?.time(at: now) }
 
-    /// When the group's time will be `time`.
+    /// The instant of the monotonic clock at which the group's time reaches `time`.
     package func instant(of time: UInt64) -> Instant {
         guard let lead, time < UInt64(Int64.max / 1_000_000) else { return .distantFuture }
         return Instant(nanoseconds: Int64(time) * 1_000_000 - lead)
@@ -75,7 +76,7 @@ package struct GroupClock {
         if inPromise { promisers.insert(node) } else if !promisers.isEmpty { promisers.remove(node) }
     }
 
-    /// The log says that it is at least this time.
+    /// Moves the group's time forward to `time` if it is behind, as when the log has a later time. Does nothing while the time is unknown.
     package mutating func reaches(_ time: UInt64, at now: Instant) {
         guard let lead else { return }
         self.lead = max(lead, Self.lead(of: Stamp(rawValue: time), at: now))
@@ -85,7 +86,8 @@ package struct GroupClock {
 
     package func isCorrectionDue(at now: Instant) -> Bool { now >= correctionDueAt }
 
-    /// Corrects a leader's time. A leader that does not know the time begins with one that a quorum has reached.
+    /// Moves a leader's time slightly towards the latest time that a quorum's wall clocks have reached. A leader that does not know the
+    /// time yet starts from that time.
     package mutating func correct(by electorate: Electorate, at now: Instant) {
         let sinceLast = now - correctedAt
         correctedAt = now
@@ -96,10 +98,12 @@ package struct GroupClock {
             let most = sinceLast.nanoseconds / 1000 * Self.correctionPerMille
             self.lead = lead + min(max(reached - lead, -most), most)
         } else {
-            // The slowest clock of a bare quorum may be wrong, or its reading may have been delayed. The group would lag for long, and
-            // its keys would lose that much of their TTLs when they move to a shard that does not lag.
+            // If the clocks disagree, wait for more readings: the slowest clock of a bare quorum may be wrong, or its reading delayed. The
+            // group's time would then lag for long, and keys would lose that much of their TTLs when they move to a shard that does not
+            // lag.
             if leads[0] - reached > Self.agreement.nanoseconds {
-                // Without replies to its heartbeats, a leader could not get anything chosen either.
+                // First wait for a quorum's heartbeat replies, whose readings are fresh. That costs nothing, since a leader without those
+                // replies could not get anything chosen either.
                 guard electorate.voters.count(where: { wallLeads[$0] != nil && !promisers.contains($0) }) >= electorate.quorum else {
                     return
                 }
@@ -111,7 +115,7 @@ package struct GroupClock {
         }
     }
 
-    /// The lead that the group's time should have by a node's wall clock.
+    /// The value that `lead` should have according to one node's wall clock. Nil without a reading from that node.
     private func targetLead(by node: NodeID) -> Int64? {
         wallLeads[node].map { $0 + Int64(min(offset.milliseconds, UInt64(Int64.max / 4_000_000))) * 1_000_000 }
     }
@@ -135,7 +139,8 @@ package struct GroupClock {
         return .disputed
     }
 
-    /// The machine was paused, and its monotonic clock with it.
+    /// Forgets the time and all clock readings, and keeps only `offset`. They are wrong after a pause of the machine, which stops the
+    /// monotonic clock.
     package mutating func forget() {
         let kept: ClockOffset = offset
         self = GroupClock()

@@ -3,29 +3,30 @@ import DecreeRows
 import DecreeShardState
 import DequeModule
 
-/// Keeps the group's time, and expires keys while this replica leads (docs/internals/expiry.md).
+/// Keeps the group's time, and deletes expired keys through the log while this replica leads (docs/internals/expiry.md).
 ///
-/// Each entry of the log deletes a bounded number of expired keys. An entry also logs the time before any write or read that may depend on a
-/// key which has just expired.
+/// The *group's time* runs on the leader's clock. The *log's time* is the newest time that an entry carries, and replicas apply entries by
+/// it alone. So the leader logs the time before any write or read that may depend on a key which has just expired. It also has the table
+/// *search* for expired keys, and proposes *removals*: entries that each delete a bounded number of them.
 final class KeyExpiry {
     private enum Search {
-        /// The leader limits how many of these have removals in flight.
+        /// An ordinary search. It starts only while few earlier ones still have removals in flight.
         case paced
-        /// It finds only what writes owe (`ExpiryWork`), and never waits.
+        /// A search for only as many keys as recent writes owe (`ExpiryWork`). It does not wait for removals in flight.
         case debt
     }
 
-    /// What a leader knows under one ballot.
+    /// The leader's expiry state, which starts afresh with each ballot.
     private struct Term {
         var ballot: Ballot?
         /// When the next key expires, or somewhat earlier. 0 until the table has answered, and nil if no key has a TTL.
         var nextExpiry: UInt64? = 0
         /// The newest time that a proposal carries.
         var loggedTime: UInt64 = 0
-        /// Nil unless the table is searching.
+        /// The search that the table is running, if any.
         var search: Search?
         var hasDebt: Bool = false
-        /// The voters and their distance, as of the last correction of the time.
+        /// The voters as of the last correction of the time. `farRoundTrip` is from the same moment.
         var electorate: Electorate?
         var farRoundTrip: TimeSpan?
         /// The time of the last search.
@@ -37,9 +38,10 @@ final class KeyExpiry {
         var pacedInFlight: Int = 0
     }
 
-    /// While clients are active and the quorum is near, only one paced removal is in flight, so that their commands run between two removals.
+    /// How many paced searches may have removals in flight while no client is active. With active clients and a near quorum only one may,
+    /// so that their commands run between two removals.
     private static let idleInFlightMax: Int = 8
-    /// If the quorum is far, a removal is in flight for each such part of the round trip.
+    /// With a far quorum, one paced search may have removals in flight for each span of this length in the round trip.
     private static let spacing: TimeSpan = .milliseconds(5)
     private static let farInFlightMax: Int = 32
     private static let clientActivity: TimeSpan = .milliseconds(50)
@@ -53,7 +55,7 @@ final class KeyExpiry {
     private var clock = GroupClock()
     private var term = Term()
     private var lastRequestAt: Instant = .zero
-    /// As of the last `tick`.
+    /// The group's feature level as of the last `tick`.
     private var level: FeatureLevel = .v2
     private var isAheadReported: Bool = false
     var onProblem: (ShardProblem) -> Void = { _ in }
@@ -69,7 +71,7 @@ final class KeyExpiry {
 
     // MARK: The group's time
 
-    /// Nil while this replica does not know the time.
+    /// The group's time in milliseconds since 1970, or nil while this replica does not know it.
     var time: UInt64? { time(at: timing.now) }
 
     func time(at now: Instant) -> UInt64? { clock.time(at: now) }
@@ -77,7 +79,7 @@ final class KeyExpiry {
     var clockLead: GroupClock.Lead? { clock.knownLead }
     var clockOffset: ClockOffset { clock.offset }
 
-    /// The time by which keys expire.
+    /// The time by which keys expire: the group's time, less the offset from clock resets.
     var shardTime: UInt64? { time.map(clock.offset.shardTime) }
 
     /// How far the shard's time is ahead of this node's wall clock.
@@ -97,7 +99,8 @@ final class KeyExpiry {
         onProblem(.clockAhead(milliseconds: lead))
     }
 
-    /// Heartbeats carry the group's time. Their replies and promises carry the sender's wall clock.
+    /// Returns the envelope with a clock reading: the group's time for a heartbeat, and this node's wall clock for a heartbeat reply or a
+    /// promise.
     func addingClock(to envelope: Envelope) -> Envelope {
         let stamp: Stamp
         switch envelope.message {
@@ -125,7 +128,7 @@ final class KeyExpiry {
 
     func clientRequested(at now: Instant) { lastRequestAt = now }
 
-    /// The group's time at which the next search is due. Nil while the search waits for an event.
+    /// The group's time at which the next search is due. Nil if no key has a TTL, or while a search or too many removals are in flight.
     private var searchDueAt: UInt64? {
         guard term.search == nil, term.hasDebt || hasPacingBudget else { return nil }
         return term.searchesFromStart ? 0 : term.nextExpiry
@@ -135,7 +138,7 @@ final class KeyExpiry {
         guard term.pacedInFlight > 0 else { return true }
         let nearCount: Int = timing.now - max(lastRequestAt, readLease.checkedAt) < Self.clientActivity ? 1 : Self.idleInFlightMax
         if term.pacedInFlight < nearCount { return true }
-        // Further removals would only pile up in the queue.
+        // Allow more only for a far quorum, and while no proposal is queued. Otherwise they would only pile up in the queue.
         guard let roundTrip = term.farRoundTrip, proposals.count == 0 else { return false }
         return term.pacedInFlight < min(Int(roundTrip.nanoseconds / Self.spacing.nanoseconds), Self.farInFlightMax)
     }
@@ -146,7 +149,8 @@ final class KeyExpiry {
         let isNew = term.ballot != ballot
         if isNew { term = Term(ballot: ballot) }
         let now = timing.now
-        // Without the time the leader can't propose removals, and the next time may be earlier. So reported keys may be left.
+        // Search from the start once the time is known again. Keys that the table has already reported may be left over: without a time the
+        // leader can't propose their removal, and the next time may be earlier.
         if clock.time(at: now) == nil {
             term.searchesFromStart = true
             term.removals = []
@@ -169,7 +173,8 @@ final class KeyExpiry {
     /// The next moment at which `tick` has something to do.
     func deadline(under ballot: Ballot?) -> Instant {
         guard ballot != nil, term.ballot == ballot, let dueAt = searchDueAt else { return .distantFuture }
-        // After a pause the leader has to find the time again, and nothing else wakes a quiescent group.
+        // Wake up for the next correction: after a machine pause the leader has to find the time again, and nothing else would wake a
+        // quiescent group.
         if time == nil { return clock.correctionDueAt }
         return dueAt > 0 ? clock.instant(of: dueAt) : .distantFuture
     }
@@ -177,7 +182,8 @@ final class KeyExpiry {
     func received(_ report: TableExpiry, isLeader: Bool) {
         if report.clockOffset.milliseconds > clock.offset.milliseconds {
             clock.offset = report.clockOffset
-            // After a restart, the leader may have begun its time before its table applied the reset.
+            // The offset has grown, so jump ahead to match it. After a restart, the leader may have set its time before its table applied
+            // the clock reset.
             if isLeader, case .agreed(let wall) = wallTime() { clock.reaches(clock.offset.groupTime(of: wall), at: timing.now) }
         }
         let isLogAhead: Bool = report.time > time ?? .max
@@ -192,7 +198,8 @@ final class KeyExpiry {
     }
 
     private func propose(removals: [[Key]], isPaced: Bool) {
-        // A correction may have set the time back since the search. The keys would then stay, and the table names each only once.
+        // Use no earlier time than the search did, although a correction may have set the clock back. Otherwise the entry would not delete
+        // the keys, and the table reports each key only once.
         guard let time = time.map({ max($0, term.searchedAt) }) else { return }
         let count: Int = removals.reduce(0) { $0 + propose(removing: $1, at: time) }
         term.removals += repeatElement(false, count: count - 1)
@@ -218,35 +225,42 @@ final class KeyExpiry {
         return true
     }
 
-    /// A command that has waited gets the present time, or its TTL would be used up. The time of a clock reset has to fit its wall time.
+    /// Writes the current time into a command that has waited, so that the wait does not use up its TTL. A clock reset keeps its time,
+    /// which has to match the wall time in it.
     func renewTime(of command: inout [UInt8]) {
         if let time, !SessionCommand.isClockReset(command), term.ballot != nil { write(time, into: &command) }
     }
 
-    /// A command that carries the time has to wait, and so does not bring that time into the log.
+    /// Forgets which time has been logged, so that it is logged again when needed. This runs when a command begins to wait, since the time
+    /// in that command does not reach the log meanwhile.
     func forgetLoggedTime() { term.loggedTime = 0 }
 
     private func write(_ time: UInt64, into command: inout [UInt8]) {
-        // The command may depend on a key that has expired since the logged time.
+        // Log the time first if a key has expired since the last logged time, because the command may depend on that key.
         if let next = term.nextExpiry, term.loggedTime < max(next, 1), next <= time { log(time) }
         guard SessionCommand.needsTime(command) else { return }
         SessionCommand.write(time: time, into: &command)
         term.loggedTime = max(term.loggedTime, time)
     }
 
-    /// The log's time may be old, so a read at it could find a key that expired while all nodes were down. A new leader soon learns the group's.
+    /// Whether this replica knows enough about the time to answer reads: it knows the group's time, or no key can expire. The log's time is
+    /// no substitute, since a read at it could find a key that expired while all nodes were down. A new leader soon learns the group's
+    /// time.
     func hasTimeForReads(at level: FeatureLevel) -> Bool { clock.isKnown || level < .v2 || term.nextExpiry == nil }
 
-    /// A coordinator counts TTLs from the time of the rows that it reads, also if none of them has a TTL yet.
+    /// Whether this replica knows enough about the time to answer this query. A read of rows for a transaction across shards always needs
+    /// the group's time, even if no key has a TTL yet: the coordinator counts new TTLs from it.
     func hasTime(for query: Query, at level: FeatureLevel) -> Bool {
         guard case .part(let part) = query, part.wantsRows else { return hasTimeForReads(at: level) }
         return clock.isKnown
     }
 
-    /// A read waits until the log has reached the group's time. Only the leader's own entry wakes it, even if a write has that time.
+    /// Proposes an entry with the group's time, for a read that waits until the log has reached that time. This is needed even if a write
+    /// carries the time, since only the leader's own entry wakes the read.
     func logTimeForRead() { if let time { log(time) } }
 
-    /// Returns false until the leader knows the log's time, and has recent readings of the wall clocks.
+    /// Writes the quorum's wall time into a clock reset, or 0 if the clocks disagree. Returns false until the leader knows the log's time,
+    /// and has recent readings of the wall clocks.
     private func addWallTime(to command: inout [UInt8]) -> Bool {
         switch wallTime() {
         case .unknown: return false
@@ -260,7 +274,7 @@ final class KeyExpiry {
         if proposals.updateTimeOfLast(to: time) { term.loggedTime = max(term.loggedTime, time) } else { propose(removing: [], at: time) }
     }
 
-    /// Returns the number of entries.
+    /// Proposes the removal of these keys, and returns how many entries that takes.
     @discardableResult private func propose(removing keys: [Key], at time: UInt64) -> Int {
         term.loggedTime = max(term.loggedTime, time)
         let commands: [[UInt8]] = limits.removals(of: keys, at: time, level: level)

@@ -1,30 +1,33 @@
 package import DecreePaxos
 
-/// Limits how many of a node's replicas are candidates at once. A candidacy writes to the disks of several nodes. If a thousand groups began
-/// their elections together, all of them would time out.
+/// Limits how many of a node's replicas are candidates at the same time. A candidacy writes to the disks of several nodes, so if a thousand
+/// groups began their elections together, all of them would time out. It also spaces out handovers and the first elections of new groups.
+/// The replicas of one event loop share one limiter.
 package final class ElectionLimiter {
     private let candidatesMax: Int
     private let awakeLeadersMax: Int
     package let candidates = SharedCount()
-    /// The leaders that send heartbeats of their own.
+    /// Counts the leaders that are not quiescent, and so send heartbeats of their own.
     fileprivate let awakeLeaders = SharedCount()
-    /// The groups that this node leads from their first election until they are quiescent.
+    /// Counts the new groups that this node leads, from their first election until they are quiescent.
     fileprivate let founders = SharedCount()
-    /// The replicas whose ledgers lack their chosen index.
+    /// Counts the replicas that still have to write their chosen index to their ledgers.
     let owingLedgers = SharedCount()
     /// When each other node was last elected by any group.
     private var electedAt: [NodeID: Instant] = [:]
 
     private static let foundingMax: Int = 16
-    /// A node that wins one election after the other will soon start the election of its next group.
+    /// A node that has won an election within this time is probably working through its groups. So a group that prefers that node waits for
+    /// it.
     private static let nextElectionWithin = TimeSpan.milliseconds(500)
     /// A group waits no longer than this for its preferred leader.
     private static let waitMax = TimeSpan.milliseconds(20_000)
 
-    /// Other nodes may still be opening their files until then.
+    /// Until this moment, other nodes may still be opening their files after a start. So groups wait for their preferred leaders.
     private var othersStartUntil = Instant.zero
 
-    /// The target of a handover becomes a candidate at once. So the leaders of this node begin their handovers one after the other.
+    /// The earliest moment for this node's next handover. Handovers are spaced out, since each target becomes a candidate immediately,
+    /// whatever its own limit.
     private var nextHandoverAt = Instant.zero
     private static let handoverInterval = TimeSpan.milliseconds(10)
 
@@ -33,28 +36,33 @@ package final class ElectionLimiter {
         self.awakeLeadersMax = awakeLeadersMax
     }
 
-    /// This node has opened its files within `span`. Nodes that start together need about as long, and not much longer.
+    /// Records that this node took `span` to open its files. Nodes that start together need about as long, so the others get half of `span`
+    /// more.
     package func started(within span: TimeSpan, at now: Instant) { othersStartUntil = now + span / 2 }
 
     package func elected(_ node: NodeID, at now: Instant) { electedAt[node] = now }
 
-    /// The group has had no leader since `since`, and prefers the peer `preferred`. If this node won, it would soon have to hand over.
+    /// Whether a replica may become a candidate now. Its group has had no leader since `since`. If the group prefers the peer `preferred`,
+    /// that peer gets time to campaign first: if this node won, it would soon have to hand over.
     package func mayStand(for preferred: NodeID?, since: Instant, at now: Instant) -> Bool {
         guard candidates.value < candidatesMax else { return false }
         guard let preferred, now - since < Self.waitMax else { return true }
         return now >= othersStartUntil && electedAt[preferred].map { now - $0 >= Self.nextElectionWithin } ?? true
     }
 
-    /// A new group has work to do after its election. If that of hundreds piled up, heartbeats would come late, and elections be repeated.
-    /// Candidates alone keep no new group back, since they may belong to groups without a majority.
+    /// Whether another new group may hold its first election. A new group has work to do after that, and the work of hundreds would delay
+    /// heartbeats and cause new elections. Candidates count only while a new group is at work, since they may belong to groups without a
+    /// majority, and never win.
     fileprivate var hasCapacityForNewGroup: Bool { founders.value == 0 || founders.value + candidates.value < Self.foundingMax }
 
-    /// The heartbeats of so many groups take a good part of a processor. A node that has backed off has less of one.
+    /// Whether so many leaders are awake that their heartbeats take much of a processor. The threshold is divided by `backoff`, since an
+    /// overloaded node has less processor time to spare.
     func isCrowded(backoff: Int64) -> Bool { awakeLeaders.value * Int(backoff) > awakeLeadersMax }
 
     package func mayHandOver(at now: Instant) -> Bool { now >= nextHandoverAt }
 
-    /// A starving node runs in short bursts. So it may begin the handovers that it has missed in between, as many as a peer has candidates.
+    /// Records that a handover begins, and sets the moment for the next. A starving node runs only in short bursts. So it may catch up on
+    /// the handovers that it has missed in between, up to as many as a peer may have candidates.
     package func handsOver(at now: Instant, backoff: Int64 = 1, isStarving: Bool = false) {
         let interval = Self.handoverInterval * backoff
         let missedMax = isStarving ? interval * Int64(candidatesMax - 1) : .zero
@@ -68,8 +76,9 @@ struct ElectionGate {
         var candidate: SharedCount.Place?
         var awakeLeader: SharedCount.Place?
         var owingLedger: SharedCount.Place?
-        /// A group that has writes never becomes quiescent, so its founding has a deadline.
-        var founder: (place: SharedCount.Place, endsAt: Instant)?
+        /// Counts the replica as the leader of a new group. This also ends at `endsAt`, since a group with steady writes never becomes
+        /// quiescent.
+        var founder: (token: SharedCount.Place, endsAt: Instant)?
     }
 
     let limiter: ElectionLimiter
@@ -103,6 +112,6 @@ struct ElectionGate {
         if leader != old.leader { limiter.elected(leader, at: lastLedAt) }
     }
 
-    /// Completions may keep a closed replica in memory for a while.
+    /// Leaves all counts now, and not only in `deinit`: pending completions may keep a closed replica in memory for a while.
     mutating func close() { places = Places() }
 }

@@ -9,7 +9,7 @@ struct Handovers {
 
     mutating func add(until deadline: Instant, completion: @escaping () -> Void) { waiting.append((completion, deadline)) }
 
-    /// The next completion that is due.
+    /// Removes and returns the oldest completion if its wait is over: the replica no longer leads, or the deadline has passed.
     mutating func takeFinished(isLeader: Bool, at now: @autoclosure () -> Instant) -> (() -> Void)? {
         guard let first = waiting.first, !isLeader || now() >= first.deadline else { return nil }
         return waiting.removeFirst().completion

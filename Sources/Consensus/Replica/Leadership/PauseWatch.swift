@@ -1,7 +1,8 @@
 import DecreePaxos
 
-/// Detects that the machine was paused from outside, as hypervisors do, and the clock that leases use with it. After such a pause the time service
-/// corrects the wall clock, so it has advanced further than the other clock. Until then nothing on the machine shows the pause.
+/// Detects that the machine was paused from outside, as by a hypervisor. Such a pause also stops the monotonic clock, so leases seem to
+/// last longer than they do. Afterwards the time service corrects the wall clock, which then jumps ahead of the monotonic one: that jump is
+/// what this type detects. Until then nothing on the machine shows the pause.
 struct PauseWatch {
     private struct Sample {
         let now: Instant
@@ -18,10 +19,11 @@ struct PauseWatch {
     mutating func hasNoticed(_ timing: any Clocks) -> Bool {
         var sample = Self.sample(timing)
         defer { last = sample }
-        guard let last else { return false }
-        // An interruption of this thread between the two clock readings makes the lead too large. That hardly happens twice in a row.
-        if isTooFar(sample, since: last) { sample = Self.sample(timing) }
-        return isTooFar(sample, since: last)
+        guard let previous = last else { return false }
+        // Sample again before reporting a pause. If this thread was preempted between the two clock readings, the lead only looks too
+        // large, and that hardly happens twice in a row.
+        if isTooFar(sample, since: previous) { sample = Self.sample(timing) }
+        return isTooFar(sample, since: previous)
     }
 
     private func isTooFar(_ sample: Sample, since last: Sample) -> Bool {

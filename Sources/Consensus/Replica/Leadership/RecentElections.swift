@@ -3,16 +3,17 @@ import DecreePaxos
 /// Tells whether a group's leader keeps changing, by the elections that one replica has seen.
 struct RecentElections {
     private static let window = TimeSpan.milliseconds(120_000)
-    /// A rolling restart takes fewer elections.
+    /// This many elections within `window` count as trouble. A rolling restart causes fewer.
     private static let countMin = 6
-    /// A leader that has stayed for this long ends the series.
+    /// The leadership counts as stable again once one leader has stayed for this long.
     private static let calmTime = TimeSpan.milliseconds(30_000)
 
     private var times: [Instant] = []
     private var ballot = Ballot.zero
     private var configuration: UInt64?
 
-    /// A leader takes a new ballot for each configuration, which is no sign of trouble.
+    /// Records an election, once for each ballot. A change of configuration resets the count, since a leader takes a new ballot for each
+    /// configuration, which is no sign of trouble.
     mutating func record(_ elected: Ballot, configuration number: UInt64?, at now: Instant) {
         guard exchange(&ballot, with: elected) != elected else { return }
         guard exchange(&configuration, with: number) == number else { return times = [] }
@@ -20,7 +21,8 @@ struct RecentElections {
         times.append(now)
     }
 
-    /// The number of elections in the last two minutes. Nil unless they are many, and go on.
+    /// Returns the number of elections in the last two minutes if the leadership is unstable: there were many, and the last one is recent.
+    /// Otherwise returns nil.
     func worryingCount(at now: Instant) -> Int? {
         let count: Int = times.count { now - $0 <= Self.window }
         guard count >= Self.countMin, let last = times.last, now - last < Self.calmTime else { return nil }

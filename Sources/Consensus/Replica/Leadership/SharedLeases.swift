@@ -1,7 +1,8 @@
 package import DecreePaxos
 import Synchronization
 
-/// A node's `NodeLeases`, its back-off, and its watch for pauses. The node's replicas share them, on whichever threads they run.
+/// The leadership state that all replicas of a node share, on whichever threads they run. It has the leases of the quiescent groups
+/// (`NodeLeases`), the factors by which an overloaded node lengthens its timeouts, and the detection of machine pauses.
 package final class SharedLeases: Sendable {
     private struct State {
         var leases: NodeLeases
@@ -12,7 +13,7 @@ package final class SharedLeases: Sendable {
         var tickedAt: Instant?
         /// The ordinals of the groups that have had a replica in this process.
         var groups: Set<Int> = []
-        /// The longest delay since the last tick.
+        /// The longest delay that replicas have reported since the last tick.
         var delay = TimeSpan.zero
 
         mutating func watch(_ clocks: any Clocks) {
@@ -26,14 +27,15 @@ package final class SharedLeases: Sendable {
     package let interval: TimeSpan
     package let absences: AbsenceWatch
     private let state: Mutex<State>
-    /// Every step of a replica reads this copy, without the lock.
+    /// A copy of the current back-off factor, which every step of a replica can read without the lock.
     private let backoffFactor = Atomic<Int64>(1)
     private let starvationFactor = Atomic<Int64>(1)
-    /// Without its back-off, a node that does not run for this long would lose its leaders.
+    /// A node that does not run for longer than this is starving: with the usual timeouts, its groups would elect other leaders.
     private let starvingDelay: TimeSpan
-    /// The usual timeouts can bear delays up to this one.
+    /// The longest delay that the usual timeouts tolerate. Longer delays raise the back-off.
     private let harmlessDelay: TimeSpan
-    /// A node with no more groups than these does not back off. Their elections are no load, and may find a leader that is not late.
+    /// A node with at most this many groups does not back off. So few elections are no load, and may move leadership to a node that is on
+    /// time.
     private let fewGroups: Int
 
     /// `process` is a random number that no other start of this node has.
@@ -46,7 +48,8 @@ package final class SharedLeases: Sendable {
         state = Mutex(State(leases: NodeLeases(process: process, settings: settings)))
     }
 
-    /// The numbers in the output are the shards' ordinals.
+    /// Updates the back-off from this tick's lateness, and advances the quiescent groups' leases. The output names groups by their shards'
+    /// ordinals.
     package func tick(_ clocks: any Clocks) -> NodeLeases.Output {
         state.withLock { state in
             state.watch(clocks)
@@ -69,10 +72,10 @@ package final class SharedLeases: Sendable {
     /// How many times longer than usual this node's replicas wait, because it is overloaded.
     package var backoff: Int64 { backoffFactor.load(ordering: .relaxed) }
 
-    /// Above 1 while this node does not run for longer than an election timeout, again and again.
+    /// A factor that is above 1 while this node repeatedly fails to run for longer than an election timeout.
     package var starvation: Int64 { starvationFactor.load(ordering: .relaxed) }
 
-    /// Notes a delay that the node's own timer may not show: one on another event loop, or at its peers.
+    /// Records a delay for the back-off that the node's own timer may not show: one on another event loop, or at its peers.
     func record(delay: TimeSpan) { state.withLock { $0.delay = max($0.delay, delay) } }
 
     package func received(_ message: NodeMessage, from node: NodeID, _ clocks: any Clocks) -> NodeLeases.Output {
@@ -90,7 +93,8 @@ package final class SharedLeases: Sendable {
     func remove(_ group: inout Group) { state.withLock { $0.leases.remove(&group) } }
     func update(_ group: inout Group) { state.withLock { $0.leases.update(&group) } }
 
-    /// How many pauses of the machine have been noticed. A quiescent replica reads the clocks too rarely to tell a pause from drift by itself.
+    /// Checks the clocks, and returns how many pauses of the machine have been detected. The node counts them for all replicas, since a
+    /// quiescent replica reads the clocks too rarely to tell a pause from drift.
     func pauseCount(_ clocks: any Clocks) -> Int {
         state.withLock { state in
             state.watch(clocks)

@@ -3,15 +3,17 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// The sizes of what enters a log (docs/internals/sizes.md).
+/// Limits on the size of log entries and of their answers (docs/internals/sizes.md).
 extension ShardLimits {
-    /// Writes the limits of its answer and its work into the command. A node with a table gets the answer from there, so no message has to carry it.
+    /// Writes limits on its answer's size and on its work into the command. If the `origin` node has a table, the answer may be larger:
+    /// that node gets it from its own table, so no message has to carry it.
     func add(to command: inout [UInt8], of origin: NodeID, in configuration: Configuration?, at level: FeatureLevel) {
         let hasTable = configuration?.members.contains { $0.node == origin && !$0.isWitness } ?? false
-        // A pipeline's reads may answer as much as other reads. A limit below that of tables tells the leader to compute a long answer.
+        // Reads that go through the log, as in a pipeline, may have answers as large as other reads. For a node without a table, the limit
+        // is one byte less than a table's: that tells the leader to compute a long answer, since the node can't.
         let isRead: Bool = level >= .v5 && SessionCommand.isReadOnly(command)
         let bytesMax = hasTable ? Outcome.bytesMax + Outcome.excessBytes : isRead ? remoteAnswerBytesMax - 1 : remoteOutcomeBytesMax
-        // A long read begins again on another thread, so every replica wastes this work on it.
+        // Give reads a low work limit. A read that exceeds it starts again on another thread, so every replica has wasted that much work.
         let workMax = isRead && level >= .v6 ? stepWorkMax / 2 + 1 : entryWorkMax
         SessionCommand.add(
             answerBytesMax: UInt32(clamping: bytesMax), workMax: workMax, rules: EntryRules(level: level.rawValue), to: &command)
@@ -20,16 +22,18 @@ extension ShardLimits {
     /// Whether a command of this size can be sent and replicated. An entry that no message can carry would stop its shard.
     package func admits(encodedByteCount: Int) -> Bool { encodedByteCount <= encodedBytesMax }
 
-    /// The leader's check, which also covers the effects of scripts and the proposals of older nodes. False if a replica could not receive
-    /// or read the entry.
+    /// Whether every replica can receive and decode this entry. The leader checks this itself, since the effects of scripts and the
+    /// proposals of older nodes have passed no such check at a client.
     func admits(proposal: [UInt8], at level: FeatureLevel) -> Bool {
         admits(encodedByteCount: proposal.count)
             && (level >= .v3 || proposal.count <= Self.earlierEncodedBytesMax && !SessionCommand.hasLongKey(proposal))
     }
 
-    /// The commands that remove these expired keys. Without keys there is one, which only logs the time.
+    /// Returns the commands that remove these expired keys, several if one would be too large. Without keys it returns one command, which
+    /// only logs the time.
     func removals(of keys: [[UInt8]], at time: UInt64, level: FeatureLevel) -> [[UInt8]] {
-        // A long first key needs feature level 3. The empty key can precede it, since only what has expired is removed.
+        // Put the empty key before a long first key, which would need feature level 3. That is harmless, since the command removes only
+        // keys that have expired.
         let isFirstLong = keys.first.map { $0.count > SessionCommand.keyBytesMax } ?? false
         let mutation = Mutation.removeExpired(keys: isFirstLong ? [[]] + keys : keys, skipsUsed: level >= .v4)
         let command = SessionCommand(

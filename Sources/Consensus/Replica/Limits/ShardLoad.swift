@@ -12,7 +12,7 @@ package struct ShardLoad: Hashable, Sendable {
     /// Commands that wait for the group to raise its feature level.
     package var awaitingLevel: Int = 0
     package var handovers: Int = 0
-    /// Pieces and snapshots that peers and administrators have requested.
+    /// Open requests of peers and operators for snapshots and their chunks.
     package var snapshots: Int = 0
     /// Messages between this node's client and its own replica, in both directions.
     package var loopback: Int = 0

@@ -12,11 +12,12 @@ extension ShardServer {
         package let limits: ShardLimits
         /// The shards that get keys from this one.
         package let receivers: [ShardDescription]
-        /// The shard into which this one is merged, with the keys that it gets.
+        /// The shard into which this one is being merged, with the keys that it gets. Nil unless there is such a merge.
         package let target: ShardDescription?
         /// The keys that the shard has before it is split. Nil for a group that serves any key.
         package let firstRange: KeyRange?
-        /// The cluster's splits and merges. Nil for a group that can't be the successor of a lost one.
+        /// The cluster's past splits and merges, from which a group that replaces a lost one learns which keys have left. Nil for a group
+        /// that can't be such a replacement.
         package let history: ShardHistory?
 
         package init(
@@ -41,7 +42,7 @@ extension ShardServer {
         package var possibleKeys: [KeyRange] { ([shard] + receivers).map(\.keys) }
 
         var firstMembers: [NodeID] { shard.nodes ?? nodes }
-        /// The other nodes, those that should have full replicas first.
+        /// All nodes but this one. Those that should have full replicas come first, then the witnesses, then the rest.
         package var peers: [NodeID] {
             (firstMembers.filter { !shard.witnesses.contains($0) } + shard.witnesses + otherNodes).filter { $0 != node }
         }

@@ -1,4 +1,5 @@
-/// Counts the replicas of an event loop that are in some state. Each holds a `Place`, and so can't stay in the count after its end.
+/// Counts the replicas of an event loop that are in some state, such as being a candidate. A replica is counted while it holds a `Token`,
+/// so one that is deallocated can't stay in the count.
 package final class SharedCount {
     package final class Place {
         private let count: SharedCount
@@ -15,8 +16,8 @@ package final class SharedCount {
 
     package func takePlace() -> Place { Place(in: self) }
 
-    /// Takes or gives back a place, as needed.
-    func update(_ place: inout Place?, isCounted: Bool) {
-        if isCounted != (place != nil) { place = isCounted ? takePlace() : nil }
+    /// Creates or releases a replica's token, so that it has one exactly if `isCounted`.
+    func update(_ token: inout Place?, isCounted: Bool) {
+        if isCounted != (token != nil) { token = isCounted ? takePlace() : nil }
     }
 }

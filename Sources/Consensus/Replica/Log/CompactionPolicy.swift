@@ -1,15 +1,18 @@
 package import DecreePaxos
 import DequeModule
 
-/// Decides how much of its log a replica forgets: what its table holds durably, except for a tail from which others catch up cheaply.
+/// Decides how much of its log a replica deletes: all that its table holds durably, except for a tail from which peers can catch up without
+/// a snapshot.
 package struct CompactionPolicy {
-    /// So many slots below the chosen index are kept for any replica that may fall behind. A shared entry counts once for each command.
+    /// How many slots below the chosen index are kept for any replica that may fall behind. An entry with several commands counts once for
+    /// each.
     private let tailSlots: Int
-    /// How many more commands than entries the log has got since the start.
+    /// The number of commands minus the number of entries that have been recorded. It grows with each entry that has several commands.
     private var extraCount: UInt64 = 0
-    /// Recent slots, each with its number plus `extraCount` at its time.
+    /// Recent slots whose batches had shared entries. `position` is the slot counted in commands: its number plus `extraCommandCount` at
+    /// that time.
     private var marks: Deque<(slot: Slot, position: UInt64)> = []
-    /// A whole tail of commands follows this slot.
+    /// A slot that is followed by at least `tailSlots` commands. The tail need not reach back any further.
     private var tailFloor = Slot.none
 
     package init(tailSlots: Int) { self.tailSlots = tailSlots }
@@ -23,8 +26,8 @@ package struct CompactionPolicy {
         while let first = marks.first, position - first.position >= tailSlots { tailFloor = marks.removeFirst().slot }
     }
 
-    /// The last slot that may be forgotten. `needed` holds the first slots that known peers will soon want from this log: rows from there
-    /// on stay until storage finds the log too large. Without room on the disk, only the tail is kept for these peers, and nothing for
+    /// Returns the last slot that may be deleted. `needed` holds the first slots that known peers will soon want from this log: rows from
+    /// there on stay until storage finds the log too large. On a full disk, these peers get at most the tail, and no tail is kept for
     /// others.
     package func upTo(durable: Slot, chosen: Slot, needed: [Slot], hasFreeSpace: Bool = true) -> Slot {
         let beforeTail = max(chosen.earlier(by: tailSlots), min(tailFloor, chosen))
@@ -34,7 +37,7 @@ package struct CompactionPolicy {
 }
 
 extension Slot {
-    /// Stops at `Slot.none`.
+    /// The slot `count` slots before this one, or `Slot.none` if there are not that many.
     fileprivate func earlier(by count: Int) -> Slot { Slot(rawValue - min(rawValue, UInt64(max(0, count)))) }
 
     fileprivate var before: Slot { earlier(by: 1) }

@@ -1,7 +1,8 @@
 import DecreeInvariants
 import DecreePaxos
 
-/// A replica's use of its ledger: group commit, reads for peers that catch up, and compaction.
+/// A replica's use of its ledger. It merges the writes that arrive during a commit into the next one (group commit), reads entries for
+/// peers that catch up, and decides when old entries are deleted (compaction).
 final class ReplicaLog {
     /// Compaction does not wait for a follower that has been silent for this long.
     private static let followerTimeout: TimeSpan = .milliseconds(30_000)
@@ -9,21 +10,22 @@ final class ReplicaLog {
     private let ledger: any LedgerPort
     private var compaction: CompactionPolicy
     private let readBytesMax: Int
-    /// The writes that have come since the last commit began.
+    /// The writes that have arrived since the last commit began, merged into one.
     private var batch: LedgerWrite?
-    /// Each iteration asks for this, and a comparison of `batch` with nil would copy the write.
+    /// Whether `batch` is set. This is a separate flag because each iteration checks it, and comparing `batch` with nil would copy the
+    /// write.
     private(set) var hasBatch: Bool = false
     private(set) var isCommitting: Bool = false
     private var reads: [UInt64: LogRequest] = [:]
     private var localReads: [UInt64: ([SlottedEntry]) -> Void] = [:]
     private var lastToken: UInt64 = 0
-    /// What the table has reported last.
+    /// The slot up to which the table is durable, as it last reported.
     private(set) var durableUpTo = Slot.none
     /// The ledger has deleted its rows up to here, or soon will.
     private(set) var compactedUpTo: Slot
     /// The chosen index that a restart would find in the ledger.
     private(set) var syncedChosenUpTo: Slot
-    /// Whether this replica's own disk has room.
+    /// Whether this replica's own disk has free space.
     private(set) var hasFreeSpace: Bool = true
     private(set) var catchUpCost = CatchUpCost()
 
@@ -48,9 +50,10 @@ final class ReplicaLog {
         hasBatch = false
         isCommitting = true
         compaction.record(write.entries)
-        // The messages of all shards leave together.
+        // Wait for the thread's other shards, so that one flush sends the messages of all.
         timing.afterIterations { [ledger] in
-            // The followers' commits must begin no later than this one, which may take this thread's processor.
+            // Send first, so that the followers commit in parallel. The local commit may take the processor from this thread, and delay the
+            // messages.
             network.flush()
             ledger.commit(write)
         }
@@ -62,7 +65,7 @@ final class ReplicaLog {
         ledger.read(LedgerRead(token: lastToken, from: request.from, through: request.through, byteLimit: readBytesMax))
     }
 
-    /// A read for this node itself. It gets no entries if `from` has been compacted.
+    /// Reads entries for this node itself, and not for a peer. `completion` gets none if `from` has been compacted.
     func read(from: Slot, through: Slot, completion: @escaping ([SlottedEntry]) -> Void) {
         lastToken += 1
         localReads[lastToken] = completion
@@ -90,15 +93,17 @@ final class ReplicaLog {
         }
     }
 
-    /// The table is durable up to `slot`. Backups and the receivers of snapshots need the log from `neededSlots` on.
+    /// Deletes the entries that nobody needs, now that the table is durable up to `slot`. Backups and the receivers of snapshots still need
+    /// the log from `neededSlots` on.
     func compact(durable slot: Slot, tableBytes: Int, neededSlots: [Slot], of group: Group, at now: Instant) {
         let followers = group.peerProgress.filter { peer in peer.heardAt.map { now <= $0 + Self.followerTimeout } ?? false }
-        // A follower that waits for a snapshot has acknowledged nothing to a new leader.
+        // Keep the log after the lower of each follower's acknowledged and applied slots. A follower that waits for a snapshot has
+        // acknowledged nothing to a new leader, so it keeps the whole log.
         let needed = followers.map { min($0.acknowledged, $0.appliedUpTo).next } + neededSlots
         let upTo = compaction.upTo(durable: slot, chosen: group.chosenUpTo, needed: needed, hasFreeSpace: hasFreeSpace)
         invariant(upTo <= min(slot, group.chosenUpTo), "the log keeps what the table's file lacks, and what is not chosen")
-        // A snapshot takes a time that grows with the table, and the log has to cover that time. A longer log would cost its reader more
-        // than the next snapshot (`CatchUpCost`).
+        // Let the log grow to twice the table's size while a peer is behind. The log has to cover the time of a snapshot's transfer, which
+        // grows with the table. An even longer log would cost the peer more than another snapshot (`CatchUpCost`).
         let isAnyBehind: Bool = needed.contains { $0 <= durableUpTo }
         ledger.extendLog(byBytes: isAnyBehind ? 2 * tableBytes : 0)
         durableUpTo = slot

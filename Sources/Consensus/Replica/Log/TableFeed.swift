@@ -1,7 +1,7 @@
 import DecreeInvariants
 package import DecreePaxos
 
-/// Chosen entries on their way to a follower's table. The table takes many at a time, since each call wakes its thread.
+/// Buffers chosen entries, so that a follower's table gets them in batches: each call of the table wakes its thread.
 package struct TableFeed {
     private var entries: [SlottedEntry] = []
     private var since = Instant.zero
@@ -21,11 +21,11 @@ package struct TableFeed {
 
     var isEmpty: Bool { entries.isEmpty }
 
-    /// Checked only when a message or a tick comes: this is not worth a wake-up of its own.
+    /// Whether the buffer is full or old enough to go to the table. No timer is set for this: it is checked at the next message or tick.
     package func isDue(at now: Instant) -> Bool { entries.count >= Self.entriesMax || !entries.isEmpty && now - since >= Self.wait }
 
     package mutating func take() -> [SlottedEntry] {
-        // A snapshot may have overtaken these entries. The table then skips them.
+        // `advance` never goes back, since an installed snapshot may be ahead of these entries. The table then skips them.
         if let last = entries.last { advance(to: last.slot) }
         defer { entries = [] }
         return entries

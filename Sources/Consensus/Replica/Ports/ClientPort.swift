@@ -7,23 +7,27 @@ package import DecreeShardState
 package protocol CommandExecutor: AnyObject {
     /// A feature level that the group is known to have reached; 0 if this node knows none.
     var featureLevel: UInt16 { get }
-    /// Whether this node is known to apply the shard's log. It then gets its outcomes without a message.
+    /// Whether this node is known to apply the shard's log. If so, it gets its commands' outcomes from its own table, and not from the
+    /// leader.
     var hasTable: Bool { get }
-    /// What waits in this shard, as far as this node and this thread know.
+    /// The commands that wait in this shard, as far as this node and this thread know.
     var waits: [Wait] { get }
 
-    /// The writes of one connection take effect in their order.
+    /// Runs a command, and calls `completion` with its reply. The writes of one connection take effect in their order. With `isLocal`, a
+    /// read may come from this node's table, with bounded staleness.
     func execute(_ command: Command, isLocal: Bool, connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
-    /// Nil unless this node's replica holds a lease. The result serves only requests that have arrived before the call.
+    /// Returns the table for inline linearizable reads, or nil unless this node's replica holds a lease. The result is valid only for
+    /// requests that have arrived before the call.
     func leasedTable() -> LeasedTable?
-    /// A linearizable answer to a script that is a short read, if this thread can give it at once. Nothing has happened otherwise.
+    /// Runs a short script that only reads on this thread, and returns its linearizable answer. Returns nil, with no effect, if the script
+    /// can't be answered inline.
     func answerInline(_ procedure: Procedure) -> Outcome?
     func reportChanges(_ isWanted: Bool)
     func administer(_ task: ShardTask, completion: @escaping (AdministrationReply) -> Void)
 }
 
 extension CommandExecutor {
-    /// For a command of the node itself.
+    /// Runs a command that the node issues itself, and that belongs to no client's connection.
     package func execute(_ command: Command, isLocal: Bool, completion: @escaping (ServiceReply) -> Void) {
         execute(command, isLocal: isLocal, connection: .node, completion: completion)
     }
@@ -34,7 +38,7 @@ extension CommandExecutor {
 
 /// This node's client of a shard: it sends commands to the leader, retries, and answers each one once. `Routing` implements it.
 package protocol ClientPort: AnyObject {
-    /// The closure sends a message to any node, which may be this one.
+    /// Makes the client. Its last argument sends a message to any node, which may be this one.
     typealias Factory = (ShardServer.Settings, any TimingPort, @escaping (ServiceMessage, NodeID) -> Void) -> any ClientPort
 
     /// A level that the group is known to have reached.
@@ -43,7 +47,7 @@ package protocol ClientPort: AnyObject {
     var forwardedReadCount: Int { get }
     /// This node's writes that wait in the log.
     var waits: [Wait] { get }
-    /// Called for the changes that `watchChanges` has asked for. Nil if any key may have changed.
+    /// Called with the changed keys while `watchChanges` is on. The argument is nil if any key may have changed.
     var onChanges: (KeyChanges?) -> Void { get set }
     /// The next moment at which `tick` has something to do.
     var deadline: Instant { get }
@@ -53,14 +57,15 @@ package protocol ClientPort: AnyObject {
 
     func execute(_ command: Command, of connection: ConnectionID, completion: @escaping (ServiceReply) -> Void)
     func received(_ message: ServiceMessage, from node: NodeID)
-    /// Switches to other peers, or other ranges that leave the shard.
+    /// Adopts changed settings: the peers, or the key ranges that move to other shards.
     func use(_ settings: ShardServer.Settings)
     func raiseLevel(to level: FeatureLevel)
-    /// Takes the leader and the read lease from this node's replica. Unless the node has one that is a member, the client also asks the peers.
+    /// Learns the leader and the read lease from the status of this node's replica. If the node has no replica, or one that is not a
+    /// member, the client also asks the peers.
     func follow(_ status: GroupStatus?)
-    /// Whether a peer has to report changed keys, because this node does not apply the shard's log.
+    /// Sets whether the client subscribes to a peer's reports of changed keys. A node needs that if it does not apply the shard's log.
     func watchChanges(_ isWanted: Bool)
     func tick()
-    /// Sends the writes that have waited for neighbours to share an entry with.
+    /// Sends the writes that were held back so that several could share one log entry.
     func flush()
 }

@@ -9,7 +9,8 @@ package enum ServiceReply: Hashable, Sendable {
 
     var outcome: Outcome? { if case .outcome(let outcome) = self { outcome } else { nil } }
 
-    /// A read changes nothing, also if its entry is in the log.
+    /// This reply, adjusted for a read that went through the log. A read changes nothing even if it was applied, so `indeterminate` becomes
+    /// `unavailable`, which is safe to retry.
     package var ofLoggedRead: ServiceReply {
         if case .failed(.indeterminate) = self {
             .failed(.unavailable("no answer to this read came from its shard; try again"))
@@ -18,7 +19,8 @@ package enum ServiceReply: Hashable, Sendable {
         }
     }
 
-    /// The answer to `Query.transfers`; nil if there is none. No keys have moved in a group that can't answer that query yet.
+    /// Decodes the answer to `Query.transfers`; nil if the query has failed. A group whose feature level is too low for that query has
+    /// never moved keys, so its refusal counts as an empty list.
     package var transfers: KeyTransfers? {
         switch self {
         case .outcome(.values(let found)): KeyTransfers(found.compactMap { $0.flatMap { try? KeyTransfer(bytes: $0) } })
@@ -28,7 +30,7 @@ package enum ServiceReply: Hashable, Sendable {
     }
 }
 
-/// Why there is no outcome. `isDefinite` says that the command has not been applied and never will be.
+/// Why a command has no outcome. If `isDefinite` is true, the command has not been applied and never will be.
 package enum ServiceFailure: Hashable, Sendable {
     /// No shard owns the key. The text names the shards and their ranges.
     case noShard(String)
@@ -40,7 +42,7 @@ package enum ServiceFailure: Hashable, Sendable {
     case indeterminate(String)
     /// Nothing happened: a limit has been reached.
     case busy(String)
-    /// Nothing happened: the disks have no room.
+    /// Nothing happened: the disks have no free space.
     case diskFull(String)
     /// Nothing happened: the command, or the answer to a read, is larger than a message between nodes may be.
     case tooLarge(String)
@@ -67,7 +69,7 @@ package enum ServiceFailure: Hashable, Sendable {
         return .indeterminate("the task was cancelled before the answer came: the write may have happened")
     }
 
-    /// The group has not reached this level.
+    /// The failure of a command that needs a feature level which the group has not reached.
     package static func below(_ level: FeatureLevel) -> ServiceFailure {
         .unavailable("this command can be used once every node runs decree \(level.release) or newer: decree status says which do not")
     }
@@ -91,7 +93,7 @@ extension ServiceFailure {
 }
 
 extension ServiceFailure {
-    /// `age` is nil if the replica does not know it.
+    /// The failure of a local read whose table exceeds the staleness bound. `age` is nil if the replica does not know how old its table is.
     static func stale(_ shard: String, age: TimeSpan?, bound: TimeSpan) -> ServiceFailure {
         let state: String = age.map { "is \(Int($0.milliseconds)) ms old" } ?? "can't tell how old it is"
         return .stale("this datacenter's copy of \(shard) \(state); the bound is \(Int(bound.milliseconds)) ms: READWRITE asks the leader")

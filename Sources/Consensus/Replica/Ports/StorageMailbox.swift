@@ -1,14 +1,15 @@
 import DecreePaxos
 import Synchronization
 
-/// Carries storage's completions from its threads to the event loop. Those that arrive while the loop is busy are handed over together.
-/// Those that no replica waits for do not wake the loop: it takes them when it next has something to do.
+/// Carries storage's completions from its threads to the event loop. Completions that arrive while the loop is busy are delivered together.
+/// A completion that no replica waits for does not wake the loop, which takes it when it next runs. An `ordinal` is a shard's number on
+/// this node.
 package final class StorageMailbox: Sendable {
     package typealias Completion = (ordinal: Int, event: StorageEvent)
 
     private struct State {
         var completions: [Completion] = []
-        /// In the order of the shards.
+        /// The completions that each shard waits for, indexed by the shard's ordinal.
         var awaited: [AwaitedCompletions] = []
         var notify: (@Sendable () -> Void)?
         /// The event loop has been notified, and has not taken the completions since.
@@ -19,7 +20,7 @@ package final class StorageMailbox: Sendable {
         }
     }
 
-    /// Holds at most as many completions as storage has work under way, which its callers bound.
+    /// The queue needs no limit of its own: it has at most one completion for each storage operation in flight, and callers limit those.
     private let state = Mutex(State())
 
     package init() {}
@@ -49,7 +50,8 @@ package final class StorageMailbox: Sendable {
         state.withLock { $0.notify = nil }
     }
 
-    /// Leaves the completions for replicas that storage has opened already, and that do not exist yet.
+    /// Removes and returns the completions of the replicas that exist. The others stay queued, since storage may report on a directory
+    /// before its replica has been created.
     package func take(for exists: (_ ordinal: Int) -> Bool = { _ in true }) -> [Completion] {
         state.withLock { state in
             state.isNotified = false
@@ -61,7 +63,7 @@ package final class StorageMailbox: Sendable {
         }
     }
 
-    /// Forgets a replica whose storage is closed.
+    /// Drops the queued completions of a replica whose storage is closed.
     package func discard(_ ordinal: Int) {
         state.withLock { state in
             state.completions.removeAll { $0.ordinal == ordinal }
@@ -69,7 +71,8 @@ package final class StorageMailbox: Sendable {
         }
     }
 
-    /// Sets the completions that a shard waits for. True if one of them has already arrived: the caller has to take it at once.
+    /// Sets the completions that a shard waits for. Returns true if one of them has already arrived: the caller then has to take it
+    /// immediately, since no notification may follow.
     package func expect(_ awaited: AwaitedCompletions, of ordinal: Int) -> Bool {
         state.withLock { state in
             while state.awaited.count <= ordinal { state.awaited.append(.all) }
@@ -87,11 +90,12 @@ package struct AwaitedCompletions: Hashable, Sendable {
 
     package static let all = AwaitedCompletions(commits: true, applied: true)
 
-    /// A follower acknowledges after its own commit. It waits for the table only while its clients may, until a start has rolled the table forward,
-    /// since the replica may not become a candidate before, and while the table's backlog is at its limit.
+    /// A follower always waits for its own commit, since it acknowledges only after that. It waits for the table in three cases: while
+    /// clients may wait for the table, while the table replays the log after a start (the replica can't be a candidate before), and while
+    /// the table's backlog is at its limit.
     ///
-    /// A leader waits for the table, whose outcomes its clients get. It waits for its own commit only if that may choose or mark a slot,
-    /// or delays the next apply or write.
+    /// A leader always waits for the table, whose outcomes its clients get. It waits for its own commit only if that may choose or mark a
+    /// slot, or if the next apply or write has to wait for the commit.
     init(_ status: GroupStatus, hasNextWrite: Bool, _ isTableCurrent: Bool) {
         commits = status.leads == nil || hasNextWrite || status.awaitsOwnWrite || !isTableCurrent
         applied = status.isTableAwaited || !status.isRolledForward || status.hasApplyBacklog

@@ -1,6 +1,7 @@
 package import DecreePaxos
 
-/// Calls `TimingPort.wake` only for an earlier deadline. If the deadline moves later, the wake-up comes early and sets the timer again.
+/// Saves calls of `TimingPort.wake` by setting the timer only when the deadline moves earlier. If the deadline moves later, the timer fires
+/// early, and is then set again.
 package struct WakeTimer {
     private var armedAt: Instant?
 

@@ -28,9 +28,9 @@ package struct Wait: Hashable, Sendable {
     package var shard: String?
     /// The command's first key, as it is stored.
     package var key: Key?
-    /// Set at a leader: the node that has sent the command.
+    /// The node that has sent the command. Only waits at a leader have it.
     package var node: NodeID?
-    /// Set at the client's node.
+    /// The connection that has sent the command. Only waits at the client's own node have it.
     package var connection: ConnectionID?
 
     package init(_ place: Place, for reason: Reason, age: TimeSpan, key: Key?, connection: ConnectionID? = nil) {
@@ -50,7 +50,8 @@ package struct ConnectionID: CheaplyHashed, Sendable {
 
     /// Stands for the node itself. Client IDs begin at 1.
     package static let node = ConnectionID(rawValue: 0)
-    /// Locked queries go through the log in their order, whichever connections they are from.
+    /// A pseudo-connection for the queries that go through the log because their keys were locked. They keep their order there, whichever
+    /// connections they came from.
     package static let loggedQueries = ConnectionID(rawValue: .max)
 
     package var hashedBits: UInt64 { rawValue }

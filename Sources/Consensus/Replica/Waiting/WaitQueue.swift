@@ -3,21 +3,23 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// The commands that a leader has taken and must not propose yet (docs/internals/waiting.md).
+/// The commands that a leader has received and must not propose yet (docs/internals/waiting.md).
 ///
-/// A script that runs, or that has met locked keys, *claims* its keys. Later commands that would change or lock them wait behind it. So do
-/// writes of keys that a split has to catch up with, and each command whose predecessor waits. All other commands pass.
+/// A script that runs, or that has found its keys locked, *claims* its keys. Later commands that would change or lock them wait behind it.
+/// So do writes of keys whose copy to another shard has to catch up, and each command whose predecessor in its session waits. All other
+/// commands pass. A *budgeted* script runs on the table's thread within a budget of steps, and a *slow* one on a thread of its own.
 ///
 /// Claims only ensure progress. Safety rests on the conditions of a script's effects, and a new leader knows nothing of this queue.
 final class WaitQueue {
     enum State: Equatable {
-        /// It leaves the queue as soon as the reason is gone.
+        /// The command waits for this reason, and leaves the queue as soon as the reason is gone.
         case behind(Wait.Reason)
-        /// A slow script that claims nothing until it runs.
+        /// A slow script waits for the script thread. It claims no keys until it runs.
         case awaitsThread
-        /// A script that has met keys which are locked in the log.
+        /// A script has found keys that are locked in the log, and waits for those locks to end.
         case awaitsLocks
-        /// The same after locks have ended. A quick script is among the proposals again, and a slow one is next on its thread.
+        /// A script is about to try again, and keeps its claim. A budgeted script is back in the `ProposalQueue`, and a slow one waits for
+        /// its thread.
         case retrying
         case running
 
@@ -38,20 +40,22 @@ final class WaitQueue {
         let summary: ProposalSummary
         let since: Instant
         fileprivate(set) var state: State
-        /// The script has exceeded the budget of the table's thread.
+        /// Whether the script has exceeded its budget on the table's thread, and so has to run on the thread for slow scripts.
         var isSlow: Bool = false
-        /// The script has met a conflict in spite of its claim, as when a key expires during its run. So it gets all keys, and the log's time
-        /// stands still while it runs.
+        /// Whether the script claims all keys and stops the log's time while it runs. It does after a conflict that its ordinary claim
+        /// could not prevent, as when a key expires during its run.
         var isExclusive: Bool = false
-        /// False once a view has failed to read the file. The table's thread will meet the cause, and report it.
+        /// Whether the script may read from a `RowsView`. False once a view has failed: the script then reads through the table's thread,
+        /// which will hit any fault of the file too, and report it.
         var mayUseView = true
-        /// What the script's last run has earned.
+        /// The time beyond its limit that the script's latest run has earned by working through stored data.
         var overtime: ScriptOvertime?
-        /// The running script is past its time limit, and still works through stored data. No write stops waiting meanwhile.
+        /// Whether the running script is past its time limit, and continues on earned overtime. The writes behind it do not give up waiting
+        /// meanwhile.
         var isInOvertime = false
-        /// When the script first met locks.
+        /// When the script first found its keys locked.
         fileprivate(set) var lockedSince: Instant?
-        /// When its node is next told that it waits.
+        /// When the command's node is next told that the command still waits, so that the node does not send it again.
         fileprivate var announcesAt: Instant
 
         fileprivate init(_ proposal: Proposal, _ summary: ProposalSummary, _ state: State, at now: Instant) {
@@ -64,10 +68,11 @@ final class WaitQueue {
         }
     }
 
-    /// The keys of some scripts together.
+    /// The union of the keys that scripts have claimed.
     private struct Claims {
         var keys = ReadWriteSet()
-        /// A script that lists keys waits for all locks to end. It keeps only new locks back, since a long command may take minutes.
+        /// Whether all new locks have to wait, because a script that lists keys waits for every lock to end. Such a script does not hold
+        /// writes back meanwhile, since its wait for a long command may take minutes.
         var barsAllLocks: Bool = false
 
         mutating func add(_ waiter: Waiter) {
@@ -81,30 +86,33 @@ final class WaitQueue {
 
     /// Deadlines are checked this often.
     private static let tickInterval: TimeSpan = .milliseconds(50)
-    /// A node sends a command again after a second without a sign of it.
+    /// How often a node is told that its command still waits. This is well below the second of silence after which the node would send it
+    /// again.
     private static let announcementInterval: TimeSpan = .milliseconds(400)
 
     private let timing: any TimingPort
-    /// A command stops waiting for scripts after this time, so that it is answered within its client's timeout.
+    /// How long a write waits for scripts at most. It goes ahead after that, so that it is answered within its client's timeout.
     private let yieldTimeMax: TimeSpan
-    /// Ascending by `since`.
+    /// The waiting commands, oldest first.
     private(set) var waiters: [Waiter] = []
-    /// The leader's own commands have no identity, and are missing here.
+    /// The waiters by their IDs. The leader's own commands are missing here, since they have no session and so no ID.
     private var byID: [CommandID: Waiter] = [:]
     private var claims = Claims()
-    /// The scripts that locks have held up, directly or behind others. They keep later locks off their keys until they have run, even outside
-    /// this queue. Otherwise each script of a pipeline could meet a new transaction.
+    /// The scripts that locks have held up, directly or behind other scripts. Until such a script has run, later locks on its keys have to
+    /// wait, even if the script has left this queue. Otherwise each script of a pipeline could run into a new transaction.
     private var delayed: [CommandID: ProposalSummary] = [:]
     private(set) var running: Waiter?
+    /// The key ranges whose writes wait, so that their copy to another shard can catch up.
     private var copiedRanges: [KeyBounds] = []
-    /// Whether a waiter may have become ready.
+    /// Whether a waiter may have become ready, so that `takeReady` has to check them all again.
     private var needsReview: Bool = false
     private(set) var byteCount: Int = 0
     private(set) var procedureCount: Int = 0
-    /// The next moment at which `takeTick` is true.
+    /// The next moment at which `takeTick` returns true.
     private(set) var deadline: Instant = .distantFuture
 
-    /// Whether a transaction has locks in this shard. A script may be waiting for those, so its prepare has to pass.
+    /// Tells whether a transaction already has locks in this shard. Its further requests must not wait for a script, since the script may
+    /// be waiting for those locks.
     var hasLocks: (TransactionID) -> Bool = { _ in false }
     /// Called for each command that begins to wait.
     var onWait: (CommandID) -> Void = { _ in }
@@ -120,7 +128,7 @@ final class WaitQueue {
 
     // MARK: Entering
 
-    /// Returns false if the command need not wait.
+    /// Adds the proposal to this queue if it has to wait. Returns whether it does.
     func hold(_ proposal: inout Proposal) -> Bool {
         guard !waiters.isEmpty || !delayed.isEmpty || !copiedRanges.isEmpty else { return false }
         let summary: ProposalSummary = proposal.summarize()
@@ -129,22 +137,24 @@ final class WaitQueue {
         return true
     }
 
-    /// The same for a command that was admitted before its predecessor had to wait.
+    /// Adds an already queued proposal to this queue if its predecessor has begun to wait since. Returns whether the proposal has to wait.
     func holdIfFollower(_ proposal: inout Proposal) -> Bool {
         guard !byID.isEmpty, followsWaiter(proposal, proposal.summarize()) else { return false }
         guard let known = byID[proposal.id] else {
             insert(&proposal, .behind(.earlierCommand))
             return true
         }
-        // The script has met locks, and its predecessor has been sent again since. `LogTail` has left both out.
+        // This script was about to retry after locks, but its predecessor has been sent again, and waits. `LogTail` has left both out, so
+        // the script has to wait behind its predecessor.
         if known.state == .retrying, !known.isSlow { set(.behind(.earlierCommand), of: known) }
         return true
     }
 
-    /// A script has left the proposals without a result. It has met the keys `met`.
+    /// Makes a script wait in `state`, after an attempt to run it gave no result. The keys that the attempt has used, `met`, join its read
+    /// and write set.
     func hold(script proposal: inout Proposal, _ state: State, met: ReadWriteSet) {
         let known: Waiter? = byID[proposal.id]
-        // A second copy of a running script adds nothing.
+        // Ignore a duplicate of the script that is running.
         guard known?.state != .running else { return }
         let waiter: Waiter = known ?? insert(&proposal, state)
         waiter.summary.readWriteSet.formUnion(met)
@@ -176,9 +186,10 @@ final class WaitQueue {
         summary.previous != 0 && byID[CommandID(session: proposal.session, sequence: summary.previous)] != nil
     }
 
+    /// Returns why the proposal has to wait, or nil if it may be proposed.
     private func blocker(to proposal: Proposal, _ summary: ProposalSummary) -> Wait.Reason? {
         if running?.isExclusive == true, proposal.call != nil || SessionCommand.needsTime(proposal.command) { return .script }
-        // Expired keys would change the set of keys under a script that lists them.
+        // The leader's own commands wait only if they remove expired keys while a script lists keys: the list would change under it.
         guard proposal.session != .none else {
             return running?.summary.readWriteSet.usesWholeDatabase == true && summary.readWriteSet != ReadWriteSet() ? .script : nil
         }
@@ -189,7 +200,8 @@ final class WaitQueue {
         return request.isLock && !hasLocks(request.id) && barsLocks(summary.readWriteSet, since: summary.waitsSince) ? .script : nil
     }
 
-    /// A request for locks does not wait for overtime, since its transaction holds up other shards.
+    /// Whether the command has waited for scripts as long as it has to. A write also waits through a script's overtime. A request for locks
+    /// does not, since its transaction holds up other shards.
     private func hasYieldedEnough(_ summary: ProposalSummary) -> Bool {
         guard let since = summary.waitsSince, timing.now - since >= yieldTimeMax else { return false }
         return summary.lockRequest != nil || running?.isInOvertime != true
@@ -197,11 +209,11 @@ final class WaitQueue {
 
     private func isCopied(_ key: Key) -> Bool { copiedRanges.contains { $0.contains(key) } }
 
-    /// The keys of a quick script's effects, if these would get in the way of the running script.
+    /// Returns the keys of a budgeted script's entry if it conflicts with the running slow script, and nil otherwise.
     func overlapWithRun(of entry: [UInt8]) -> ReadWriteSet? {
-        guard let running else { return nil }
+        guard let script = running else { return nil }
         let used: ReadWriteSet = ProposalSummary(entry).readWriteSet
-        return running.isExclusive || used.overlaps(running.summary.readWriteSet) ? used : nil
+        return script.isExclusive || used.overlaps(script.summary.readWriteSet) ? used : nil
     }
 
     /// Whether new locks on these keys would keep a script from running.
@@ -225,13 +237,13 @@ final class WaitQueue {
         if state.claimsKeys { claims.add(waiter) }
     }
 
-    /// The running script needs further keys.
+    /// Adds keys to the running script's claim.
     func claim(_ readWriteSet: ReadWriteSet) {
         running?.summary.readWriteSet.formUnion(readWriteSet)
         claims.keys.formUnion(readWriteSet)
     }
 
-    /// A script has its entry, or its answer. `waiter` tells one copy of it from another.
+    /// Removes a script that has got its entry or its answer. If the script was sent twice, `waiter` says which copy is meant.
     func remove(script id: CommandID, _ waiter: Waiter? = nil) {
         if !delayed.isEmpty, delayed.removeValue(forKey: id) != nil { needsReview = true }
         guard let waiter = waiter ?? self[id], let index = waiters.firstIndex(where: { $0 === waiter }) else { return }
@@ -248,19 +260,19 @@ final class WaitQueue {
 
     // MARK: Leaving
 
-    /// Writes of these keys wait from now on.
+    /// Makes writes to these key ranges wait from now on. They replace the ranges of the last call.
     func throttle(_ ranges: [KeyBounds]) {
         guard ranges != copiedRanges else { return }
         copiedRanges = ranges
         needsReview = true
     }
 
-    /// Returns the commands that need not wait any longer, each behind its predecessor.
+    /// Removes and returns the commands whose wait has ended. Each comes after its predecessor in its session.
     func takeReady() -> [Proposal] {
         var ready: [Proposal] = []
         while exchange(&needsReview, with: false) {
             claims = Claims()
-            if let running { claims.add(running) }
+            if let script = running { claims.add(script) }
             // A waiter yields only to the claims of earlier ones, and to the running script.
             var staying: [Waiter] = []
             for waiter in waiters {
@@ -275,14 +287,14 @@ final class WaitQueue {
                 if waiter.state.claimsKeys { claims.add(waiter) }
                 staying.append(waiter)
             }
-            // A follower may have begun to wait before its predecessor.
+            // Go round again if some have left: a command may stand before its predecessor in `waiters`, and be ready only now.
             needsReview = staying.count < waiters.count && !staying.isEmpty
             waiters = staying
         }
         return ready
     }
 
-    /// True at regular intervals while commands wait.
+    /// Returns true once in each `tickInterval` while commands wait, and schedules the next tick. The caller then checks deadlines.
     func takeTick() -> Bool {
         guard deadline != .distantFuture, timing.now >= deadline else { return false }
         deadline = waiters.isEmpty ? .distantFuture : timing.now + Self.tickInterval
@@ -290,7 +302,7 @@ final class WaitQueue {
         return true
     }
 
-    /// Returns the commands whose nodes should hear again that they wait.
+    /// Returns the commands whose nodes are due to be told that they still wait, and schedules the next such notice.
     func takeAnnouncements() -> [Proposal] {
         let now: Instant = timing.now
         let due: [Waiter] = waiters.filter { $0.announcesAt <= now && $0.proposal.session != .none }
@@ -298,7 +310,7 @@ final class WaitQueue {
         return due.map(\.proposal)
     }
 
-    /// Returns all but the quick scripts that are among the proposals again.
+    /// Empties the queue, and returns its proposals. Budgeted scripts that are retrying are left out, since `ProposalQueue` has them too.
     func removeAll() -> [Proposal] {
         let removed: [Waiter] = exchange(&waiters, with: [])
         for waiter in removed { forget(waiter) }

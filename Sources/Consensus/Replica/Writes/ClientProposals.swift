@@ -5,7 +5,7 @@ import DecreeSharding
 
 /// Takes the writes and procedures that the clients of all nodes propose to this replica, and sends back their outcomes.
 final class ClientProposals {
-    /// Nil before the first procedure that this node has to carry out.
+    /// Runs the procedures. It is created when the first one arrives, and is nil until then.
     private(set) var procedures: Procedures?
     private let node: NodeID
     private let requestTimeout: TimeSpan
@@ -30,16 +30,17 @@ final class ClientProposals {
 
     // MARK: Proposals
 
-    /// `holdsScripts` says whether procedures have to wait. `barredKeys` are the keys that a hand-over waits for.
+    /// Passes a client's command on to the replica, or refuses it. With `holdsScripts`, a procedure is refused, and its node sends it again
+    /// later. `barredKeys` are about to move to another shard, and must get no new locks.
     func take(
         from origin: NodeID, session: SessionID, sequence: UInt64, previous: UInt64, command: [UInt8],
         holdsScripts: @autoclosure () -> Bool, barredKeys: @autoclosure () -> [KeyBounds]
     ) {
-        // A command that can't be decoded would stop every replica that applies it.
+        // Refuse another node's command if it can't be decoded: in the log it would stop every replica that applies it.
         guard origin == node || SessionCommand.isReadable(command, atLevel: replica.status.level.rawValue) else {
             return refuse(session: session, sequence: sequence, .notLeader(nil), to: origin)
         }
-        // The first command opens the session.
+        // A session's first command may come from a node that does not know the group's feature level yet, so tell it.
         if sequence == 1, origin != node, replica.status.leads != nil { loopback.send(.level(replica.status.level.rawValue), to: origin) }
         if SessionCommand.isProcedure(command) {
             procedureQueue?.take(from: origin, previous: previous, command, isHeld: holdsScripts())
@@ -50,6 +51,7 @@ final class ClientProposals {
         }
     }
 
+    /// Checks the deadlines of waiting commands, tells their nodes that they still wait, and lets those proceed whose wait has ended.
     func advanceWaits() {
         if replica.proposals.waiting.takeTick() {
             procedures?.checkDeadlines()
@@ -61,8 +63,9 @@ final class ClientProposals {
         procedures?.runNext()
     }
 
-    /// Whether a command would newly lock keys that a hand-over or a script waits for. One transaction after the other would never leave them free.
-    /// From feature level 4 on, a lock waits behind the script instead. A prepare does not, since its other parts would stall.
+    /// Whether to refuse a transaction's first locks in this shard, because a key move or a script waits for those keys. Otherwise a stream
+    /// of transactions could keep the keys locked for ever. From feature level 4 on, a lock request waits behind the script instead. A
+    /// prepare is still refused, since its wait would stall the transaction's other participants.
     private func refusesLocks(of command: [UInt8], barredKeys: () -> [KeyBounds]) -> Bool {
         guard SessionCommand.takesLocks(command), replica.proposals.waiting.count > 0 || !barredKeys().isEmpty,
             case .twoPhase(let step)? = try? SessionCommand(bytes: command).mutation, step.id.flatMap(transactions.state) == nil
@@ -72,7 +75,7 @@ final class ClientProposals {
         return barredKeys().contains(where: locks.uses) || !waits && replica.proposals.waiting.barsLocks(locks)
     }
 
-    /// Nil if this node can't carry out procedures.
+    /// Returns `procedures`, and creates it on first use. Nil if this node can't run procedures.
     private var procedureQueue: Procedures? {
         if procedures == nil, let procedurePort {
             procedures = Procedures(port: procedurePort, replica: replica, table: table, requestTimeout: requestTimeout)

@@ -2,13 +2,15 @@ package import DecreePaxos
 import DecreeShardState
 
 extension Entry {
-    /// Limits on work and memory count commands, of which an entry may have several. Any other entry counts as one.
+    /// The number of commands in this entry, or 1 if it is no command entry. Limits on work and memory count commands, since several may
+    /// share an entry.
     package var commandCount: Int { if case .command(let bytes) = content { SessionCommand.commandCount(in: bytes) } else { 1 } }
 }
 
 extension Sequence<SlottedEntry> {
     package var commandCount: Int {
-        // A generic loop would allocate for each entry. An array is not copied here.
+        // Convert to an array first, since a loop over a generic sequence would allocate for each entry. If `self` is an array, nothing is
+        // copied.
         Array(self).reduce(0) { $0 + $1.entry.commandCount }
     }
 }

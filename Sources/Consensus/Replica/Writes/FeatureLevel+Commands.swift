@@ -4,11 +4,13 @@ import DecreeRows
 package import DecreeShardState
 
 extension FeatureLevel {
-    /// Release 0.2.0 takes commands of 8 MiB, by an estimate that leaves out some fields.
+    /// The largest command that is allowed below feature level 3. Release 0.2.0 takes 8 MiB by an estimate that leaves out some fields, so
+    /// this limit has a margin for those.
     private static let earlierCommandBytesMax = 9 << 20
 
-    /// Tables of release 0.1.0 do not count the keys of other databases. Release 0.2.0 lists an escaped key with its escape, and can't read
-    /// an entry with a long first key.
+    /// The lowest feature level at which every replica handles the command correctly. A key outside the first database needs level 2, since
+    /// release 0.1.0 does not count such keys. An escaped key, a long first key or a very large command needs level 3, since release 0.2.0
+    /// lists an escaped key with its escape, and can't read those entries.
     package init(neededFor command: Command) {
         let keys = command.keys.all
         self = FeatureLevel(rawValue: command.neededLevel)

@@ -3,17 +3,19 @@ import DecreePaxos
 import DecreeRows
 import DecreeShardState
 
-/// A command that a leader has taken, and that its table has not been given.
+/// A command at the leader, from its arrival until its entry is given to the table.
 struct Proposal {
     let origin: NodeID
     let session: SessionID
     let sequence: UInt64
     var command: [UInt8]
-    /// Set for a procedure that has not run yet. Nothing behind it in the queue is proposed.
+    /// The procedure that has to run before this proposal can get a slot; nil for a plain command, and after the run. While it is set,
+    /// nothing behind it in the queue is proposed.
     var call: ProcedureCall?
-    /// Ascends along the log's order for the proposals that `LogTail` knows, and is 0 for the others.
+    /// The number by which `LogTail` knows this proposal, ascending in the log's order. 0 if `LogTail` has not been given the proposal.
     var number: UInt64 = 0
-    /// Nil until `summarize` is called. A leader decodes commands only while something waits.
+    /// The decoded keys of the command, cached by `summarize`. It is usually nil, since a leader decodes commands only while some command
+    /// waits.
     var summary: ProposalSummary?
 
     var id: CommandID { CommandID(session: session, sequence: sequence) }
@@ -26,19 +28,21 @@ struct Proposal {
     }
 }
 
-/// What decides whether a proposal waits, and whether others wait for it.
+/// The facts from a decoded command that decide whether it has to wait, and whether others have to wait for it.
 final class ProposalSummary {
-    /// The sequence of the command that has to be applied first, or 0.
+    /// The sequence number of the session's command that has to be applied before this one, or 0 if there is none.
     private(set) var previous: UInt64 = 0
     private(set) var namedKeys: [Key] = []
     private(set) var locksWholeDatabase: Bool = false
-    /// Empty if the command can't change or lock a row. A script's grows by the keys that its runs meet.
+    /// The keys that the command reads and writes; empty if it can't change or lock a row. For a script, the set grows by the keys that its
+    /// runs use.
     var readWriteSet = ReadWriteSet()
-    /// Set for a lock or a prepare.
+    /// Set if the command takes locks for a transaction across shards. `isLock` is true for a lock request, and false for a prepare.
     private(set) var lockRequest: (id: TransactionID, isLock: Bool)?
-    /// For the effects of a slow script: the rows as they will be. Nil stands for a deleted key.
+    /// The rows that a slow script's effects will write, so that the next script can read them before they are applied. A nil row is a
+    /// deleted key.
     var written: [Key: FoundRow?] = [:]
-    /// When it first had to wait. It keeps that rank if it has to wait again.
+    /// When the command first had to wait. If it has to wait again, this time keeps its position in the queue.
     var waitsSince: Instant?
 
     init(writingAllKeysAfter previous: UInt64) {

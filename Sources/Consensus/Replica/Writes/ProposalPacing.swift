@@ -1,15 +1,18 @@
 package import DecreePaxos
 
-/// Decides when a leader proposes the commands that have gathered. If a quorum is near, the leader has one batch in flight at a time: a
-/// sync is so short there that batches would otherwise be small, and each batch costs every replica an event loop iteration, a commit and a message,
-/// whatever it holds. If the quorum is far away, a command would wait for another batch's round trip. Batches then follow one another as
-/// fast as the leader's own ledger takes them.
+/// Decides when a leader proposes its queued commands, from the round trips to its peers.
+///
+/// If a quorum is near, the leader has one batch in flight at a time. A round is so short there that batches would otherwise be small, and
+/// each batch costs every replica an event loop iteration, a commit and a message, whatever it holds. If the quorum is far away, that rule
+/// would make a command wait for another batch's round trip. So batches then follow one another as fast as the leader's own ledger takes
+/// them.
 package struct ProposalPacing: Hashable {
-    /// If the round trip to a quorum is shorter than this, a batch waits for the one before.
+    /// A peer is near if its round trip is shorter than this.
     package static let nearMax = TimeSpan.milliseconds(3)
-    /// The most commands in such a batch. More would save next to nothing, and would delay the messages of other shards.
+    /// The most commands in one batch while the quorum is near. More would save next to nothing, and would delay the messages of other
+    /// shards.
     package static let batchMax = 512
-    /// Each peer's shortest recent round trip. What made the others longer was queueing, not distance.
+    /// Each peer's shortest recent round trip. The shortest one measures the distance, since longer ones include time in queues.
     private var roundTrips: [RoundTrip] = []
 
     private struct RoundTrip: Hashable {
@@ -23,7 +26,7 @@ package struct ProposalPacing: Hashable {
 
     package init() {}
 
-    /// To the nearest peer. A quorum is at least as far.
+    /// The round trip to the nearest peer, which is a lower bound for the round trip to a quorum.
     var shortestRoundTrip: TimeSpan { roundTrips.lazy.map(\.shortest).min() ?? .zero }
 
     /// The part of a round trip that the distance to this peer does not explain.
@@ -41,7 +44,7 @@ package struct ProposalPacing: Hashable {
         roundTrips[index].samples += 1
     }
 
-    /// Whether at least `count` of these peers are near. All of them have answered recently.
+    /// Whether at least `count` of these peers are near. The caller passes only peers that have answered recently.
     package func areNear(_ peers: [NodeID], atLeast count: Int) -> Bool {
         roundTrips.count { $0.shortest < Self.nearMax && peers.contains($0.node) } >= count
     }

@@ -4,40 +4,45 @@ import DecreeRows
 import DecreeShardState
 import DequeModule
 
-/// The commands that a leader has taken and its table has not been given, in the log's order. Those that must wait are in `waiting` meanwhile.
+/// The leader's commands, in the log's order, from their arrival until the table is given their entries. A command is first *queued*, then
+/// taken into a batch, and then *proposed* with a slot. A queued procedure holds up the commands behind it until it has run. A command that
+/// has to wait for longer moves to `waiting`, where others can pass it.
 final class ProposalQueue {
-    /// What becomes of a procedure in the queue.
+    /// What happens to a queued procedure after an attempt to run it.
     enum Resolution {
+        /// The procedure has run, and this entry with its effects replaces it.
         case entry([UInt8])
-        /// It moves to `waiting`, and so do the commands that follow it. It has met these keys.
+        /// The procedure moves to `waiting`, and so do the commands that must follow it. `met` holds the keys that its run has used.
         case waits(WaitQueue.State, met: ReadWriteSet = ReadWriteSet())
-        /// It stays as it is.
+        /// The procedure has not run, and stays in the queue.
         case open
     }
 
     let waiting: WaitQueue
-    /// Those that have their slots.
+    /// The proposals that have slots, and whose entries the table has not been given yet.
     private var proposed: Deque<(slot: Slot, proposal: Proposal)> = []
-    /// What `take` has returned last.
+    /// The batch that `takeBatch` has returned last, until `assignSlots` moves it to `proposed`.
     private var taken: [Proposal] = []
     private var queued: Deque<Proposal> = []
-    /// Called for each write whose wait ends, before it is queued.
+    /// Writes the current time into a command whose wait has ended, before the command is queued.
     var renewTime: (inout [UInt8]) -> Void = { _ in }
     private var lastNumber: UInt64 = 0
     private var queuedByteCount: Int = 0
-    /// The procedures in `queued`.
+    /// The number of procedures in `queued`.
     private(set) var runnableCount: Int = 0
 
     init(waiting: WaitQueue) { self.waiting = waiting }
 
-    /// These three count the commands that have no slot yet.
+    /// The number of commands that have no slot yet, queued or waiting. `byteCount` and `procedureCount` cover the same commands.
     var count: Int { queued.count + waiting.count }
     var byteCount: Int { queuedByteCount + waiting.byteCount }
     var procedureCount: Int { runnableCount + waiting.procedureCount }
 
-    /// Commands that wait for something else do not count: they need no iteration of the event loop.
+    /// Whether the first queued command can be proposed. Waiting commands and procedures that have not run do not count, since another
+    /// iteration of the event loop would not advance them.
     var hasWork: Bool { !queued.isEmpty && queued[0].call == nil }
 
+    /// Whether a `Mutation.step` for the deferred commands is queued.
     var hasStep: Bool {
         queued.contains {
             guard $0.session == .none, case .step? = try? SessionCommand(bytes: $0.command).mutation else { return false }
@@ -50,8 +55,8 @@ final class ProposalQueue {
         if !waiting.hold(&proposal) { append(proposal) }
     }
 
-    /// Adds a command of the leader itself, which has no session and is lost with the leadership. No split holds it back, since reads may wait
-    /// for the time that it logs.
+    /// Adds a command of the leader itself, which has no session and is lost with the leadership. Unlike clients' writes, it never waits
+    /// for a split's copy, since reads may be waiting for the time that it logs.
     func addOwn(_ command: [UInt8], of leader: NodeID) { add(Proposal(origin: leader, session: .none, sequence: 0, command: command)) }
 
     private func append(_ proposal: Proposal) {
@@ -72,14 +77,16 @@ final class ProposalQueue {
         }
     }
 
-    /// Returns false unless the last command is the leader's own and logs the time.
+    /// Writes `time` into the last queued command if that is the leader's own and carries a time, which saves another entry. Returns
+    /// whether it did.
     func updateTimeOfLast(to time: UInt64) -> Bool {
         guard let last = queued.last, last.session == .none, SessionCommand.needsTime(last.command) else { return false }
         SessionCommand.write(time: time, into: &queued[queued.count - 1].command)
         return true
     }
 
-    /// The last entry may go beyond `commandCapacity` and `byteCapacity`. The caller has to propose them, and to call `assign`.
+    /// Removes and returns the commands for the next batch. The last one may exceed `commandCapacity` and `byteCapacity`. The caller has to
+    /// propose them, and then to call `assignSlots`.
     func take(atMost countMax: Int, commandCapacity: Int, byteCapacity: Int) -> [[UInt8]] {
         invariant(taken.isEmpty, "the last batch has got its slots")
         var commands: [[UInt8]] = []
@@ -105,7 +112,7 @@ final class ProposalQueue {
         return nodes
     }
 
-    /// `entries` begin with the commands that were taken last.
+    /// Records the slots of the batch that was taken last. `entries` begin with that batch's commands.
     func assign(_ entries: [SlottedEntry]) {
         invariant(entries.count >= taken.count, "each command that was taken gets a slot")
         for (proposal, entry) in zip(taken, entries) { proposed.append((entry.slot, proposal)) }
@@ -114,7 +121,7 @@ final class ProposalQueue {
 
     func tableWasGiven(upTo slot: Slot) { while let first = proposed.first?.slot, first <= slot { proposed.removeFirst() } }
 
-    /// Forgets everything, and returns what had no slot.
+    /// Empties the queue, and returns the proposals that had no slot yet.
     func removeAll() -> [Proposal] {
         proposed = []
         queuedByteCount = 0
@@ -122,12 +129,13 @@ final class ProposalQueue {
         return exchange(&queued, with: []) + waiting.removeAll()
     }
 
-    // MARK: Quick scripts
+    // MARK: Budgeted scripts
 
-    /// The number of the first proposal that the table has not been given; nil if `LogTail` knows none of those.
+    /// The `LogTail` number of the oldest proposal. Nil if there is no proposal, or if `LogTail` has not been given it.
     var firstNumber: UInt64? { (proposed.first?.proposal.number ?? queued.first?.number).flatMap { $0 == 0 ? nil : $0 } }
 
-    /// Numbers and returns the proposals that `LogTail` does not know, up to the last procedure. With `all`, it knows none.
+    /// Numbers and returns the proposals that `LogTail` has not been given, up to the last of the first `proceduresMax` procedures. With
+    /// `all`, `LogTail` starts empty, so proposals that already have a number are included.
     func number(all: Bool, proceduresMax: Int) -> [Proposal] {
         guard let last = queued.indices.lazy.filter({ self.queued[$0].call != nil }).prefix(proceduresMax).max() else { return [] }
         var numbered: [Proposal] = []
@@ -143,7 +151,8 @@ final class ProposalQueue {
         return numbered
     }
 
-    /// Asks what becomes of each procedure, in their order. `LogTail` knows the proposals up to the number `reached`.
+    /// Asks `resolution` what happens to each queued procedure, in order, and rebuilds the queue accordingly. `LogTail` has processed the
+    /// proposals only up to the number `reached`, so later ones lose their numbers.
     func resolve(reached: UInt64, _ resolution: (Proposal, ProcedureCall) -> Resolution) {
         guard let start = queued.firstIndex(where: { $0.call != nil }) else { return }
         let rest: [Proposal] = Array(queued[start...])
@@ -167,8 +176,8 @@ final class ProposalQueue {
         admitWaiters()
     }
 
-    /// Commands of other sessions need not wait for the procedures that a job had no time for. Those run next all the same.
-    /// No lock passes a script that has waited already: one transaction after the other would keep it from running.
+    /// Moves other sessions' commands ahead of the procedures that the last job had no time for. Those procedures still run next. A lock
+    /// request does not overtake a script that has already waited, since a stream of transactions could then keep the script from running.
     private func passProcedures(from start: Int) {
         guard let first = queued[start...].firstIndex(where: { $0.call != nil }), queued[first].number == 0 else { return }
         var passing: [Proposal] = []
@@ -183,7 +192,7 @@ final class ProposalQueue {
         if !passing.isEmpty { queued.replaceSubrange(first..., with: passing + passed) }
     }
 
-    /// Lets the scripts that have met locks try again. They keep their claims meanwhile.
+    /// Lets the scripts that have found their keys locked try again. They keep their claims on those keys meanwhile.
     func retryLockedScripts() {
         for waiter in waiting.waiters where waiter.state == .awaitsLocks {
             waiting.set(.retrying, of: waiter)
@@ -193,7 +202,7 @@ final class ProposalQueue {
 
     // MARK: Slow scripts
 
-    /// Whether a quick script has waited for its turn, and would lose it to this slow one.
+    /// Whether a queued budgeted script has already waited, and should run before this slow script, which would take its turn.
     func hasScript(before waiter: WaitQueue.Waiter) -> Bool {
         runnableCount > 0
             && queued.contains { proposal in
@@ -202,7 +211,7 @@ final class ProposalQueue {
             }
     }
 
-    /// The last command that will change or lock some of these keys, and that the table has not been given.
+    /// Returns the newest proposal that will change or lock some of these keys, or nil if there is none.
     func lastWriter(of keys: ReadWriteSet) -> ProposalSummary? {
         func writer(_ proposal: inout Proposal) -> ProposalSummary? {
             guard proposal.call == nil else { return nil }
@@ -220,8 +229,8 @@ final class ProposalQueue {
         proposed.contains { $0.proposal.summary === writer } || queued.contains { $0.summary === writer }
     }
 
-    /// Ends a script's wait with this entry. It goes before the quick scripts that have not run, since those may need its keys.
-    /// Returns whether there were any.
+    /// Replaces a waiting script with the entry `command`, and queues that. The entry of a script that has run goes ahead of the budgeted
+    /// scripts that have not, since those may need its keys. Returns whether it went ahead of any.
     func finish(_ waiter: WaitQueue.Waiter, with command: [UInt8], _ summary: ProposalSummary?) -> Bool {
         var proposal = Proposal(
             origin: waiter.proposal.origin, session: waiter.proposal.session, sequence: waiter.proposal.sequence, command: command)

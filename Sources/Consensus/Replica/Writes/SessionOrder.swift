@@ -1,19 +1,22 @@
 import DecreePaxos
 import DecreeShardState
 
-/// Tracks what a leader has proposed for each session under its ballot. It takes a session's commands in order, and each only once.
+/// Tracks what a leader has proposed for each session under its ballot, so that it proposes a session's commands in order, and each only
+/// once.
 struct SessionOrder {
     private struct Progress {
         var lastProposed: UInt64 = 0
         var lastApplied: UInt64 = 0
-        /// The commands that have had to wait, until they are applied. Later ones pass them, so the other numbers say nothing about them.
+        /// The sequence numbers of commands that have had to wait, and are not applied yet. Later commands overtake them, so `lastProposed`
+        /// and `lastApplied` do not tell whether they are in flight.
         var overtaken: Set<UInt64> = []
     }
 
     private var ballot: Ballot?
     private var sessions: [Progress] = []
     private var positions: [SessionID: Int] = [:]
-    /// Neighbouring commands mostly have the same session, and each command needs it several times.
+    /// Caches the last lookup in `positions`. Consecutive commands mostly have the same session, and each command looks it up several
+    /// times.
     private var recent: (session: SessionID, position: Int)?
 
     init(ballot: Ballot? = nil) { self.ballot = ballot }
@@ -23,7 +26,8 @@ struct SessionOrder {
         return recent?.position
     }
 
-    /// Call this before a command is checked.
+    /// Forgets all sessions if the ballot has changed. This precedes the checks of each command, since proposals of an earlier ballot may
+    /// be lost.
     mutating func follow(_ ballot: Ballot) { if self.ballot != ballot { self = SessionOrder(ballot: ballot) } }
 
     /// Whether the command has been proposed and not applied yet.
@@ -33,7 +37,8 @@ struct SessionOrder {
             || sessions[index].overtaken.contains(sequence)
     }
 
-    /// Whether a command that the session has sent after `previous` comes next.
+    /// Whether the command that names `previous` as its predecessor may be proposed now. It may if it has none (0), or if the predecessor
+    /// was proposed last or is still in flight.
     mutating func follows(_ previous: UInt64, of session: SessionID) -> Bool {
         guard previous != 0, let index = position(of: session) else { return previous == 0 }
         return sessions[index].lastProposed == previous || isInFlight(previous, of: session)

@@ -1,13 +1,15 @@
 import DecreePaxos
 
-/// When a leader proposes the next step of the deferred commands. Other commands enter the log between two steps.
+/// Decides when a leader proposes the next `Mutation.step`, the entry that lets the table continue its deferred commands. Other commands
+/// enter the log between two steps.
 struct StepPacing {
-    /// Over a long distance, the table would be idle most of the time between a step and the next. So a step is in flight for each such part
-    /// of the round trip. Other commands then wait for steps no longer than for the distance.
+    /// With a far quorum, one step is in flight for each span of this length in the round trip. With a single step in flight, the table
+    /// would be idle most of the time. With this many, other commands wait for steps no longer than for the round trip.
     private static let spacing: TimeSpan = .milliseconds(10)
     private static let farInFlightCounts: ClosedRange<Int> = 3...16
 
-    /// What the table has reported last. It does so on every replica.
+    /// Whether the table has deferred commands that need a step, as it last reported. Followers track this too, since their tables report
+    /// it too.
     var isWanted: Bool = false { didSet { if !isWanted { work.reset() } } }
     private(set) var work: StepWork
     private var ballot: Ballot?
@@ -15,14 +17,16 @@ struct StepPacing {
 
     init(usualWork: UInt16) { work = StepWork(usual: usualWork) }
 
-    /// Call it while a step is wanted. Returns true if the caller has to propose one. `farRoundTrip` is nil unless the quorum is far.
+    /// Returns true if the caller has to propose a step now, and counts that step as in flight. `farRoundTrip` is nil if the quorum is
+    /// near.
     mutating func takeStep(under ballot: Ballot, behind proposals: ProposalQueue, farRoundTrip: TimeSpan?) -> Bool {
         if self.ballot != ballot {
             self.ballot = ballot
             inFlightCount = 0
             work.reset()
         }
-        // Steps must not pile up in the queue. The count alone does not prevent that: those of an earlier leader lower it too.
+        // Check the queue too, so that steps do not pile up there. `inFlightCount` may be too low, since an earlier leader's steps also
+        // lower it.
         let countMax: Int = proposals.hasWork ? 1 : farRoundTrip.map(Self.inFlightMax) ?? 1
         guard inFlightCount < countMax, !proposals.hasStep else { return false }
         inFlightCount += 1

@@ -1,19 +1,20 @@
 package import DecreePaxos
 
-/// How much work the next step of the deferred commands gets.
+/// Adapts the work limit of each `Mutation.step` to the speed of the table and of the log.
 ///
-/// Each step costs a round of the log. With a slow disk or a fast processor, the table would be idle most of the time while keys stay locked.
-/// So a step may take the table `usualTime`, or as long as it waits for a step. Other commands wait so long for the log anyway.
+/// Each step costs a round of the log. With a slow disk or a fast processor, a fixed limit would leave the table idle most of the time
+/// while keys stay locked. So a step may keep the table busy for `targetStepTime`, or for as long as the table waits between steps if that
+/// is longer. Other commands wait that long for the log anyway.
 package struct StepWork {
     private static let usualTime: TimeSpan = .milliseconds(12)
     private static let factorMax: Int = 16
-    /// The size is judged after so many steps, or once the table has worked for the usual time of so many.
+    /// The limit is adjusted after this many steps, or once the table has been busy for this many times `targetStepTime`.
     private static let sampleCount: Int64 = 64
 
     private let usual: UInt16
     private var factor: Int = 1
     private var sample: (since: Instant, stepCount: Int64, busyTime: TimeSpan)?
-    /// Nil while the table has applied all that it was given.
+    /// Since when the table has been applying entries. Nil while it has applied all that it was given.
     private var busySince: Instant?
 
     package init(usual: UInt16) { self.usual = usual }
@@ -25,7 +26,8 @@ package struct StepWork {
         if sample == nil { sample = (now, 0, .zero) }
     }
 
-    /// The time of other entries counts too: a table that is busy with them has none to spare.
+    /// Measures the table's busy time, and halves or doubles the limit at the end of a sample. Time for other entries counts as busy too,
+    /// since a table that is busy with them has no time for larger steps.
     package mutating func tableApplied(stepCount: Int, hasMore: Bool, at now: Instant) {
         guard let since = busySince, var next = sample else { return }
         busySince = hasMore ? now : nil
@@ -42,6 +44,6 @@ package struct StepWork {
         sample = (now, 0, .zero)
     }
 
-    /// The next command's work may cost more.
+    /// Returns to the base limit, since the next deferred command may take longer for the same amount of work.
     package mutating func reset() { self = StepWork(usual: usual) }
 }

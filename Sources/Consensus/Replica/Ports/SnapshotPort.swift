@@ -1,0 +1,58 @@
+package import DecreePaxos
+package import DecreeShardState
+
+/// A replica's snapshots: files that hold the table at one slot, made for peers or received from them. Work on these files is interleaved
+/// with the table's work in small steps, so that neither applying nor reading waits for long.
+package protocol SnapshotPort: AnyObject {
+    /// Offers the newest snapshot at `atLeast` or above. Makes one now if there is none, or if `isFresh`. Answered by `snapshotOffered`
+    /// once the snapshot is complete, with nil if none can be made (the table is below `atLeast`, or the disk lacks free space).
+    func offer(atLeast: Slot, isFresh: Bool)
+    /// Reads a chunk of a snapshot that was offered; answered by `snapshotRead`, with nil if the snapshot has been deleted.
+    func read(_ request: ChunkRequest)
+    /// Stores a chunk of a peer's snapshot; answered by `snapshotStored`. The file is synced every few chunks. A chunk of a different
+    /// snapshot than the last one begins a new transfer.
+    func store(_ chunk: SnapshotChunk)
+    /// Verifies a snapshot that was received completely, makes it the table, and applies the ledger's rows after it up to `replayThrough`.
+    /// Answered by `snapshotInstalled`, or by `snapshotRefused` if the snapshot was invalid and has been deleted.
+    func install(slot: Slot, replayThrough: Slot)
+    /// Tells storage whether the rows of an offered snapshot match the other replicas' tables. Never answered.
+    func judge(_ slot: Slot, _ judgement: SnapshotJudgement)
+}
+
+package enum SnapshotJudgement: Hashable, Sendable {
+    /// A quorum had the same rows at the snapshot's slot. The snapshot may replace this replica's own table.
+    case isRight
+    /// Other replicas' tables contradict the snapshot, or each other, and no quorum agrees. The snapshot is deleted.
+    case isDisputed
+    /// A quorum had other rows. The snapshot is deleted, and the table that it was made from is discarded.
+    case isWrong
+    /// A backup has found damaged rows in the snapshot. The replica reads them itself, and if they are damaged, checks its table.
+    case isDoubted
+}
+
+package struct ChunkRequest: Hashable, Sendable {
+    package let token: UInt64
+    package let slot: Slot
+    package let offset: UInt64
+
+    package init(token: UInt64, slot: Slot, offset: UInt64) {
+        self.token = token
+        self.slot = slot
+        self.offset = offset
+    }
+}
+
+package struct SnapshotOffer: Hashable, Sendable {
+    package let slot: Slot
+    package let byteCount: UInt64
+    package let hash: UInt64
+    /// The hash of the snapshot's rows, which still has to be compared with other replicas. Nil once a quorum has confirmed it.
+    package let rows: TableHash?
+
+    package init(slot: Slot, byteCount: UInt64, hash: UInt64, rows: TableHash? = nil) {
+        self.slot = slot
+        self.byteCount = byteCount
+        self.hash = hash
+        self.rows = rows
+    }
+}
