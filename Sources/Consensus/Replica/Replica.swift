@@ -242,6 +242,7 @@ final class Replica {
     }
 
     private func proposeGathered() {
+        invariant(!log.isCommitting, "commands gather while the ledger commits")
         guard proposals.hasWork else { return }
         if status.leads == nil { return refuse(proposals.removeAll()) }
         let isNear = isQuorumNear
@@ -498,6 +499,7 @@ final class Replica {
     }
 
     private func answeredLong(_ number: UInt64, _ outcome: Outcome?) {
+        invariant(!reads.long.isEmpty, "each long answer belongs to a read that was answered takesLong")
         record(outcome.map { .outcome($0) } ?? .refusal(.busy), for: reads.long.removeFirst())
         let overdue = reads.long.prefix { $0.arrivedAt < timing.now - readWaitMax }
         table.dropLongReads(through: number + UInt64(overdue.count))

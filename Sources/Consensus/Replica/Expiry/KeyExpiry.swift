@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreePaxos
 import DecreeRows
 import DecreeShardState
@@ -202,6 +203,7 @@ final class KeyExpiry {
         // the keys, and the table reports each key only once.
         guard let time = time.map({ max($0, term.searchedAt) }) else { return }
         let count: Int = removals.reduce(0) { $0 + propose(removing: $1, at: time) }
+        invariant(count > 0, "a search that finds keys leads to an entry")
         term.removals += repeatElement(false, count: count - 1)
         term.removals.append(isPaced)
         if isPaced { term.pacedInFlight += 1 }
@@ -209,6 +211,7 @@ final class KeyExpiry {
 
     func removalApplied() {
         if term.removals.popFirst() == true { term.pacedInFlight -= 1 }
+        invariant(term.pacedInFlight >= 0, "each paced search ends once")
     }
 
     // MARK: Logging the time

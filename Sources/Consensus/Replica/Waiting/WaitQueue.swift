@@ -314,6 +314,7 @@ final class WaitQueue {
     func removeAll() -> [Proposal] {
         let removed: [Waiter] = exchange(&waiters, with: [])
         for waiter in removed { forget(waiter) }
+        invariant(byteCount == 0 && procedureCount == 0, "the totals count only the waiters")
         claims = Claims()
         delayed = [:]
         return removed.filter { $0.state != .retrying || $0.isSlow }.map(\.proposal)

@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreePaxos
 import DecreeShardState
 
@@ -45,9 +46,11 @@ struct SessionOrder {
     }
 
     mutating func proposed(_ sequence: UInt64, of session: SessionID) {
+        invariant(ballot != nil, "commands are proposed under a ballot")
         if position(of: session) == nil {
             positions[session] = sessions.count
             sessions.append(Progress())
+            invariant(positions.count == sessions.count, "each session has one position")
         }
         change(session) { $0.lastProposed = sequence }
     }

@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreePaxos
 
 /// Decides when a leader proposes the next `Mutation.step`, the entry that lets the table continue its deferred commands. Other commands
@@ -20,6 +21,7 @@ struct StepPacing {
     /// Returns true if the caller has to propose a step now, and counts that step as in flight. `farRoundTrip` is nil if the quorum is
     /// near.
     mutating func takeStep(under ballot: Ballot, behind proposals: ProposalQueue, farRoundTrip: TimeSpan?) -> Bool {
+        invariant(isWanted, "a step is proposed only while the table wants one")
         if self.ballot != ballot {
             self.ballot = ballot
             inFlightCount = 0
