@@ -34,7 +34,8 @@ final class OperatorTasks {
     var deadline: Instant { handovers.deadline }
     var handoverCount: Int { handovers.count }
 
-    /// Starts a task, and calls `answer` once with its result. `dispute` says which replicas' tables differ, and only `trustTable` evaluates it.
+    /// Starts a task, and calls `answer` once with its result.
+    /// `dispute` says which replicas' tables differ, and only `trustTable` evaluates it.
     func perform(
         _ task: ShardTask, senders: KeySenders, dispute: @autoclosure () -> TableDispute?,
         completion answer: @escaping (AdministrationReply) -> Void

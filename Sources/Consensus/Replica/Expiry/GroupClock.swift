@@ -3,8 +3,9 @@ import DecreeShardState
 
 /// The time by which a group's keys expire, as one replica knows it (docs/internals/expiry.md).
 ///
-/// The leader decides on it, and its heartbeats tell the others. The time advances with the leader's monotonic clock, and is corrected slowly
-/// towards a time that the wall clocks of a quorum have reached. So no single wall clock that is wrong, or is set, lets a key expire early.
+/// The leader decides on it, and its heartbeats tell the others. The time advances with the leader's monotonic clock, and is corrected
+/// slowly towards a time that the wall clocks of a quorum have reached. So no single wall clock that is wrong, or is set, lets a key
+/// expire early.
 package struct GroupClock {
     /// How many nanoseconds the group's time is ahead of this node's monotonic clock. Nil while this replica does not know the time.
     private var lead: Int64?
