@@ -4,17 +4,18 @@ import Glibc
 /// Keeps other processes out of a node's directory. It holds a lock on the file `LOCK` there for as long as this value lives, or until
 /// it is released.
 package final class NodeLock: Sendable {
-    /// -1 if there is nothing to lock.
+    /// The descriptor of the `LOCK` file, or -1 if a reader found no such file.
     private let descriptor: Int32
 
-    /// A start may write this much before it opens a replica, such as the cluster file.
+    /// The free space that a start needs before it opens a replica, for files such as the cluster file. With less, the reserve is deleted.
     private static let startBytes: UInt64 = 128 << 10
 
     private static var isDiskFull: Bool { errno == ENOSPC || errno == EDQUOT }
 
-    /// Makes the directory if there is none. On a full disk it gives up the reserve.
+    /// Locks the directory exclusively, and creates it if needed. On a full disk it deletes the file `RESERVE` to get space.
     package init(directory: String) throws(StorageError) {
-        // Every change of a directory begins here, also in a program that embeds a node.
+        // Check the SQLite library here, since everything that changes a node's directory takes this lock first, even a program that embeds
+        // a node.
         if let problem = SQLiteLibrary.problem { throw StorageError(.other, problem) }
         try FileSystem().makeDirectory(directory)
         let path = directory + "/LOCK"
@@ -37,13 +38,15 @@ package final class NodeLock: Sendable {
                 defer { close(descriptor) }
                 throw FileSystem.failure("write", path)
             }
-            // The number only serves a message. The writes that follow need the reserve.
+            // The process id only serves an error message, so go on without it. Delete the reserve, since the writes that follow need its
+            // space.
             unlink(reserve)
         }
         self.descriptor = descriptor
     }
 
-    /// Keeps a node from starting while files are read, and writes nothing. Without a `LOCK` no node has ever run there, and nothing is locked.
+    /// Takes a shared lock, which keeps a node from starting while a tool reads its files. It writes nothing. If there is no `LOCK` file,
+    /// no node has ever run there, and nothing is locked.
     package init(reading directory: String) throws(StorageError) {
         let path = directory + "/LOCK"
         descriptor = open(path, O_RDONLY | O_CLOEXEC)
@@ -58,7 +61,7 @@ package final class NodeLock: Sendable {
         }
     }
 
-    /// The caller has closed the files.
+    /// Unlocks the directory. The caller must have closed its files first, since another process may open them from now on.
     package func release() {
         if descriptor >= 0 { flock(descriptor, LOCK_UN) }
     }
@@ -72,7 +75,7 @@ package final class NodeLock: Sendable {
         let count = pread(descriptor, &bytes, bytes.count, 0)
         let digits = bytes.prefix(max(count, 0)).prefix { $0 != UInt8(ascii: "\n") }
         guard let process = Int32(String(decoding: digits, as: UTF8.self)) else { return "another process" }
-        // A process that only reads does not write its process id. And the id may be that of a process in another container.
+        // If no process has this id, the lock's owner is either a reader, which does not write its id, or a process in another container.
         return kill(process, 0) == 0 || errno == EPERM ? "process \(process)" : "process \(process), or by decree verify"
     }
 }

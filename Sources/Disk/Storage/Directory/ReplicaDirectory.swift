@@ -1,6 +1,8 @@
 package import DecreeSQLite
 
-/// The directory of one replica, `DIR/shard/`. It holds a ledger, and a table whose file name contains its generation.
+/// The directory of one replica, `DIR/shard/`, and the names of the files in it (docs/internals/files.md). It holds the ledger, the table
+/// and the snapshots. An open database file must never be replaced, so each new table gets a file with the next number, its generation, and
+/// the ledger records which generation is current.
 package struct ReplicaDirectory: Hashable, Sendable {
     package let path: String
     /// The node's directory, which holds `LOCK` and `RESERVE`.
@@ -8,7 +10,7 @@ package struct ReplicaDirectory: Hashable, Sendable {
     package let owner: ReplicaOwner
     /// Whether a new replica here is a witness. An existing replica keeps its role.
     let makesWitness: Bool
-    /// Whether a new replica here takes the place of a lost one. It then begins as a non-member, and so never bootstraps an empty group.
+    /// Whether a new replica here replaces a lost one. It then begins as a non-member, and so never bootstraps an empty group.
     package var replacesLost = false
 
     /// `nodeDirectory` exists, and the caller holds its `NodeLock` for as long as the replica is open. `folder` lies in it, and is by default
@@ -23,7 +25,8 @@ package struct ReplicaDirectory: Hashable, Sendable {
         self.makesWitness = makesWitness
     }
 
-    /// Whether the directory has a table, and its ledger is missing or empty. A ledger is durable before its first table is made.
+    /// Whether the directory has a table while its ledger is missing or empty. That proves a loss, since a ledger is durable before its
+    /// first table is made.
     package static func hasLostLedger(_ directory: String, _ fileSystem: any StorageFileSystem) throws(StorageError) -> Bool {
         guard try fileSystem.byteCount(of: ledgerPath(directory)) ?? 0 == 0 else { return false }
         return try TableFiles(directory, fileSystem).hasOrHadTable()
@@ -39,11 +42,12 @@ package struct ReplicaDirectory: Hashable, Sendable {
 
     static func snapshotsPath(_ directory: String) -> String { directory + "/snapshots" }
 
-    /// Nil if `name` is not the name of a table's file.
+    /// Returns the generation in the name of a table's file, or nil for any other name.
     static func tableGeneration(ofName name: Substring) -> UInt64? {
         guard name.hasPrefix(tablePrefix), name.hasSuffix(tableSuffix) else { return nil }
         let generation = UInt64(name.dropFirst(tablePrefix.count).dropLast(tableSuffix.count))
-        // A mistyped name such as `table-1.sqlite` is not that of generation 1. A huge number would make the next one overflow.
+        // Accept only the exact spelling, so that a mistyped `table-1.sqlite` is not taken for generation 1. Refuse a huge number, since
+        // the next generation could overflow.
         return generation.flatMap { $0 < .max / 4 && tableName(generation: $0) == name ? $0 : nil }
     }
 

@@ -6,15 +6,15 @@ package struct ReplicaSizes: Hashable, Sendable {
     package var tableLog: UInt64 = 0
     package var snapshots: UInt64 = 0
 
-    /// The files whose write-ahead logs are longer than checkpoints leave them, with those lengths.
+    /// The bytes of each write-ahead log that is larger than regular checkpoints would leave it, by the path of its database.
     package private(set) var longLogs: [String: UInt64] = [:]
 
     private static let usualLogBytesMax: UInt64 = 16 << 20
 
     package var total: UInt64 { ledger + ledgerLog + table + tableLog + snapshots }
 
-    /// Looks at the directory of a replica that may be open. It opens no file: see rules 2 and 3 of docs/internals/files.md. A file that is gone by
-    /// then counts as empty.
+    /// Measures the files in a replica's directory. The replica may be running, so this opens no file (docs/internals/files.md, rules 2 and
+    /// 3). A file that is deleted meanwhile counts as empty.
     package init(of directory: String, _ fileSystem: any StorageFileSystem) {
         func size(_ path: String) -> UInt64 { ((try? fileSystem.byteCount(of: path)) ?? nil) ?? 0 }
         func names(_ directory: String) -> [String] { (try? fileSystem.names(in: directory)) ?? [] }
@@ -22,7 +22,7 @@ package struct ReplicaSizes: Hashable, Sendable {
         ledger = size(ledgerPath)
         ledgerLog = size(ledgerPath + "-wal")
         if ledgerLog > Self.usualLogBytesMax { longLogs[ledgerPath] = ledgerLog }
-        // After a snapshot has been installed, there are two tables for a moment.
+        // Add up all generations, since there are two tables for a moment after a snapshot has been installed.
         for name in names(directory) {
             let base = name.hasSuffix("-wal") ? name.dropLast(4) : name[...]
             guard ReplicaDirectory.tableGeneration(ofName: base) != nil else { continue }

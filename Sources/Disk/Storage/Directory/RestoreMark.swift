@@ -5,29 +5,33 @@ import Glibc
 /// meanwhile. A node that started on half a restore would be empty, and several of them would form a cluster that takes writes.
 package struct RestoreMark {
     private static let name = "RESTORING"
-    /// The files that a restore makes in the directory of a shard or the map, before the node has ever run.
+    /// The prefixes of the files that a restore makes in the directory of a shard or of the cluster's map, before the node has ever run.
+    /// Only such files may be deleted as leftovers of an earlier attempt.
     private static let prefixes = ["restoring.sqlite", "table-", "table.sqlite", "ledger.sqlite", "users.json", "held"]
 
-    /// A directory for the files that a restore needs only while it runs. No shard has a dot in its name.
+    /// The folder for a restore's temporary files. Its name can't collide with a shard's folder, since no shard has a dot in its name.
     package static let scratch: String = "restoring.files"
-    /// A directory for a backup that has come as a stream. The restore deletes it, since it may be its source.
+    /// The folder into which a streamed backup is unpacked. It may be the source of the current restore, so `deleteEarlierAttempt` spares
+    /// it, and the restore deletes it itself.
     package static let stream: String = "restoring.stream"
 
     private let path: String
     private let directory: String
     private let fileSystem = FileSystem()
 
-    /// False after an error too, which the caller meets when it reads the directory. A start calls `checkIsAbsent`.
+    /// Whether the directory has the mark. An error counts as false, since the caller gets it again when it reads the directory. A node's
+    /// start uses `checkIsAbsent` instead, which throws the error.
     package static func stands(in directory: String) -> Bool { (try? FileLookup.exists("\(directory)/\(name)")) == true }
 
     package static func checkIsAbsent(in directory: String) throws(StorageError) {
         if try FileLookup.exists("\(directory)/\(name)") { throw StorageError(.foreign, problem(directory)) }
     }
 
-    /// A file that prevents a restore into this directory. Nil if the directory is free or missing.
+    /// Returns the name of a file that prevents a restore into this directory. Returns nil if the directory is empty or missing, or holds
+    /// an unfinished restore.
     package static func blocker(in directory: String) -> String? {
         guard !stands(in: directory), let entries = try? FileSystem().entries(of: directory) else { return nil }
-        // A node that stopped early, or a restore, may have left its lock.
+        // `LOCK` does not count: a node that stopped early, or a restore, may have left it in an otherwise empty directory.
         return entries.first { $0 != "LOCK" }
     }
 
@@ -40,20 +44,20 @@ package struct RestoreMark {
     package init(directory: String) throws(StorageError) {
         path = "\(directory)/\(Self.name)"
         self.directory = directory
-        // A directory that can't be listed has shown no obstacle, and may still have a node's files.
+        // Throw if the directory can't be listed: `blockingFile` has then found nothing, although a node's files may be there.
         if try fileSystem.entries(of: directory).contains(Self.name) { try clear() }
         try fileSystem.write(Array("decree restore has not finished here: run it again.\n".utf8), to: path, at: 0)
         try fileSystem.sync(path)
         try fileSystem.syncDirectory(directory)
     }
 
-    /// Call it once everything else is durable. From then on a node may start.
+    /// Deletes the mark durably. This is a restore's last step, after everything else is durable, since a node may start from then on.
     package func remove() throws(StorageError) {
         try fileSystem.delete(path)
         try fileSystem.syncDirectory(directory)
     }
 
-    /// Checks all files before it deletes any.
+    /// Deletes the files of an earlier, unfinished restore. If it finds a file that no restore makes, it throws before it has deleted any.
     private func clear() throws(StorageError) {
         var files: [String] = []
         var replicas: [String] = []
@@ -76,7 +80,7 @@ package struct RestoreMark {
             for name in try fileSystem.entries(of: file) { try fileSystem.delete("\(file)/\(name)") }
             rmdir(file)
         }
-        // `rmdir` fails for a directory that a volume is mounted on, and that directory stays.
+        // Ignore failures: `rmdir` fails for a mount point, which may stay.
         for replica in replicas { rmdir(replica) }
     }
 }

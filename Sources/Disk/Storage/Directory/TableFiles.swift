@@ -1,6 +1,7 @@
 import DecreeSQLite
 
-/// The files of a replica's tables in its directory, by their names. Each generation has one file, with its companion files next to it.
+/// Lists, names and deletes the table files in a replica's directory. Each generation of the table has one database file, and companion
+/// files such as its `-wal`.
 struct TableFiles: Sendable {
     let directory: String
     let fileSystem: any StorageFileSystem
@@ -15,7 +16,8 @@ struct TableFiles: Sendable {
     static let suspectSuffix = "-suspect"
     private static let companions = ["-wal", "-shm", "-journal", checksumsSuffix, partialChecksumsSuffix, suspectSuffix]
 
-    /// The generations of the tables, in no order. An empty file is no table: the `sqlite3` shell makes one of any name that it is given.
+    /// Returns the generations that have a table, in no order. Empty files don't count, since the `sqlite3` shell creates one for any
+    /// mistyped name.
     func generations() throws(StorageError) -> [UInt64] {
         var found: [UInt64] = []
         for generation in try namedGenerations()
@@ -25,14 +27,16 @@ struct TableFiles: Sendable {
         return found
     }
 
-    /// Whether there is a table, or the emptied file of one. A replica that has been open leaves more than a shell does.
+    /// Whether there is a table, or a table's file that was emptied. An empty file counts only beside `snapshots` or a `-wal`, which show
+    /// that a replica has run here. Otherwise the `sqlite3` shell may have created it.
     func hasOrHadTable() throws(StorageError) -> Bool {
         let hasBeenOpen = try fileSystem.names(in: directory).contains { $0 == "snapshots" || $0.hasSuffix("-wal") }
         return try !(hasBeenOpen ? namedGenerations() : generations()).isEmpty
     }
 
-    /// Points `table.sqlite` to a generation. SQLite follows the link before it looks for the `-wal`, so readers share the node's locks.
-    /// The node itself never uses the link, and so goes on without it. Each start makes it again.
+    /// Points the symbolic link `table.sqlite` to a generation, for other programs. SQLite resolves the link before it looks for the
+    /// `-wal`, so they share the node's locks. A failure is only reported, since the node itself never uses the link, and each start makes
+    /// it again.
     func link(to generation: UInt64, noticed: (String) -> Void) {
         let name = ReplicaDirectory.tableName(generation: generation)
         do { try fileSystem.link(directory + "/table.sqlite", to: name) } catch { noticed("\(error); give sqlite3 the file \(name)") }
@@ -42,7 +46,8 @@ struct TableFiles: Sendable {
         try fileSystem.names(in: directory).compactMap { ReplicaDirectory.tableGeneration(ofName: $0[...]) }
     }
 
-    /// A generation that no file has, nor a companion file that SQLite has left: the new table must not mistake that for its own.
+    /// Returns a generation above `generation` and above that of every file here. Leftover companion files count too, since a new table
+    /// would mistake an old `-wal` for its own.
     func nextGeneration(above generation: UInt64) throws(StorageError) -> UInt64 {
         let names = try fileSystem.names(in: directory)
         let taken = names.compactMap { (name) -> UInt64? in
@@ -52,7 +57,8 @@ struct TableFiles: Sendable {
         return max(generation, taken.max() ?? 0) + 1
     }
 
-    /// Deletes tables that the ledger does not name, and that this process has closed. The companion files go first, so that none is left behind.
+    /// Deletes the tables for which `isObsolete` is true. The ledger must not name them, and this process must have closed them. The
+    /// companion files go first, so that a crash leaves none without its table.
     func delete(where isObsolete: (_ generation: UInt64) -> Bool) throws(StorageError) {
         for other in try namedGenerations().sorted() where isObsolete(other) {
             let path = ReplicaDirectory.tablePath(directory, generation: other)

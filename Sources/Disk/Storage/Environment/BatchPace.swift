@@ -1,10 +1,11 @@
 import Synchronization
 
-/// Stretches the intervals between batches while many tables of a node have writes. Each of them would otherwise spend a transaction on one
-/// or two rows, which costs as much as their commits in the ledger.
+/// Makes each table wait longer between its batches of writes while many tables of the node have writes. Otherwise each would spend a
+/// transaction on one or two rows, which costs as much as committing them in the ledger.
 package final class BatchPace: Sendable {
-    /// A table's wait for its next batch. It counts for as long as it exists.
+    /// A token that a table holds while it waits for its next batch. The table counts as waiting until the token is deallocated.
     package final class Wait: Sendable {
+        /// How many of its usual intervals the table waits before it writes.
         package let intervalCount: Int
         private let pace: BatchPace
 

@@ -1,16 +1,17 @@
 import DecreePaxos
 import Synchronization
 
-/// The memory that the caches of a node's tables share. So a node needs no more of it after a shard has been split.
+/// The memory that the caches of all of a node's tables share, so that splitting a shard does not make the node need more.
 package final class CacheBudget: Sendable {
-    /// For each kind of cache: rows, elements, the writers' pages, and the readers' pages.
+    /// The bytes for each of the four kinds of cache: rows, elements, the writers' pages, and the readers' pages.
     let byteCount: Int
     fileprivate let weights = Atomic(0)
 
     package init(byteCount: Int) { self.byteCount = max(byteCount / 4, 1) }
 }
 
-/// One table's part of a `CacheBudget`. Tables that are in use divide it by their sizes.
+/// One table's share of a `CacheBudget`. The tables in use divide the budget by their weights, which follow their file sizes. A periodic
+/// `rebalance` updates the share.
 final class CacheShare: Sendable {
     private struct State {
         var weight = 0
@@ -21,28 +22,29 @@ final class CacheShare: Sendable {
 
     private let budget: CacheBudget
     private let state = Mutex(State())
-    /// Since the last review.
+    /// Whether the table was read or written since the last `rebalance`.
     private let isUsed = Atomic(false)
     private let isReviewed = Atomic(false)
 
     static let reviewInterval = TimeSpan.milliseconds(1000)
-    /// How many reviews a table may stay unused before it gives up its share. A small table gives it up at once, since a thousand tables
-    /// may be waiting.
+    /// After this many rebalances without a use, a table gives up its share. A small table does so after the first, since a thousand other
+    /// tables may need the memory.
     private static let idleReviewsMax = 120
 
     init(of budget: CacheBudget) { self.budget = budget }
 
-    /// For each of the table's caches. A table without a share keeps a little.
+    /// The bytes that each of the table's caches may use. A table that has given up its share still gets a small minimum.
     var byteCount: Int { max(state.withLock { $0.byteCount }, budget.byteCount / 1024) }
 
-    /// Returns true if reviews have to begin.
+    /// Records that the table is in use. Returns true if the caller has to start the periodic calls of `rebalance`.
     func noteUse() -> Bool {
-        // A store for each read would move the cache line between the cores of all event loops.
+        // Write the flag only if it changes. A write for each read would move its cache line between the cores of all event loops.
         if !isUsed.load(ordering: .relaxed) { isUsed.store(true, ordering: .relaxed) }
         return !isReviewed.load(ordering: .relaxed) && !isReviewed.exchange(true, ordering: .relaxed)
     }
 
-    /// Fits the share to the table's files, and to the other tables. Returns false if no more reviews are needed before the next use.
+    /// Recomputes the share from the size of the table's files and the other tables' weights. Returns false if the table has given up its
+    /// share, and needs no more calls until its next use.
     func review(fileBytes: Int) -> Bool {
         state.withLock { state in
             let small = max(budget.byteCount / 64, 1)

@@ -1,6 +1,6 @@
 import DecreeSQLite
 
-/// How far the check of a table has come, which an opening runs before the table may answer.
+/// The progress of a table's integrity check, which runs while the table is opened and before it answers requests.
 package struct CheckProgress: Sendable, CustomStringConvertible {
     package enum Step: Int, Sendable, CaseIterable {
         case structure = 1, keys, elements, sums
@@ -9,7 +9,8 @@ package struct CheckProgress: Sendable, CustomStringConvertible {
     package let path: String
     package let tableBytes: Int
     package fileprivate(set) var step = Step.structure
-    /// Counts all steps. Each reads up to the whole table, and the first reads some pages several times.
+    /// The bytes read by all steps so far. They can exceed `tableBytes`: each step reads up to the whole table, and the first reads some
+    /// pages several times.
     package fileprivate(set) var readBytes = 0
 
     package var description: String {
@@ -17,8 +18,8 @@ package struct CheckProgress: Sendable, CustomStringConvertible {
     }
 }
 
-/// Reports a check's progress to its supervisor, and ends the check when that says so. It counts the reads of the file, since older
-/// versions of SQLite call no progress handler while they check a file's structure.
+/// Reports the progress of a table's integrity check to a callback, the supervisor, and aborts the check when that returns false. It counts
+/// the reads of the file, since older versions of SQLite call no progress handler while they check a file's structure.
 final class CheckMeter {
     private static let bytesPerReport = 256 << 10
 
@@ -40,7 +41,7 @@ final class CheckMeter {
         if isInterrupted { throw interruption }
         connection.admitReads(by: admitRead)
         let result = Result(catching: check)
-        // SQLite reports a read that was refused as a problem of the table.
+        // Throw the interruption in place of the result, since SQLite reports a read that we refused as damage to the table.
         if isInterrupted { throw interruption }
         return try result.get()
     }

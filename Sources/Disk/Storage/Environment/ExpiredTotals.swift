@@ -1,7 +1,7 @@
 package import DecreeRows
 import Synchronization
 
-/// What has expired in all tables of a node. A table adds to it before the write is answered.
+/// Counts the expirations in all tables of a node. A table adds to the counts before the write that caused them is answered.
 package final class ExpiredTotals: Sendable {
     private let sum = Mutex<ExpiredCounts>(ExpiredCounts())
 

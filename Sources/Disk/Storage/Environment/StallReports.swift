@@ -3,12 +3,13 @@
 struct StallReports {
     private static let slicesBetweenReportsMax = 256
 
-    /// The last one that was reported.
+    /// The latest report about the waiting write, or nil before the first.
     var stall: StorageStall?
     private var slices = 0
     private var reportAt = 1
 
-    /// Call it after each slice of waiting. If a report is due, returns how long the write has waited, in milliseconds.
+    /// Counts one failed attempt of the write, as one busy timeout of waiting. Returns the milliseconds waited so far if a report is due,
+    /// and otherwise nil.
     mutating func waited() -> Int? {
         slices += 1
         guard slices == reportAt else { return nil }

@@ -1,27 +1,29 @@
 import DecreeSQLite
 
-/// Where the databases are stored: in the operating system's files, or in a simulation of them.
+/// Everything that a node's stores get from outside: the file system (the operating system's, or a simulated one), the limits, and the
+/// budgets of memory and disk space that the node's replicas share. Passing it in lets the simulator run the real stores.
 package struct StorageEnvironment: Sendable {
     /// Gets the progress of a table's check before it begins, and often while it runs. Returns whether the check may go on.
     package typealias CheckSupervisor = @Sendable (CheckProgress) -> Bool
 
     /// The name of the SQLite virtual file system (VFS) that opens the databases. Nil is the operating system's.
     package let vfs: String?
-    /// The VFS for a table's writer. It paces writes, so that ledgers don't wait for the disk.
+    /// The VFS for the connection that writes a table. It pauses between its writes, so that the ledgers' syncs don't queue behind them on
+    /// the disk.
     let pacedVFS: String?
     package let fileSystem: any StorageFileSystem
     package let limits: StorageLimits
-    /// Without it each table keeps to `limits.cachedBytesMax` alone.
+    /// The cache memory that the node's tables share. If it is nil, each table is limited only by `limits.cachedBytesMax`.
     let cacheBudget: CacheBudget?
-    /// The tables of a node share one.
+    /// Spaces out the batches of the node's tables. All tables of a node must share this instance, as well as the three below.
     package var batchPace = BatchPace()
     package var writeBudget = WriteBudget(memoryLimit: nil)
     package var expiredTotals = ExpiredTotals()
     package var snapshotRegistry = SnapshotRegistry()
-    /// Without one, each check runs to its end.
+    /// Watches the integrity checks of tables, and may abort them. If it is nil, each check runs to its end.
     package var checkSupervisor: CheckSupervisor?
 
-    /// The bytes that the pages of a batch may take while it is written.
+    /// The most memory that SQLite's page cache may use while a batch is written.
     var batchPageBytes: Int { min(limits.batchPageBytes, 2 * writeBudget.share) }
 
     package init(

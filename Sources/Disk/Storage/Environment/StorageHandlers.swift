@@ -3,12 +3,12 @@ package import DecreeSQLite
 
 /// The callbacks to which a replica's stores report. The stores call them on their executors.
 package struct StorageHandlers: Sendable {
-    /// Receives completions. Those of one store come in the order of its calls.
+    /// Receives the results of storage requests. A store delivers them in the order of its requests.
     package let completed: @Sendable (StorageEvent) -> Void
-    /// Ends the process with exit code 74 and the error's line. Afterwards the store does nothing and answers nothing. Damage to a table
-    /// is the event `tableDamaged` instead.
+    /// Receives a fatal error, and ends the process with its message and exit code 74. Afterwards the store does nothing and answers
+    /// nothing. Damage to a table is not fatal: it is reported as the event `tableDamaged` instead.
     package let failed: @Sendable (StorageError) -> Void
-    /// Receives a report that a write waits. The write continues by itself once the obstacle is gone.
+    /// Receives a report that a write is blocked. The write continues by itself once the cause is gone.
     package let stalled: @Sendable (StorageStall) -> Void
     /// Receives one line about something that an operator should know of, such as a repair.
     package let noticed: @Sendable (String) -> Void

@@ -1,4 +1,5 @@
-/// How large a replica's files may grow. The defaults suit a node. A simulation draws small limits at random, so that it often reaches them.
+/// The limits on a replica's files, caches and batches. The defaults suit a node. A simulation draws small limits at random, so that it
+/// often reaches them.
 package struct StorageLimits: Hashable, Sendable {
     /// A checkpoint is due when a commit leaves this many frames (of 4 KiB) in the file's write-ahead log.
     package var ledgerCheckpointFrames = DatabaseKind.ledger.checkpointFrames
@@ -7,32 +8,37 @@ package struct StorageLimits: Hashable, Sendable {
     /// `readerFreeBytesMin`, nothing more is written until the reader has left.
     package var ledgerFramesMax = 16_384
     package var tableFramesMax = 65_536
-    /// Nil stands for twice the reserve, so that the other shards can go on.
+    /// The free space below which writes wait for a reader that keeps a write-ahead log too long. Nil means twice the reserve, which leaves
+    /// the other shards space to go on.
     package var readerFreeBytesMin: UInt64?
-    /// The time between two attempts at a batch that a reader prevents. Each attempt also waits for the reader, and goes on once it has left.
+    /// The delay before the retry of a batch that an open read transaction has blocked. Each attempt also waits for that reader, and
+    /// proceeds as soon as it has left.
     package var readerRetryMilliseconds = Int64(Database.busySliceMilliseconds)
     /// A table applies entries in memory first, and then writes them into its file in one batch. A batch is due at this many entries, or at this many
     /// bytes of entries or of the values that they have changed. As much again may gather while the batch is being written.
     package var unwrittenEntriesMax = 65_536
     package var unwrittenBytesMax = 32 << 20
-    /// Rows that were used lately stay in memory, up to this many bytes. So do as many bytes of the elements that were written lately. The
-    /// table's share of a `CacheBudget` replaces this limit.
+    /// The size of the cache of recently used rows, and also of the cache of recently written collection elements. If there is a
+    /// `CacheBudget`, the table's share of it replaces this limit.
     package var cachedBytesMax = 64 << 20
-    /// While a batch is written, its pages may take this much, whatever the table's share is.
+    /// The size up to which SQLite's page cache may grow while a batch is written, even beyond the table's share of the `CacheBudget`.
     package var batchPageBytes = DatabaseKind.table.cacheBytes
-    /// The pages of a batch that changes no index take only this much.
+    /// The size of SQLite's page cache for a batch that changes no index. Changes of indexes add to it.
     package var batchPageBytesMin = 2 << 20
-    /// An inline read takes at most so many pages from the kernel, in about 50 µs. With 0 it leaves the file alone.
+    /// The most pages that a read on the event loop may fetch from the kernel, which takes about 50 µs. With 0, such reads use only
+    /// Decree's own memory.
     package var inlinePagesMax = 16
-    /// Once reads have looked at this many elements, the table's other work comes before the next read. They take a few milliseconds.
+    /// Once reads have visited this many collection elements, which takes a few milliseconds, the table does its other work before the next
+    /// read.
     package var readWorkMax: Int = 4096
-    /// Recovery reads at most this many bytes and rows of the log at a time and applies them again. A start leaves the last such piece to the
-    /// replica, which already serves.
+    /// Recovery replays the log in chunks of at most this many bytes and entries. A start leaves the last chunk to the running replica, so
+    /// that it serves sooner.
     package var replayBytesMax = 8 << 20
     package var replayEntriesMax = 16_384
     /// The maximum size of the log's rows. Beyond it, the ledger compacts even those that a slow follower still needs.
     package var logBytesMax = 256 << 20
-    /// A commit compacts rows once the lower bound of slots may go. Where rows are deleted, at most the upper bound goes at a time.
+    /// The size of a compaction step. A commit compacts only once at least the lower bound of slots is due. A step that deletes rows
+    /// deletes at most the upper bound.
     package var compactionStepSlots = 256...1024
     /// The number of slots in a segment of the log. It applies to ledgers that are made from now on.
     package var logSegmentSlots = 1024
@@ -40,7 +46,7 @@ package struct StorageLimits: Hashable, Sendable {
     package var tableFreePagesKept = 1024
     /// How many snapshots are kept, counted from the newest. Older ones are deleted.
     package var snapshotsMax = 2
-    /// The time between two steps of the scrub. Each step reads 32 of the table's pages.
+    /// The time between two steps of the scrub, the background check of a table's pages. Each step reads 32 pages.
     package var scrubMilliseconds: Int64 = 100
     /// The space that the node keeps free on its disk. With less, it accepts only writes that free space.
     package var reserveBytes: UInt64 = 64 << 20
@@ -49,27 +55,31 @@ package struct StorageLimits: Hashable, Sendable {
     /// The number of scrub passes without a change after which a table's file is closed. If it is set, an idle ledger also empties its
     /// write-ahead log. With nil neither happens.
     package var idlePassesMax: Int?
-    /// A start closes the table at once, unless its write-ahead log is long.
+    /// Whether a start closes the table's file right after opening it, to save memory. A table with a long write-ahead log stays open.
     package var closesAtStart = false
-    /// If not, entries that change no row wait in memory for the next command. So an election opens no table.
+    /// Whether log entries without a command, which change no row, cause a batch. If not, they wait in memory for the next command, so that
+    /// an election does not reopen a closed table.
     package var writesWithoutCommands = true
 
-    /// How often in each interval a table looks whether its writes have paused. With 1, only a whole interval counts as a pause.
+    /// How often a table checks, in each interval between two batches, whether its writes have paused so that it can write early. With 1,
+    /// only a whole interval without writes counts as a pause.
     package var looksPerInterval = 1
 
-    /// With more replicas, the open files of the idle ones would be most of a node's memory.
+    /// With more replicas than this, idle tables are closed, since their open files would be most of the node's memory.
     private static let openReplicasMax = 64
     private static let checkpointFramesMin = 256
 
     package init() {}
 
-    /// Smaller caches come with batches of fewer entries. The bound on bytes stays, or each change of a long string would fill a batch.
+    /// Shrinks the batches to suit a small cache budget: fewer pages and fewer entries. `unwrittenBytesMax` stays, or each change of a long
+    /// string would fill a batch.
     package mutating func fit(_ budget: CacheBudget) {
         batchPageBytes = min(batchPageBytes, budget.byteCount)
         unwrittenEntriesMax = min(unwrittenEntriesMax, budget.byteCount / 1024)
     }
 
-    /// All replicas replay their logs at once, before their caches have got their shares.
+    /// Limits a start's replay and caches to one replica's share of the memory. All replicas replay their logs at the same time, before the
+    /// cache budget has been divided among them.
     package mutating func fit(_ budget: WriteBudget) {
         replayBytesMax = min(replayBytesMax, budget.share)
         cachedBytesMax = min(cachedBytesMax, budget.share)

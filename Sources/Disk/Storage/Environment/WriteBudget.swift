@@ -4,7 +4,8 @@ import Synchronization
 ///
 /// Idle replicas count too, since each keeps its last batch and the end of its log.
 package final class WriteBudget: Sendable {
-    /// A replica holds about ten shares: two batches with their maps, their pages, the ledger's pages, and its log.
+    /// The memory limit is divided by this number, and then among the replicas. The divisor is large because a replica holds about ten
+    /// shares: two batches with their maps, their pages, the ledger's pages, and its log.
     private static let sharesOfLimit = 32
     private static let shareMin = 128 << 10
     private static let expectedReplicasMin = 8
@@ -13,7 +14,7 @@ package final class WriteBudget: Sendable {
     private let replicas = Atomic(1)
     private let busyReplicas = Atomic(0)
 
-    /// A replica counts as busy while it keeps one of these.
+    /// A token that counts its replica in `busyReplicaCount` until it is deallocated.
     final class BusyMark: Sendable {
         private let budget: WriteBudget
 
@@ -25,18 +26,20 @@ package final class WriteBudget: Sendable {
         deinit { budget.busyReplicas.subtract(1, ordering: .relaxed) }
     }
 
-    /// Without a limit, a share exceeds all other bounds.
+    /// With no `memoryLimit`, the shares are so large that only the other limits apply.
     package init(memoryLimit: Int?) { byteCount = (memoryLimit ?? .max) / Self.sharesOfLimit }
 
     var replicaCount: Int { replicas.load(ordering: .relaxed) }
 
-    /// How many replicas have commands that their tables' files lack. It is at least one.
+    /// The number of replicas with applied commands that are not yet written to their table's file, but at least 1.
     var busyCount: Int { max(busyReplicas.load(ordering: .relaxed), 1) }
 
-    /// The bytes of one batch. A split makes it smaller for the open replicas too.
+    /// One replica's share, which is the most bytes that its batch may have. It shrinks when a split adds a replica, also for the replicas
+    /// that are already open.
     package var share: Int { max(byteCount / replicaCount, Self.shareMin) }
 
-    /// The share for a bound that is set only once. It leaves memory for the replicas that splits will add.
+    /// The share to use for a limit that is set once and can't shrink later. It assumes at least `expectedReplicasMin` replicas, which
+    /// leaves memory for those that splits will add.
     package var fixedShare: Int { min(share, max(byteCount / Self.expectedReplicasMin, Self.shareMin)) }
 
     package func divide(among count: Int) { replicas.store(max(count, 1), ordering: .relaxed) }

@@ -13,11 +13,12 @@ struct CheckpointSchedule {
         due = interval
     }
 
-    /// Call it after each commit, outside of any transaction. Returns nil if no checkpoint is due.
+    /// Runs a checkpoint if the write-ahead log has grown enough, and returns its result, or nil if none was due. It follows a commit,
+    /// since SQLite can't checkpoint inside a transaction.
     @discardableResult
     mutating func run(_ connection: borrowing Connection) throws(StorageError) -> Checkpoint? {
         let frames = connection.framesInLog
-        // The log has restarted since, so count from its beginning again.
+        // A log that is shorter than at the last checkpoint has restarted, so count from its beginning again.
         if frames < due - interval { due = interval }
         guard frames >= due else { return nil }
         return try runNow(connection)

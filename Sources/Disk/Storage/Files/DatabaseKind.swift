@@ -13,21 +13,23 @@ enum DatabaseKind {
 
     var name: String { self == .ledger ? "ledger" : "table" }
 
-    /// The ledger is synced at each commit. The table is synced at its checkpoints, since the ledger can rebuild it.
+    /// The value of `PRAGMA synchronous`. The ledger is synced at each commit, and the table only at its checkpoints, since the ledger can
+    /// rebuild it.
     private var synchronous: String { self == .ledger ? "FULL" : "NORMAL" }
 
     var cacheBytes: Int { self == .ledger ? 4 << 20 : 64 << 20 }
 
-    /// A checkpoint is due when a commit leaves this many frames (of 4 KiB) in the write-ahead log. The ledger's checkpoints are small, since a
-    /// shard's writes wait for its thread.
+    /// A checkpoint is due when a commit leaves this many frames (of 4 KiB) in the write-ahead log. The ledger's number is small, since a
+    /// shard's writes wait while its ledger checkpoints.
     var checkpointFrames: Int { self == .ledger ? 1000 : 4000 }
 
     static let pageBytes = PageChecksum.pageBytes
 
-    /// These work only before the file has its first page.
+    /// The pragmas for a new file. They take effect only before the file has its first page.
     var creationPragmas: String { "PRAGMA page_size = \(Self.pageBytes); PRAGMA auto_vacuum = INCREMENTAL;" }
 
-    /// `wal_autocheckpoint` is not among them: it would replace the connection's own write-ahead log hook, which watches the commits.
+    /// The pragmas for each connection that writes. `wal_autocheckpoint` is left out, since it would replace the write-ahead log hook with
+    /// which `Connection` watches the commits.
     var pragmas: String {
         """
         PRAGMA synchronous = \(synchronous);

@@ -1,8 +1,8 @@
 package import DecreeSQLite
 import Glibc
 
-/// Asks whether files are there. An error is never absence: `FileManager.fileExists` also denies a file behind a missing permission, or on a
-/// failing disk.
+/// Checks whether files exist, and never mistakes an error for absence. `FileManager.fileExists` does: it also returns false for a missing
+/// permission or a failing disk.
 package enum FileLookup {
     package static func exists(_ path: String) throws(StorageError) -> Bool {
         if access(path, F_OK) == 0 { return true }
@@ -10,10 +10,10 @@ package enum FileLookup {
         return false
     }
 
-    /// False only if the file is known to be absent. It suits a caller that goes on to open the file, and then meets the error.
+    /// Like `exists`, but an error counts as true. That suits a caller that goes on to open the file, and then gets the error itself.
     package static func mayExist(_ path: String) -> Bool { (try? exists(path)) ?? true }
 
-    /// The names in a directory, ascending. They are empty if there is no such directory.
+    /// Returns the sorted names in a directory, or none if the directory does not exist.
     package static func names(in directory: String) throws(StorageError) -> [String] {
         guard !directory.isEmpty, try exists(directory + "/") else { return [] }
         return try FileSystem().names(in: directory).filter { $0 != "." && $0 != ".." }.sorted()

@@ -41,7 +41,7 @@ extension FileSystem {
         }
     }
 
-    /// Reads one of the system's own files, which have no length.
+    /// Returns the text of a file in `/proc`, or nil if it can't be read. Such files report no size, so this reads up to a fixed limit.
     private static func text(of path: String) -> String? {
         (try? FileSystem().read(path, at: 0, count: textBytesMax)).map { String(decoding: $0, as: UTF8.self) }
     }

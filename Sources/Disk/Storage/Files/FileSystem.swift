@@ -1,7 +1,8 @@
 import DecreeSQLite
 import Glibc
 
-/// The operating system's directories and names. Never use it on an open database file: see rules 2 and 3 of docs/internals/files.md.
+/// `StorageFileSystem` on the operating system's files. Never open, rename or delete an open database file with it: that would drop
+/// SQLite's locks or lose writes (docs/internals/files.md, rules 2 and 3).
 struct FileSystem: StorageFileSystem {
     func makeDirectory(_ path: String) throws(StorageError) {
         guard mkdir(path, 0o755) == 0 || errno == EEXIST else { throw Self.failure("make directory", path) }
@@ -21,7 +22,7 @@ struct FileSystem: StorageFileSystem {
         defer { closedir(stream) }
         var names: [String] = []
         while true {
-            // Only `errno` tells an error from the end.
+            // `readdir` returns nil both at the end and on an error. Only `errno` tells them apart, so clear it first.
             errno = 0
             guard let entry = readdir(stream) else { break }
             names.append(
@@ -40,7 +41,8 @@ struct FileSystem: StorageFileSystem {
 
     func link(_ path: String, to target: String) throws(StorageError) {
         try linkFile(path, to: target)
-        // SQLite never uses this link. A copy that follows links needs it, or its table would lack the last commits.
+        // Link the `-wal` too. SQLite never uses that link, but a copy of the directory that follows links would lack the table's last
+        // commits without it.
         if try FileLookup.exists("\(Self.parent(of: path))/\(target)-wal") { try linkFile(path + "-wal", to: target + "-wal") }
     }
 
@@ -51,7 +53,8 @@ struct FileSystem: StorageFileSystem {
         let part = path + ".link"
         try delete(part)
         guard symlink(target, part) == 0 else { throw Self.failure("make the link", path) }
-        // `scp -r` puts a copy in a link's place. It would never be current again, but it is not ours to delete.
+        // A regular file may stand where the link belongs, since `scp -r` replaces links by copies. It is outdated, but it is not ours to
+        // delete, so rename it.
         if length < 0, try byteCount(of: path) ?? 0 > 0 {
             var number = 1
             while try FileLookup.exists("\(path).copy\(number)") { number += 1 }
@@ -81,7 +84,7 @@ struct FileSystem: StorageFileSystem {
         return true
     }
 
-    /// Small enough that the allocator uses the same memory again.
+    /// The size of the chunks of `rewriteInPlace`. It is small enough that the allocator reuses one chunk's memory for the next.
     private static let chunkBytes = 1 << 16
 
     static func failure(_ action: String, _ path: String) -> StorageError {

@@ -6,10 +6,10 @@ struct FileWatch {
     private let path: String
     private let fileSystem: any StorageFileSystem
     private let file: FileNumber?
-    /// Nil until there is a write-ahead log.
+    /// The identity of the `-wal` file when it was first seen. It is nil until that file exists.
     private var log: FileNumber?
 
-    /// The file is open, and its name still belongs to the file that was opened.
+    /// Remembers which files have the database's names now. The caller has just opened the database, so they are the files in use.
     init(path: String, _ fileSystem: any StorageFileSystem) {
         self.path = path
         self.fileSystem = fileSystem
@@ -17,11 +17,11 @@ struct FileWatch {
         log = fileSystem.fileNumber(of: path + "-wal")
     }
 
-    /// Throws if a name is gone or belongs to another file. If that is the write-ahead log's name, everything in the log is first copied into the
-    /// database file, so that a deleted log costs nothing. Call it with the connection that writes, outside of any transaction.
+    /// Throws if the database file or its write-ahead log was deleted or replaced. In the log's case it first copies all of the log into
+    /// the database file, so that no commit is lost. That checkpoint needs the connection that writes, outside of any transaction.
     mutating func check(_ connection: borrowing Connection) throws(StorageError) {
         guard fileSystem.fileNumber(of: path) == file else {
-            // This throws if the file is there, and can't be looked at.
+            // The lookup also fails if the file exists but `stat` fails. `byteCount` then throws that error, which is the accurate one.
             _ = try fileSystem.byteCount(of: path)
             throw StorageError(
                 .inputOutput,

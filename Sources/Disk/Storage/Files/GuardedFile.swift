@@ -2,18 +2,20 @@ import DecreeSQLite
 import Glibc
 import Synchronization
 
-/// A store's open file. Its use ends when it is closed, or at the first failure.
+/// Guards a store's open database file with a lock, and refuses all further work once the file is closed or an operation has failed.
 final class GuardedFile<File: ~Copyable>: Sendable {
     typealias Opening = @Sendable (inout File?) throws(StorageError) -> Void
 
-    /// Nil while closed.
+    /// The open file, or nil while it is closed.
     private let file: Mutex<File?>
-    /// Set while the file is closed only until its next use.
+    /// The function that opens the file again at its next use. It is nil unless the file was closed temporarily.
     private let opening = Mutex<Opening?>(nil)
-    /// Callers of `ifAvailable` take turns, so that none finds the file in use only because of another one.
+    /// The retry budget of `performIfAvailable`. Its lock also serializes those callers, so that one does not give up merely because
+    /// another one holds the file.
     private let inlineUse = Mutex(LockRetries())
     private let closing = Atomic(false)
-    /// After the first failure nothing is done or answered any more. A sync that succeeds after one that failed proves nothing.
+    /// Set by the first failure, after which no work runs any more. To go on would be unsafe: a sync that succeeds after a failed one does
+    /// not prove that the data is durable.
     private let hasFailed = Atomic(false)
     private let failed: @Sendable (StorageError) -> Void
 
@@ -29,7 +31,7 @@ final class GuardedFile<File: ~Copyable>: Sendable {
 
     func beginClosing() { closing.store(true, ordering: .relaxed) }
 
-    /// With `openAgain`, only until the next `perform`.
+    /// Closes the file. If `openAgain` is given, the next `perform` reopens the file with it.
     func close(openAgain: Opening? = nil) {
         opening.withLock { $0 = openAgain }
         file.withLock { $0 = nil }
@@ -47,11 +49,13 @@ final class GuardedFile<File: ~Copyable>: Sendable {
         }
     }
 
-    /// For inline work. It waits only for other such work, and opens nothing. Nil also when the file is in use, is closed or has failed.
-    /// `isCrowded` says that recent callers have used up the retries without a result.
+    /// Runs `body` inline, for an event loop that must not block. It waits only for other inline callers, and never reopens the file.
+    /// Returns the result of `body`, or nil if the file is in use, is closed or has failed. `isCrowded` tells `body` that recent callers
+    /// have used up the retry budget without getting a result.
     func ifAvailable<Result: Sendable>(mayRetry: Bool, _ body: (inout File, _ isCrowded: Bool) -> Result?) -> Result? {
         if hasFailed.load(ordering: .relaxed) { return nil }
-        // A table that closes may drop a batch from memory that its file lacks.
+        // A closing file counts as unavailable: a closing table may drop an unwritten batch from memory, and a read would miss those
+        // writes.
         return inlineUse.withLock { retries in
             let retriesMax = mayRetry ? retries.grant() : 0
             let isCrowded = mayRetry && retriesMax == 0
@@ -67,7 +71,8 @@ final class GuardedFile<File: ~Copyable>: Sendable {
         }
     }
 
-    /// Nil when the file is closed or has failed.
+    /// Runs `body` under the file's lock and returns its result, or nil if the file is closed or has failed. An error from `body` goes to
+    /// `onFailure` and ends all use of the file.
     func perform<Result: Sendable>(_ body: (inout File) throws(StorageError) -> Result) -> Result? {
         if hasFailed.load(ordering: .relaxed) { return nil }
         do throws(StorageError) {

@@ -1,5 +1,6 @@
-/// Bounds the retries with which an event loop waits for a table's lock. They let cached keys pass reads that wait for the disk. If nearly
-/// all reads need the disk, they only keep the loop from its sockets. So on average a read may waste one retry.
+/// Bounds how often an event loop retries a table's lock for an inline read. Retrying lets reads of cached keys overtake reads that wait
+/// for the disk. But if nearly all reads need the disk, retries only keep the loop from its sockets. So each read adds one retry to a
+/// budget, and retries that bring no answer use it up.
 package struct LockRetries {
     package static let perRead = 200
     private static let budgetMax = 64 * perRead
@@ -14,6 +15,6 @@ package struct LockRetries {
         return budget >= Self.perRead ? Self.perRead : 0
     }
 
-    /// A read has made so many retries, and has got no answer.
+    /// Charges the budget for a read that retried `count` times and still got no answer.
     package mutating func recordWasted(_ count: Int) { budget -= count }
 }

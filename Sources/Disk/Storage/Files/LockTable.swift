@@ -3,17 +3,19 @@
 package enum LockTable {
     private static let bytes: ClosedRange<UInt64> = 120...127
 
-    /// The processes that hold such a lock, ascending. A process that only waits for one is not among them.
+    /// Returns the sorted ids of the other processes that hold a write-ahead log lock on `file`. `table` is the text of `/proc/locks`. A
+    /// process that only waits for a lock is left out.
     package static func holders(of file: FileNumber, in table: String, excluding own: Int32) -> [Int32] {
         let locks = table.split(separator: "\n").compactMap(Lock.init).filter { lock in
             lock.number == file.number && lock.process > 0 && lock.process != own && lock.range.overlaps(bytes)
         }
-        // A layered file system may report another device for the file than for its lock.
+        // Prefer the locks on the file's device. If there are none, match by inode alone, since a layered file system may report different
+        // devices for a file and its lock.
         let same = locks.filter { $0.device == file.device }
         return Set((same.isEmpty ? locks : same).map(\.process)).sorted()
     }
 
-    /// One line of the list, such as `1: POSIX  ADVISORY  READ 4711 08:01:131090 123 127`.
+    /// One line of `/proc/locks`, such as `1: POSIX  ADVISORY  READ 4711 08:01:131090 123 127`.
     private struct Lock {
         let process: Int32
         let device: UInt64

@@ -1,12 +1,14 @@
 import DecreePaxos
 
-/// Keeps the replicas of a group from doing the same upkeep at the same time. They get the same writes, and would stay in step. A quorum then
-/// waits for the upkeep, and on a shared disk each waits for that of the others.
+/// Keeps the replicas of a group from doing maintenance, such as checkpoints, at the same time, by shortening each node's thresholds by a
+/// different percentage. The replicas get the same writes, so they would otherwise reach a threshold together. Every quorum would then wait
+/// for the maintenance, and on a shared disk each replica would also wait for that of the others.
 struct Stagger {
-    /// The share of each bound that the node leaves unused, in hundredths.
+    /// The percentage by which this node shortens each threshold.
     private let percent: Int
 
-    /// Three nodes with neighbouring numbers differ. A table's batch and its checkpoint take less time than one step.
+    /// Gives three consecutive node numbers 0, 16 and 32 %. A table's batch and its checkpoint take less time than the 16 % between two
+    /// nodes, so they don't overlap.
     init(node: NodeID) { percent = (Int(node.rawValue) + 2) % 3 * 16 }
 
     func shorten(_ bound: Int) -> Int { bound - bound * percent / 100 }

@@ -1,7 +1,7 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// Damage that SQLite does not notice.
+/// Errors for damage that Decree's own checks find, and SQLite does not notice.
 extension StorageError {
     static func onlyCopy(_ problem: String, inReplica directory: String) -> StorageError {
         let advice = rescueAdvice(forReplica: directory)
@@ -10,7 +10,8 @@ extension StorageError {
 
     static func lostLedger(_ path: String) -> StorageError { .ledgerDamaged(path, "it is missing or empty") }
 
-    /// Entries are synced in the log before they are applied. So a log that ends earlier has lost something, and perhaps a promise with it.
+    /// The error for a log that ends before the slot that the table has applied. Entries are synced in the log before they are applied, so
+    /// that ledger has lost synced data, and perhaps a promise with it.
     static func olderLedger(_ path: String, lastSlot: Slot, than table: String, at slot: Slot) -> StorageError {
         .ledgerDamaged(path, "it has lost what it had synced: its log ends at slot \(lastSlot), and \(table) stands at slot \(slot)")
     }
@@ -25,6 +26,6 @@ extension StorageError {
         StorageError(.damaged, "\(path) is damaged: the row with id \(id) of \(table) is not there")
     }
 
-    /// Commands pass the errors of a table's rows on without their type.
+    /// Recovers the `StorageError` of a failed read of the table, which commands pass on as `any Error`. Any other error is wrapped.
     init(reading error: any Error, path: String) { self = error as? StorageError ?? StorageError(.other, "\(path): \(error)") }
 }

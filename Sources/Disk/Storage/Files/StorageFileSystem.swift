@@ -1,29 +1,31 @@
 package import DecreeSQLite
 
-/// The file operations that a replica needs besides SQLite.
+/// The file operations that a replica needs besides SQLite's: directories, free space, and the bytes of snapshots and write-ahead logs.
+/// They are behind a protocol so that the simulator can replace the disk and inject faults. A change is durable only where a comment here
+/// says so.
 package protocol StorageFileSystem: Sendable {
     /// Makes a directory if there is none. Its name is durable on return.
     func makeDirectory(_ path: String) throws(StorageError)
     /// All names in a directory, in no order.
     func names(in directory: String) throws(StorageError) -> [String]
-    /// Reads a file from its beginning, in pieces, and rewrites each piece in place. After `sync`, everything that was read is durable. Returns
-    /// false if there is no such file.
+    /// Reads a file in chunks, passes each to `chunk`, and writes it back unchanged. A `sync` afterwards thus makes everything durable that
+    /// was read. Returns false if there is no such file.
     func renew(_ path: String, _ chunk: ([UInt8]) -> Void) throws(StorageError) -> Bool
     /// Identifies the file that has this name now, without opening it. Nil if there is none.
     func fileNumber(of path: String) -> FileNumber?
     /// How many bytes may still be written to the file system that holds a directory. Nil if that is unknown.
     func freeBytes(in directory: String) -> UInt64?
-    /// How many files may still be made there. Nil if that is unknown, or has no limit.
+    /// How many more files may be created in the file system that holds a directory. Nil if that is unknown, or has no limit.
     func freeInodes(in directory: String) -> UInt64?
     /// Makes a file that only reserves disk space. If there is not enough space, returns false and leaves no file.
     func reserveSpace(_ path: String, byteCount: UInt64) -> Bool
-    /// Deletes a file for the sake of its space. Returns false if there is none.
+    /// Deletes a file to free its disk space. Returns false if there is no such file.
     func releaseSpace(_ path: String) -> Bool
     /// Other processes that hold locks of the database at `path`, as far as the system reports them.
     func lockHolders(of path: String) -> [LockHolder]
 
-    // The rest is for files that no SQLite connection has open: snapshots and files that become one, and write-ahead logs, on which SQLite has no
-    // locks.
+    // The operations below are only for files on which SQLite holds no locks, since closing a descriptor would drop those: snapshots, files
+    // that become snapshots, and write-ahead logs.
 
     /// The size in bytes. Nil if there is no such file.
     func byteCount(of path: String) throws(StorageError) -> UInt64?
@@ -32,17 +34,17 @@ package protocol StorageFileSystem: Sendable {
     /// Creates the file if there is none. The bytes are durable after `sync` of the file and `syncDirectory` of its directory.
     func write(_ bytes: [UInt8], to path: String, at offset: UInt64) throws(StorageError)
     func sync(_ path: String) throws(StorageError)
-    /// Replaces the file at `other`, if there is one. Durable after `syncDirectory` of the directory of `other`.
+    /// Renames `path` to `other`, and replaces any file there. The new name is durable after `syncDirectory` of the directory of `other`.
     func rename(_ path: String, to other: String) throws(StorageError)
-    /// Makes `path` a symbolic link to the database `target`, and the same for its `-wal`. The links are not durable.
-    /// A file with contents at `path` is renamed.
+    /// Makes `path` a symbolic link to the database `target`, and likewise for its `-wal`. The links are not durable. If a non-empty
+    /// regular file is at `path`, it is kept under another name.
     func link(_ path: String, to target: String) throws(StorageError)
-    /// Does nothing if there is no such file.
+    /// Deletes a file. A missing file is no error.
     func delete(_ path: String) throws(StorageError)
     func syncDirectory(_ path: String) throws(StorageError)
 }
 
-/// Identifies a file. Another file that gets the same name later has another number.
+/// A file's device and inode. They tell it from another file that gets the same name later.
 package struct FileNumber: Hashable, Sendable {
     package let device: UInt64
     package let number: UInt64

@@ -1,10 +1,10 @@
 import DecreeSQLite
 
-/// What prevents a write to a file. The obstacle goes away by itself, or when an operator does something.
+/// The reason why a write to a file has to wait. The cause goes away by itself, or when an operator removes it.
 package enum StallCause: Hashable, Sendable {
     /// Another program holds the file's lock.
     case lock([LockHolder])
-    /// A reader stays in a transaction, and the write-ahead log has grown as far as it may.
+    /// A reader keeps a transaction open, so the write-ahead log can't restart and has reached its size limit.
     case reader([LockHolder])
     /// The disk is full.
     case diskFull
@@ -24,14 +24,14 @@ package struct LockHolder: Hashable, Sendable, CustomStringConvertible {
     package var description: String { command.isEmpty ? "process \(process)" : "process \(process) (\(command))" }
 }
 
-/// A write that waits. It is reported again and again for as long as it waits.
+/// The report of a blocked write. It is repeated for as long as the write waits.
 package struct StorageStall: Hashable, Sendable, CustomStringConvertible {
     package let path: String
     /// About how long the write has waited.
     package let milliseconds: Int
     package let stallCause: StallCause
 
-    /// The other program, and what it does. Nil if the disk is full.
+    /// Says which other program blocks the write, and how. It is nil if the cause is a full disk.
     package var cause: String? {
         switch stallCause {
         case .lock(let holders): "\(Self.names(holders)) holds the lock of \(path)"
@@ -58,7 +58,7 @@ package struct StorageStall: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension StallCause {
-    /// Nil if the error ends the use of the file. Otherwise SQLite can be asked again later.
+    /// Maps a temporary error, after which the write can be retried, to its cause. Returns nil for an error that ends the use of the file.
     init?(_ error: StorageError) {
         switch error.kind {
         case .busy: self = .lock([])

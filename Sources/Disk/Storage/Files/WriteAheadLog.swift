@@ -9,11 +9,12 @@ import DecreeSQLite
 struct WriteAheadLog {
     /// The first frame that SQLite will not accept, counted from 1; 0 is the header.
     private(set) var firstBad: Int?
-    /// A transaction ends at the bad frame or after it. SQLite drops that transaction.
+    /// Whether a commit lies at or after the first bad frame. SQLite drops that transaction.
     private(set) var losesCommits = false
-    /// A frame after the bad one belongs to a later transaction. Where each commit is synced, the bad frame had been synced by then.
+    /// Whether a valid frame of a later transaction follows the first bad frame. If each commit is synced, as in a ledger, the bad frame
+    /// had been synced before that one was written, so it is damage and no torn tail.
     private(set) var losesSyncedCommits = false
-    /// There are frames of this log after the last commit that SQLite will accept. SQLite would write new frames among them.
+    /// Whether the log has frames after the last commit that SQLite will accept. SQLite would write its new frames among those.
     private(set) var hasTornTail = false
 
     /// All frames of the file, whether SQLite accepts them or not.
@@ -21,7 +22,8 @@ struct WriteAheadLog {
     private var committedCount = 0
     private var hasZeroHeader = false
 
-    /// `losesCommits` for a table. Its writer zeroes the header before it truncates a log that the file has whole (`FileLayer`).
+    /// Like `losesCommits`, but false if the header is all zeros. A table's writer zeroes the header on purpose before it truncates a fully
+    /// checkpointed log (`FileLayer`), so nothing is lost then.
     var losesCommitsOfTable: Bool { losesCommits && !hasZeroHeader }
 
     /// The frames that SQLite will accept.
@@ -30,7 +32,8 @@ struct WriteAheadLog {
     private var buffer: [UInt8] = []
     private var salts: ArraySlice<UInt8>?
     private var isBigEndian = false
-    /// The checksums that the next frame may continue from: the one that the last frame states, and the one computed over it.
+    /// The values from which the next frame's checksum may continue: the checksum stored in the previous frame and, if that frame is bad,
+    /// the one computed over it. Either of the two may be the undamaged one.
     private var links: [FrameChecksum] = []
     private var previousIsCommit = true
 
@@ -38,7 +41,7 @@ struct WriteAheadLog {
     private static let frameHeaderBytes = 24
     static let frameBytes = frameHeaderBytes + DatabaseKind.pageBytes
 
-    /// Takes the next bytes of the file.
+    /// Parses the next chunk of the file. An incomplete frame is kept for the next call.
     mutating func read(_ chunk: [UInt8]) {
         buffer += chunk
         var rest = buffer[...]
@@ -60,12 +63,13 @@ struct WriteAheadLog {
         var computed = FrameChecksum()
         computed.add(header.prefix(24), isBigEndian: isBigEndian)
         links = [stored, computed]
-        // Zeros match their own checksum.
+        // A header of zeros has the checksum zero and would pass as valid, so it needs its own test.
         hasZeroHeader = header.allSatisfy { $0 == 0 }
         if stored == computed, !hasZeroHeader {
             salts = header.dropFirst(16).prefix(8)
         } else {
-            // SQLite syncs the header before it writes the first frame, so nothing after the header may be lost. The frames have the same salts.
+            // SQLite syncs the header before it writes the first frame, so a bad header with frames after it is damage and no torn write.
+            // `readFrame` takes the salts from the frames instead, which repeat them.
             firstBad = 0
         }
     }
@@ -73,10 +77,10 @@ struct WriteAheadLog {
     private mutating func readFrame(_ frame: ArraySlice<UInt8>) {
         let page = frame.number(at: 0)
         let sum = frame.dropFirst(Self.frameHeaderBytes).withUnsafeBytes { PageChecksum.of($0, page: Int(page)) }
-        frames.append(PageVersion(page: page, sum: sum))
+        frames.append(PageVersion(page: page, checksum: sum))
         let stored = FrameChecksum(stored: frame, at: 16)
         let found = frame.dropFirst(8).prefix(8)
-        // A sector of zeros covers the first frame's header too.
+        // After a bad header, take the salts from the first frame that has any. A zeroed sector wipes out the first frame's salts too.
         if salts == nil, found.contains(where: { $0 != 0 }) { salts = found }
         let isOfThisLog = salts.map { $0.elementsEqual(found) } ?? false
         let computed = links.map { link in
@@ -125,7 +129,7 @@ private struct FrameChecksum: Equatable {
 }
 
 extension ArraySlice<UInt8> {
-    /// Four bytes, big-endian.
+    /// Reads the four bytes at `offset` from the start of the slice as a big-endian number.
     fileprivate func number(at offset: Int) -> UInt32 {
         self[(startIndex + offset)..<(startIndex + offset + 4)].reduce(0) { $0 << 8 | UInt32($1) }
     }

@@ -1,7 +1,8 @@
-/// What the ledger's periodic maintenance asks of the replica's table. The table uses the ledger, so the ledger knows it only through this.
+/// The calls that the ledger's periodic maintenance makes to the replica's table. The table's code depends on the ledger's, so this
+/// protocol avoids a cycle.
 protocol LedgerDependent: AnyObject, Sendable {
     /// Makes the table durable while the disk is full, so that the log's rows can be deleted.
     func makeDurable()
-    /// Has the table checked if `decree verify` has marked it as suspect.
+    /// Starts a check of the table if `decree verify` has marked it as suspect.
     func lookForSuspectMark()
 }

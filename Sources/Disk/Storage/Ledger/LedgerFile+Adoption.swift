@@ -8,7 +8,8 @@ struct Adoption: Sendable {
     let group: GroupRecord
     /// The generation in the name of the file, which exists already and is durable.
     let generation: UInt64
-    /// A peer's snapshot tells which replicas the group has admitted. A replica's own snapshot is older than its ledger, and tells nothing new.
+    /// Whether the snapshot came from a peer. Only then can it show that the group has admitted this replica, since the replica's own
+    /// snapshots are older than its ledger.
     let isOfPeer: Bool
 }
 
@@ -23,12 +24,14 @@ extension LedgerFile {
         var next = acceptor
         next.tableGeneration = adoption.generation
         next.chosenUpTo = max(next.chosenUpTo, adoption.slot)
-        // Rows below the snapshot's slot may have been accepted and never chosen. They must not be mistaken for chosen rows.
+        // Compact the log up to the snapshot. Its rows there may have been accepted and never chosen, and must not be mistaken for chosen
+        // ones.
         if adoption.slot > next.compactedUpTo {
             next.compactedUpTo = adoption.slot
             next.compactedStamp = max(next.compactedStamp, adoption.stamp)
         }
-        // A replica that is named as a voter is not a learner. If its own ledger does not say that it is a member, it has forgotten its votes.
+        // Become a member only if the snapshot names this replica as a learner. If it is named as a voter and its own ledger does not say
+        // that it is a member, it has forgotten its votes.
         if adoption.isOfPeer, let member = adoption.group.configurations.last?.configuration.member(identity.node),
             member.incarnation == identity.incarnation, !member.isVoter
         {
@@ -38,8 +41,8 @@ extension LedgerFile {
         try finish(transaction, next)
     }
 
-    /// What was chosen about the group up to `slot`. The table may be ahead of what the ledger knows to be chosen. The log's rows in between are then
-    /// chosen too, and may hold configurations and settings.
+    /// Returns the configurations and settings that were chosen up to `slot`, which the caller knows to be chosen. The table may be ahead
+    /// of the ledger's `chosenUpTo`, so the log's rows between the two are searched as well.
     borrowing func group(upTo slot: Slot) throws(StorageError) -> GroupRecord {
         var known = try GroupRecord.read(connection)
         known.configurations.removeAll { $0.slot > slot }
@@ -56,9 +59,10 @@ extension LedgerFile {
 }
 
 extension LedgerFile {
-    /// Names a new generation, so that the next opening makes another table. If an obstacle prevents that, the damage is found again.
+    /// Gives up a damaged table by recording a new generation, so that the next opening builds another table. If that write is blocked, the
+    /// next opening finds the damage again.
     mutating func abandonTable(_ fileSystem: any StorageFileSystem) throws(StorageError) {
-        // A snapshot that is about to be adopted may have the next name already.
+        // Skip the generations that have a file: a snapshot that is about to be installed may already have the next one.
         let generation = try TableFiles(FileSystem.parent(of: path), fileSystem).nextGeneration(above: acceptor.tableGeneration)
         _ = try attempt { (file) throws(StorageError) in try file.setTable(generation: generation) }
     }

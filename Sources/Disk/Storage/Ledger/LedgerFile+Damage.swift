@@ -2,10 +2,11 @@ import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
 
-/// Damage to chosen rows, which a disk has changed or lost. Peers have these rows too, and no candidate asks what this replica accepted there. So it
-/// compacts its log past them. A damaged row that is not known to be chosen is another matter: the replica has forgotten what it accepted.
+/// Handles chosen log rows that the disk has changed or lost. Peers have these entries too, and no candidate asks what this replica
+/// accepted there, so the replica just compacts its log past them. A damaged row that is not known to be chosen is fatal: the replica has
+/// forgotten what it accepted.
 extension LedgerFile {
-    /// The answer to a peer's read, and a line for the operator if damage was found.
+    /// Returns the log rows that a peer has asked for, and a message for the operator if it has found a damaged row.
     mutating func serve(_ request: LedgerRead) throws(StorageError) -> (rows: LogRows, notice: String?) {
         let chunk = try chunk(from: request.from, through: request.through, byteLimit: request.byteLimit)
         var notice: String?
@@ -13,7 +14,8 @@ extension LedgerFile {
             compaction.damagedUpTo = slot
             notice = "\(path): the log's row at slot \(slot) is not what was written; peers have it, and this replica gives it up"
         }
-        // Only rows whose effects the table holds durably may be missing. Later rows are compacted after the next checkpoint of the table.
+        // Compact past the damage only as far as the table is durable, since a restart needs the later rows. Those are compacted after the
+        // table's next checkpoint.
         let damaged = min(compaction.damagedUpTo, compaction.durableUpTo)
         if damaged > acceptor.compactedUpTo { try compact(upTo: damaged) }
         let entries = request.from > acceptor.compactedUpTo ? chunk.entries : []

@@ -3,11 +3,11 @@ import DecreeSQLite
 
 /// Reads the log.
 extension LedgerFile {
-    /// Rows without a gap, and the slot of the first damaged row after them.
+    /// The result of one read of the log: the intact entries, and the slot of the damaged row that ended the read, if any.
     struct Chunk {
         var entries: [SlottedEntry] = []
         var damaged: Slot?
-        /// The piece ends before a slot that has no row.
+        /// Whether the read ended at a slot that has no row.
         var endsAtGap = false
     }
 
@@ -47,12 +47,12 @@ extension LedgerFile {
             }
         }
         chunk.endsAtGap = !isFull && chunk.damaged == nil
-        // The row is the only record of what this replica accepted there.
+        // A misplaced row of a slot that is not known to be chosen is fatal: it is the only record of what this replica accepted there.
         if let misplaced, misplaced > acceptor.chosenUpTo { throw damage(at: misplaced) }
         return chunk
     }
 
-    /// Like `chunk`, but throws if a row is damaged. Use it only for rows that this replica can't do without.
+    /// Like `readChunk`, but throws if a row is damaged. That error is fatal, so this is only for rows that the replica can't do without.
     borrowing func entries(
         from: Slot, through: Slot, byteLimit: Int = .max, countLimit: Int = .max, stopsAtGap: Bool = true
     ) throws(StorageError) -> [SlottedEntry] {
@@ -61,7 +61,7 @@ extension LedgerFile {
         return chunk.entries
     }
 
-    /// The state that the core starts from, once the table is applied up to `appliedUpTo`.
+    /// Returns the state from which the Paxos core starts, given that the table has applied the log up to `appliedUpTo`.
     borrowing func state(appliedUpTo: Slot) throws(StorageError) -> LedgerState {
         let group = try group(upTo: acceptor.chosenUpTo)
         return LedgerState(

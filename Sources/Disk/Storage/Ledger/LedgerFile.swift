@@ -19,7 +19,7 @@ struct LedgerFile: ~Copyable {
     private let writeAcceptor: Statement
     private var checkpoints: CheckpointSchedule
     private var gate: WALLimit
-    /// The number of commits when the write-ahead log was last emptied.
+    /// The connection's commit count when the write-ahead log was last truncated.
     private var emptiedAt = 0
 
     /// What a new ledger begins with.
@@ -27,14 +27,14 @@ struct LedgerFile: ~Copyable {
         let incarnation: Incarnation
         var stage = Stage.bootstrapping
         var tableGeneration: UInt64 = 1
-        /// The log begins after it.
+        /// The backup from which the replica is restored, if any. The log begins after its slot.
         var origin = Origin.empty
         /// The stamp of the last entry that was applied at the origin.
         var stamp = Stamp.zero
     }
 
-    /// Opens the ledger, and counts the boot. `startNumber` is random, drawn for this start, and never 0. Without `fresh`, the ledger has
-    /// to exist. A refused ledger keeps its rows as they were found.
+    /// Opens the ledger, and increments its boot count. `startNumber` is random, drawn for this start, and never 0. If there is no ledger,
+    /// this creates one from `fresh`, or throws if that is nil. A ledger that fails the checks keeps its rows unchanged.
     init(
         path: String, environment: StorageEnvironment, owner: ReplicaOwner, fresh: Fresh?, startNumber: UInt32,
         nodeNames: [NodeID: String] = [:],
@@ -80,7 +80,7 @@ struct LedgerFile: ~Copyable {
         self.origin = identity.origin
     }
 
-    /// Only for people who read the log: a ballot names its leader by number.
+    /// Stores the nodes' names. They are only for people who query the log, in which a ballot names its leader by number.
     private static func write(nodeNames: [NodeID: String], _ connection: borrowing Connection) throws(StorageError) {
         let statement = try connection.prepare("INSERT OR REPLACE INTO nodes (node_id, name) VALUES (?1, ?2)")
         for (node, name) in nodeNames { try statement.run(with: Int64(node.rawValue), name) }
@@ -109,8 +109,8 @@ struct LedgerFile: ~Copyable {
         guard checkpoint.isComplete else { throw .locked(connection.path) }
     }
 
-    /// Commits everything in the write in one transaction, and so with one sync. The same transaction compacts obsolete rows. If
-    /// something prevents the write, returns the obstacle; nothing was written then.
+    /// Commits everything in the write in one transaction, and so with one sync. The same transaction compacts obsolete rows. Returns nil
+    /// on success. If the write is blocked, it returns the cause, and nothing was written.
     mutating func commit(_ write: LedgerWrite) throws(StorageError) -> StallCause? {
         try attempt { (file) throws(StorageError) in
             let step = try file.compactionStep(atLeast: file.compaction.stepSlots.lowerBound, alongside: write.entries)
@@ -136,7 +136,8 @@ struct LedgerFile: ~Copyable {
                 next.membersChecksum = try Members.checksum(file.connection) ?? next.membersChecksum
             }
             if write.promise != nil, next == file.acceptor {
-                // A repeated promise probes the disk. SQLite would not sync for a row that is replaced by the same bytes.
+                // The core repeats a promise to test the disk, so this commit must sync. Delete the row first, since SQLite would not sync
+                // for a row that is replaced by the same bytes.
                 try file.connection.execute("DELETE FROM acceptor")
                 try next.write(with: file.writeAcceptor)
             }
@@ -147,14 +148,16 @@ struct LedgerFile: ~Copyable {
         }
     }
 
-    /// Runs `body` if the write-ahead log may grow. Returns nil if `body` has run, else the obstacle.
+    /// Runs `body`, unless a reader has made the write-ahead log too long. Returns nil if `body` has succeeded, and otherwise the temporary
+    /// cause that blocked it.
     mutating func attempt(_ body: (inout LedgerFile) throws(StorageError) -> Void) throws(StorageError) -> StallCause? {
         do throws(StorageError) {
             guard try gate.isOpen(connection) else { return .reader([]) }
             try body(&self)
             return nil
         } catch {
-            // A person's index can make a write fail. Without the index, the next attempt succeeds.
+            // An index that a person has added can make a write fail. Drop it and report a stall, so that the write is retried without the
+            // index.
             if error.kind == .damaged || error.kind == .other, (try? Additions.drop(connection)) == true { return .lock([]) }
             guard let stallCause = StallCause(error) else { throw error }
             return stallCause
@@ -169,7 +172,7 @@ struct LedgerFile: ~Copyable {
         try finish(transaction, next)
     }
 
-    /// Names the table that belongs to this ledger. The name is durable before that table's file is made.
+    /// Records which generation of the table belongs to this ledger. The record is durable before that table's file is made.
     mutating func setTable(generation: UInt64) throws(StorageError) {
         try change { $0.tableGeneration = generation }
     }
@@ -190,7 +193,8 @@ struct LedgerFile: ~Copyable {
         self.segmentMap = nextMap
     }
 
-    /// A start reads and writes the whole write-ahead log, and SQLite reads it again. For a few frames that is cheaper than this.
+    /// Empties the write-ahead log, which speeds up the next start: a start reads and rewrites the whole log, and SQLite reads it again. A
+    /// log of a few frames is left alone, since truncating it would cost more.
     mutating func truncateWAL() throws(StorageError) {
         guard connection.commitCount > emptiedAt, connection.framesInLog >= 16, try Database.truncateWAL(connection) else { return }
         emptiedAt = connection.commitCount
@@ -199,10 +203,10 @@ struct LedgerFile: ~Copyable {
     /// Whether a reader has kept the write-ahead log from starting over.
     var hasLongWAL: Bool { connection.framesInLog > 2 * DatabaseKind.ledger.checkpointFrames }
 
-    /// The write-ahead logs of all ledgers have to fit into one reserve.
+    /// On a full disk, a checkpoint is due at this many frames, since the write-ahead logs of all ledgers have to fit into the one reserve.
     private static let framesMaxOnFullDisk = 128
 
-    /// A checkpoint that finds no room comes later, and nothing is lost by that.
+    /// Runs a checkpoint if one is due, or if `isWanted`. A full disk is no error here: nothing is lost, and a later call tries again.
     mutating func checkpointIfDue(isWanted: Bool = false) throws(StorageError) {
         let isCrowded = !compaction.hasFreeSpace && connection.framesInLog >= Self.framesMaxOnFullDisk
         do throws(StorageError) {

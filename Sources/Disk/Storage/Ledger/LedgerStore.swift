@@ -5,8 +5,12 @@ import DecreeSQLite
 import DequeModule
 import Synchronization
 
-/// A replica's ledger on its own executor. Each write is one transaction and one sync. The caller does the group commit: it gathers the changes of
-/// one event loop iteration in one write.
+/// Runs a replica's ledger, the file with its Paxos promise and log, on its own executor, so that the replica never waits for the disk.
+/// Each write is one transaction and one sync. The caller does the group commit: it gathers the changes of one event loop iteration in one
+/// write.
+///
+/// A write that a lock or a full disk blocks is retried, and later requests queue behind it. Periodic maintenance compacts the log and
+/// watches the disk's free space.
 package final class LedgerStore: LedgerPort, Sendable {
     private enum Request {
         case commit(LedgerWrite)
@@ -18,14 +22,15 @@ package final class LedgerStore: LedgerPort, Sendable {
         var waiting: Deque<Request> = []
         var reports = StallReports()
         var diskSpace: DiskSpace
-        /// The log keeps its rows until this table has made them durable.
+        /// The replica's table. The log can drop entries only once the table has made them durable, so a full disk asks it to do that.
         weak var table: (any LedgerDependent)?
         /// Whether anything was committed since the last maintenance run.
         var hasCommitted = false
-        /// How long those commits have taken.
+        /// The total duration of the commits since the last maintenance run.
         var commitTime = TimeSpan.zero
         var wantedExtraBytes = 0
         var maintenanceRuns = 0
+        /// The number of the maintenance run that was scheduled last. A timer with an older number does nothing.
         var scheduledRun = 0
         /// The time to the next maintenance run.
         var pause = LedgerStore.interval
@@ -43,15 +48,17 @@ package final class LedgerStore: LedgerPort, Sendable {
 
     /// How often the store runs maintenance, and checks the free disk space.
     private static let interval = TimeSpan.milliseconds(250)
-    /// While nothing is committed, the interval doubles up to this limit.
+    /// While nothing is committed, the delay between maintenance runs doubles up to this limit.
     private static let intervalMax = TimeSpan.milliseconds(4000)
-    /// The interval while maintenance has a backlog. It is shorter once several runs have seen no commit, or one has on a full disk.
+    /// The delays between maintenance runs while work is left over. `idle` applies once several runs have seen no commit, or on a full disk
+    /// once one run has.
     private static let backlogIntervals = (busy: TimeSpan.milliseconds(20), idle: TimeSpan.milliseconds(1))
-    /// A busy log soon needs its free pages again, and each step would delay its commits. So while those take more than an eighth of the
-    /// time, the backlog's interval grows to `interval`.
+    /// While maintenance has work left over, it waits this multiple of the time that commits took since its last run, up to
+    /// `maintenanceInterval`. So it backs off while commits take more than an eighth of the time: each step would delay them, and a busy
+    /// log soon needs its free pages again.
     private static let delayPerCommitTime: Int64 = 8
-    /// After this many runs the store checks that the files were not deleted or replaced. If the disk is full, it then also asks the table to write
-    /// what it can.
+    /// Once in this many maintenance runs, the store checks that the files were not deleted or replaced. If the disk is full, it then also
+    /// asks the table to write what it can.
     private static let runsBetweenFileChecks = 4
     private static let retryInterval = TimeSpan.milliseconds(Int64(Database.busySliceMilliseconds))
 
@@ -102,7 +109,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     /// How long the commits have taken, nearly all of it for their syncs. May be called on any thread, and does not wait for a commit.
     package var commitTimes: DurationHistogram { times.withLock { $0 } }
 
-    /// Nil unless a write waits.
+    /// The latest report about the blocked write, or nil if no write is blocked.
     package var stall: StorageStall? { state.withLock { $0.reports.stall } }
 
     /// Closes the file after all earlier work. A write that still waits is dropped without an answer.
@@ -141,7 +148,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         }
     }
 
-    /// False if an obstacle prevents the request.
+    /// Performs a request and reports its result. Returns false if a lock, a reader or a full disk blocks it, so that it has to be retried.
     private func tryPerform(_ request: Request) -> Bool {
         switch request {
         case .commit(let write): return tryCommit(write)
@@ -162,7 +169,7 @@ package final class LedgerStore: LedgerPort, Sendable {
         if stallCause == nil { times.withLock { $0.add(nanoseconds: time.nanoseconds) } }
         if let stallCause {
             reportStall(stallCause)
-            // The store may just have deleted the reserve, which frees space.
+            // On a full disk, retry immediately: `reportStall` may just have freed space by deleting the reserve.
             guard stallCause == .diskFull, file.perform({ (file) throws(StorageError) in try file.commit(write) }) == .some(nil) else {
                 return false
             }
@@ -201,14 +208,14 @@ package final class LedgerStore: LedgerPort, Sendable {
             state.commitTime = state.commitTime + time
             guard state.pause > Self.interval else { return false }
             state.pause = Self.interval
-            // The files may have been deleted long ago. So the next maintenance run checks them.
+            // The ledger has been idle, so its files may have been deleted unnoticed. Make the next maintenance run check them.
             state.maintenanceRuns = Self.runsBetweenFileChecks - 1
             return true
         }
         if wasLong { scheduleMaintenance(Self.interval) }
     }
 
-    /// Replaces the maintenance run that was scheduled before.
+    /// Schedules the next maintenance run, and cancels the one that was scheduled before.
     private func scheduleMaintenance(_ delay: TimeSpan) {
         let number = state.withLock { state in
             state.scheduledRun += 1
@@ -220,7 +227,8 @@ package final class LedgerStore: LedgerPort, Sendable {
         }
     }
 
-    /// Runs maintenance in small steps, even while a write waits.
+    /// Checks the free space and the files, does one small step of compaction, and schedules the next run. It runs even while a write is
+    /// blocked.
     private func runMaintenance() {
         let free: UInt64? = state.withLock { $0.diskSpace }.measure()
         let (isIdle, isLongIdle, checksFiles, hasFreeSpace, crowded) = state.withLock { state in
@@ -237,22 +245,23 @@ package final class LedgerStore: LedgerPort, Sendable {
         }
         if let hasFreeSpace { tell(hasFreeSpace: hasFreeSpace) }
         crowded?.makeDurable()
-        // An idle table's own timers may sleep for minutes.
+        // Check for the mark of `decree verify` from here, since an idle table's own timers may sleep for minutes.
         if checksFiles { state.withLock { $0.table }?.lookForSuspectMark() }
         let extraBytes: Int = state.withLock { $0.diskSpace.hasFreeSpace ? min($0.wantedExtraBytes, Int(clamping: (free ?? 0) / 4)) : 0 }
         let hasMore = file.perform { (file) throws(StorageError) in
             file.compaction.extraBytes = extraBytes
             if checksFiles { try watch.withLock { (watch) throws(StorageError) in try watch.check(file.connection) } }
             var hasMore = false
-            // If an obstacle prevents this, the next run retries it.
+            // If a lock, a reader or a full disk blocks this step, the next run retries it.
             let stallCause = try file.attempt { (file) throws(StorageError) in
                 hasMore = try file.maintain(isIdle: isIdle, isLongIdle: isLongIdle, on: executor)
             }
-            // A file shrinks only at a checkpoint.
+            // Force a checkpoint when freed pages should go back to the file system, since only a checkpoint shrinks the file.
             try file.checkpointIfDue(
                 isWanted: isIdle && !file.compaction.hasFreeSpace || isLongIdle && !hasMore && file.compaction.hasReleasedPages)
             if truncatesWAL && isLongIdle && !hasMore || isIdle && file.hasLongWAL { try file.truncateWAL() }
-            // Unlike a table, a ledger is not opened again after another program's commit.
+            // Drop any index that a person has added. A table does that when it reopens after another program's commit, but a ledger never
+            // reopens.
             if checksFiles, !isIdle { try Additions.drop(file.connection) }
             if isIdle, !hasMore { file.connection.releaseCache() }
             return hasMore && stallCause == nil

@@ -6,30 +6,35 @@ struct LogCompaction {
     let stepSlots: ClosedRange<Int>
     /// The newest slot whose row was found damaged.
     var damagedUpTo = Slot.none
-    /// Whether the disk has free space. Without it, rows are deleted at once, and free pages go back to the file system as soon as no write waits.
+    /// Whether the disk has free space. Without it, compacted rows are deleted immediately, and free pages go back to the file system as
+    /// soon as no write waits.
     var hasFreeSpace = true
+    /// The last slot that the table holds durably. The log must keep the rows after it.
     private(set) var durableUpTo = Slot.none
     private var wantedUpTo = Slot.none
     private let bytesMax: Int
-    /// What the log may have beyond its limit, for a replica that catches up.
+    /// The bytes by which the log may exceed its limit, so that it can keep entries for a peer that catches up.
     var extraBytes = 0
     private var pageCount = 0
     private var freePageCount = 0
 
-    /// The position that is being written over, if its obsolete rows are so long that few share a page.
+    /// The row ids of the segment that is being overwritten, and the size of its longest old row. It is nil unless the old rows are so long
+    /// that few share a page. `deleteLongRow` uses it.
     var sparse: (places: Range<Int64>, rowBytesMax: Int)?
 
-    /// Whether pages went back to the file system since the last checkpoint, which alone makes the file shorter.
+    /// Whether free pages were released since the last checkpoint. The file gets shorter only at the next one.
     var hasReleasedPages = false
 
     /// A file keeps this many free pages, even if it is otherwise empty.
     private static let freePagesKept = 1024
-    /// At most so many free pages go back to the file system in one transaction.
+    /// At most this many free pages go back to the file system in one transaction.
     static let freePagesReleased = 128
-    /// SQLite searches its whole list of free pages for each page that it releases. Commits wait meanwhile.
+    /// The time after which a transaction stops releasing pages. SQLite searches its whole free list for each page that it releases, and
+    /// commits wait meanwhile.
     static let releaseTimeMax = TimeSpan.milliseconds(1)
     static let stepBytes = 1 << 20
-    /// The rows that `deleteLongRows` may delete. Shorter ones leave little room unused, and longer ones would delay the commit.
+    /// The payload sizes of the rows that `deleteLongRows` may delete. Shorter rows waste little space, and deleting longer ones would
+    /// delay the commit.
     static let longRowBytes: ClosedRange<Int64> = 256...(16 << 10)
 
     init(_ connection: borrowing Connection, _ limits: StorageLimits) throws(StorageError) {
@@ -48,10 +53,11 @@ struct LogCompaction {
         freePageCount = Int(try connection.integer("PRAGMA freelist_count") ?? 0)
     }
 
-    /// Whether the log exceeds its limit. It is all that grows in the file. Compacted rows that wait to be written over count as well.
+    /// Whether the log exceeds its limit. The file's used pages stand for the log's size, since nothing else in it grows. They include
+    /// compacted rows that wait to be overwritten.
     var isTooLarge: Bool { (pageCount - freePageCount) * DatabaseKind.pageBytes - extraBytes > bytesMax }
 
-    /// Whether compacted rows are deleted. Otherwise they stay until new rows are written over them.
+    /// Whether the log is too large or the disk is full. Compacted rows are then deleted, and otherwise stay until new rows overwrite them.
     var isLowOnSpace: Bool { isTooLarge || !hasFreeSpace }
 
     var hasFree: Bool { freePageCount > 0 }
@@ -59,8 +65,8 @@ struct LogCompaction {
     /// Whether so many pages are free that some go back to the file system. Otherwise new rows use them again.
     var hasManyFreePages: Bool { freePageCount > max(Self.freePagesKept, pageCount / 4) }
 
-    /// The slot up to which rows may be compacted, given what is chosen. If the log is too large, this is more than was asked for, but only once the
-    /// file holds no compacted rows any more.
+    /// Returns the slot up to which the log may be compacted. Normally that is the requested slot. If the log is too large even without
+    /// compacted rows, it is the last slot that is chosen and durable in the table.
     func target(chosenUpTo: Slot, hasDead: Bool) -> Slot {
         let durable = min(durableUpTo, chosenUpTo)
         return isTooLarge && !hasDead ? durable : min(max(wantedUpTo, damagedUpTo), durable)
@@ -85,7 +91,7 @@ extension Acceptor {
 /// Compaction of the log (ADR 12). Commits that happen anyway also compact rows, and new rows are later written over those. Compacted rows are
 /// deleted, in small steps, only if disk space is low, or if far too many of them remain.
 extension LedgerFile {
-    /// The next step of compaction. Nil if fewer than `atLeast` slots are due.
+    /// Returns the next step of compaction, or nil if fewer than `atLeast` slots are due. When space is low, one slot is enough.
     borrowing func compactionStep(atLeast: Int, alongside entries: [SlottedEntry] = []) throws(StorageError) -> CompactionStep? {
         let end = compaction.target(
             chosenUpTo: acceptor.chosenUpTo, hasDead: segmentMap.hasDead(compactedUpTo: acceptor.compactedUpTo))
@@ -97,12 +103,12 @@ extension LedgerFile {
     }
 
     borrowing func step(through slot: Slot) throws(StorageError) -> CompactionStep {
-        // The stamp of a damaged row may be anything. The row before it is not much older.
+        // A damaged row has no usable stamp, so also read the row before it, which is not much older.
         let stamps = [try stamp(of: slot), try stamp(of: Slot(slot.rawValue - 1))].compactMap { $0 }
         return CompactionStep(through: slot, stamp: stamps.max() ?? .zero)
     }
 
-    /// Nil if the slot has no sound row.
+    /// Returns the stamp in the slot's row, or nil if the slot has no intact row.
     private borrowing func stamp(of slot: Slot) throws(StorageError) -> Stamp? {
         guard slot > acceptor.compactedUpTo, let place = segmentMap.place(of: slot) else { return nil }
         defer { readRows.reset() }
@@ -111,7 +117,8 @@ extension LedgerFile {
         return row.entry.stamp
     }
 
-    /// The last slot of a small step. The more rows a commit writes, the more it may compact.
+    /// Returns the last slot of a compaction step that is small enough not to delay a commit. The more `entries` the commit writes, the
+    /// more it may compact.
     private borrowing func endOfSmallStep(alongside entries: [SlottedEntry]) throws(StorageError) -> Slot {
         let first = acceptor.compactedUpTo.next
         guard let segment = segmentMap.segments(from: first).first else { return first }
@@ -121,7 +128,8 @@ extension LedgerFile {
         return start.advanced(by: Int(last - segmentMap.place(of: start, in: segment)))
     }
 
-    /// The row id that ends a small step from the start of `range`. If the range has no more rows than that, its last row id.
+    /// Returns the row id at which a step from the start of `range` reaches its limit of rows or bytes, or the last id of `range` if it
+    /// never does.
     private borrowing func endOfSmallStep(_ range: Range<Int64>, alongside entries: [SlottedEntry]) throws(StorageError) -> Int64 {
         let countMax = max(compaction.stepSlots.upperBound, 2 * entries.count)
         let bytesMax = LogCompaction.stepBytes + 2 * entries.reduce(0) { $0 + $1.entry.byteCount }
@@ -138,7 +146,8 @@ extension LedgerFile {
         return range.upperBound - 1
     }
 
-    /// Deletes a few obsolete rows. Call it inside a transaction that ends by writing `next` and `segmentMap`.
+    /// Deletes one small step's worth of compacted rows. The caller's transaction must end by writing `next` and `segmentMap`, which record
+    /// that these rows are compacted.
     borrowing func deleteDead(
         _ segmentMap: inout SegmentMap, _ next: Acceptor, alongside entries: [SlottedEntry] = []
     ) throws(StorageError) {
@@ -148,10 +157,11 @@ extension LedgerFile {
         if last + 1 == dead.upperBound { segmentMap.deleted(dead, compactedUpTo: next.compactedUpTo) }
     }
 
-    /// Deletes those obsolete rows of a position that are much longer than the others, such as removals of expired keys among writes.
+    /// Before a segment's row ids are reused, deletes those of its old rows that are much longer than the others, such as removals of
+    /// expired keys among ordinary writes.
     ///
-    /// A long row splits its page. SQLite merges pages after a delete, but not when a short row replaces a long one. Long rows come at other
-    /// places each time, so the file would grow with each use of the position.
+    /// A long row splits its page. SQLite merges pages after a delete, but not when a short row replaces a long one. Long rows come at
+    /// other row ids each time, so the file would grow with each reuse.
     mutating func deleteLongRows(at places: Range<Int64>) throws(StorageError) {
         let rows: String = "FROM log_rows WHERE place >= \(places.lowerBound) AND place < \(places.upperBound)"
         let sizes = try connection.rows("SELECT avg(length(payload)), max(length(payload)) \(rows)") { ($0.integer(0), $0.integer(1)) }
@@ -162,18 +172,19 @@ extension LedgerFile {
         try connection.execute("DELETE \(rows) AND length(payload) BETWEEN \(least) AND \(LogCompaction.longRowBytes.upperBound)")
     }
 
-    /// Where most obsolete rows are long, as after pipelines, to delete them all would delay a commit. So each goes just before a much shorter
-    /// row takes its place. That row would otherwise keep a page to itself.
+    /// Deletes the old row at a row id if `entry`, which is about to replace it, is much shorter and would keep a page to itself. This is
+    /// for segments in which most old rows are long, as after pipelines, where deleting them all together would delay a commit.
     borrowing func deleteLongRow(at place: Int64, before entry: Entry) throws(StorageError) {
         guard let sparse = compaction.sparse, sparse.places.contains(place), 2 * entry.byteCount <= sparse.rowBytesMax else { return }
         try deleteRow.run(with: place, Int64(2 * entry.byteCount))
     }
 
-    /// Does a small piece of maintenance in a transaction of its own. `isIdle` means that no commit has come lately, which allows more of it, and
-    /// `isLongIdle` that none has come for seconds. Returns whether there may be more to do.
+    /// Does one small step of maintenance in a transaction of its own: it compacts, deletes compacted rows, or releases free pages.
+    /// `isIdle` means that no commit has come lately, which allows more work, and `isLongIdle` that none has come for seconds. Returns
+    /// whether there may be more to do.
     mutating func maintain(isIdle: Bool, isLongIdle: Bool, on executor: any StorageExecutor) throws(StorageError) -> Bool {
         try compaction.measure(connection)
-        // Commits leave out a step of few slots, but those may hold many commands.
+        // Compact even a single slot here. Commits skip steps of few slots, but those slots may hold many commands.
         let step = isIdle || !compaction.isLowOnSpace ? try compactionStep(atLeast: 1) : nil
         let isWanted = compaction.isLowOnSpace ? isIdle : segmentMap.hasManyStale(isLongIdle: isLongIdle)
         let deletes = isWanted && segmentMap.hasDead(compactedUpTo: acceptor.compactedUpTo)

@@ -2,32 +2,33 @@ import DecreeSQLite
 
 /// Opens a database file: creates it if there is none, checks it, and upgrades its schema to this version's.
 enum Database {
-    /// How long one call of SQLite waits for another program's lock.
+    /// How long one SQLite call of a running replica waits for another program's lock before it reports `busy`.
     static let busySliceMilliseconds = 250
-    /// How long a read waits for a lock. No program holds what a reader needs for longer than a moment.
+    /// How long a read waits for a lock. This is ample, since no program holds a lock that blocks readers for longer than a moment.
     static let busyReadingMilliseconds = 5000
     /// How long opening waits for a lock.
     static let busyOpeningMilliseconds = 10_000
 
-    /// The connection waits long for locks. A caller that goes on to serve requests sets `busySliceMilliseconds`.
+    /// Returns a read-write connection with the long `openBusyTimeoutMilliseconds`. A caller that goes on to serve requests lowers that to
+    /// `busyTimeoutMilliseconds`.
     static func open(_ path: String, _ kind: DatabaseKind, vfs: String?, checksums: PageChecksums? = nil) throws(StorageError) -> Connection
     {
         let connection = try connect(path, .readWrite, busyTimeout: Int32(busyOpeningMilliseconds), vfs: vfs, checksums: checksums)
         try Schema.check(connection, kind)
         if try connection.integer("SELECT count(*) FROM sqlite_schema") == 0 { try connection.execute(kind.creationPragmas) }
-        // From here on readers and the writer never wait for each other. The file keeps the mode.
+        // In WAL mode, readers and the writer never wait for each other. The mode is stored in the file.
         let mode = try connection.text("PRAGMA journal_mode = WAL")
         try connection.execute(kind.pragmas)
-        // SQLite needs these files to read, and a user who may only read can't make them.
+        // Keep the `-wal` and `-shm` after closing: SQLite needs them to read, and a user with read-only access can't create them.
         try connection.keepWALFiles()
         guard mode == "wal" else { throw StorageError(.inputOutput, "\(path): this file system can't hold a write-ahead log") }
         try Schema.upgrade(connection, kind)
-        // A connection keeps the statistics that it has loaded.
+        // Open the file again, since this connection has cached the dropped statistics.
         if try Additions.drop(connection) { return try open(path, kind, vfs: vfs, checksums: checksums) }
         return connection
     }
 
-    /// Neither checks nor upgrades the file.
+    /// Opens a plain connection, without checking or upgrading the file's schema.
     static func connect(_ path: String, _ access: Connection.Access, busyTimeout: Int32 = 0, vfs: String?, checksums: PageChecksums? = nil)
         throws(StorageError)
         -> Connection

@@ -1,14 +1,15 @@
 import DecreeSQLite
 
-/// The bytes of a file that has seen all migrations and nothing else. A process makes them once, in memory, and a new ledger or table is a copy.
-/// SQLite would take eight syncs to make an empty file, and most of a new replica's CPU time to make its schema.
+/// The bytes of an empty ledger or table with all migrations applied. A process builds them once, in memory, and creates each new file as a
+/// copy. Through SQLite, a new file would take eight syncs, and its schema most of a new replica's CPU time.
 struct DatabaseTemplate: Sendable {
     private let bytes: [UInt8]
-    /// Where `migrations.applied_at` stands in the bytes.
+    /// The offsets of the `migrations.applied_at` values in `bytes`, where each copy gets the current time.
     private let timeOffsets: [Int]
     private let definitions: [String: [UInt8]]
 
-    /// It has the length of a time, and no schema contains it.
+    /// Stands for `applied_at` in the template. It is as long as a timestamp and occurs nowhere in the schema, so it can be found and
+    /// overwritten.
     private static let timePlaceholder: String = "@@@@-@@-@@ @@:@@:@@"
     /// The two version numbers in SQLite's header, which are 2 for a file with a write-ahead log (<https://www.sqlite.org/fileformat2.html>).
     private static let formatVersionOffsets: [Int] = [18, 19]
@@ -16,14 +17,15 @@ struct DatabaseTemplate: Sendable {
     private static let ledger = Result<DatabaseTemplate, StorageError> { () throws(StorageError) in try DatabaseTemplate(.ledger) }
     private static let table = Result<DatabaseTemplate, StorageError> { () throws(StorageError) in try DatabaseTemplate(.table) }
 
-    /// Makes the file at `path` if there is none. A crash leaves the whole file or none. Its name is durable with its first commit, for which
-    /// SQLite syncs the directory. Returns the bytes that it has written.
+    /// Creates the file at `path` from the template, unless it exists. Returns the bytes written, or none if it has created nothing. A
+    /// crash leaves the whole file or none. The name becomes durable with the file's first commit, for which SQLite syncs the directory.
     @discardableResult
     static func copy(_ kind: DatabaseKind, to path: String, _ files: any StorageFileSystem, vfs: String?) throws(StorageError) -> [UInt8] {
         guard try files.byteCount(of: path) == nil else { return [] }
         let part: String = path + ".part"
         try files.delete(part)
-        // SQLite would apply the log of a lost file to the copy. Beside a file that it makes itself, it discards the log.
+        // If a lost file has left its log here, SQLite would apply that log to our copy. So let SQLite create the file, since it then
+        // discards the log.
         for log in ["-wal", "-journal"] where try files.byteCount(of: path + log) != nil { return [] }
         var bytes: [UInt8] = try bytes(kind, vfs: vfs)
         for offset in formatVersionOffsets { bytes[offset] = 2 }
@@ -38,7 +40,7 @@ struct DatabaseTemplate: Sendable {
         }
     }
 
-    /// A new file without a write-ahead log.
+    /// Returns the bytes of a new file that is not in WAL mode.
     static func bytes(_ kind: DatabaseKind, vfs: String?) throws(StorageError) -> [UInt8] {
         try template(kind).dated(vfs: vfs)
     }
@@ -69,7 +71,8 @@ struct DatabaseTemplate: Sendable {
         definitions = try Self.definitions(in: connection)
     }
 
-    /// The result of all migrations as one script. The migrations themselves would leave free pages, and the time of day in them.
+    /// Returns one SQL script with the same result as all migrations. Running the migrations themselves would leave free pages in the
+    /// template, with the time of day in them.
     private static func script(_ kind: DatabaseKind) throws(StorageError) -> String {
         let model = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0)
         try Schema.migrate(model, kind, from: 0)
@@ -85,7 +88,8 @@ struct DatabaseTemplate: Sendable {
         return statements.joined(separator: ";\n")
     }
 
-    /// The time is that of the VFS, so that a simulation repeats byte for byte.
+    /// Returns the template's bytes with the current time in each `applied_at`. The time comes from the VFS, so that a simulation repeats
+    /// byte for byte.
     private func dated(vfs: String?) throws(StorageError) -> [UInt8] {
         let clock = try Connection(path: ":memory:", access: .readWrite, busyTimeout: 0, vfs: vfs)
         let time: String = try clock.text("SELECT \(Schema.now)") ?? ""

@@ -4,9 +4,10 @@ import DecreeMigrations
 import DecreePaxos
 import DecreeSQLite
 
-/// Checks which numbered scripts of `migrations/` a file has seen, and applies the rest.
+/// Brings a database file's schema up to date, and refuses files of other programs or newer releases. A migration is a numbered SQL script
+/// in `migrations/`. A file's schema version is the number of migrations that it has applied, and it records each with a checksum.
 enum Schema {
-    /// The first version of tables that have page sums, and a `machine_hash`.
+    /// The first schema version in which a table has page checksums and the column `machine_hash`.
     static let pageChecksumsVersion = 21
     static let firstReleasedVersion = 3
 
@@ -16,10 +17,10 @@ enum Schema {
         let (application, version) = (
             try connection.integer("PRAGMA application_id") ?? 0, try connection.integer("PRAGMA user_version") ?? 0
         )
-        // The version comes before the schema is read. A newer schema may have syntax that this system's SQLite calls malformed.
+        // Check the version before reading the schema, since a newer schema may have syntax that this system's SQLite calls malformed.
         let newest: Int = kind.migrations.count
         if application == kind.applicationID, version > newest {
-            // Every newer script records in this column which release it needs.
+            // Each migration records in `release` the oldest release that knows it, so the message can name the release to start.
             let needed: String? = try? connection.text("SELECT release FROM migrations ORDER BY number DESC LIMIT 1")
             throw StorageError(
                 .newerVersion,
@@ -27,7 +28,7 @@ enum Schema {
                     + (needed.map { "start decree \($0) or newer on it" } ?? "start the decree that made it"))
         }
         let objects: Int64 = try connection.integer("SELECT count(*) FROM sqlite_schema") ?? 0
-        // SQLite has just made an empty file, or its process ended before the first migration.
+        // The file has no schema yet: SQLite has just created it, or an earlier process ended before the first migration.
         if application == 0, version == 0, objects == 0 { return 0 }
         guard application == kind.applicationID else {
             throw StorageError(.foreign, "\(connection.path) is an SQLite file, but not a \(kind.name) of Decree: move it away")
@@ -36,7 +37,7 @@ enum Schema {
         return Int(version)
     }
 
-    /// Applies the missing scripts, all in one transaction.
+    /// Applies the migrations that the file lacks, all in one transaction.
     static func upgrade(_ connection: borrowing Connection, _ kind: DatabaseKind) throws(StorageError) {
         guard try connection.integer("PRAGMA user_version") ?? 0 < Int64(kind.migrations.count) else { return }
         let transaction = try connection.begin()
@@ -57,7 +58,8 @@ enum Schema {
         if kind == .ledger { try nameOperations(connection) }
     }
 
-    /// Tells the ledger's views of the operations that no script names, so that a new command needs no migration of its own.
+    /// Adds the write commands that no migration lists to the table `operations`, with which the ledger's SQL views decode the log. So a
+    /// new command needs no migration of its own.
     private static func nameOperations(_ connection: borrowing Connection) throws(StorageError) {
         for operation in Catalog.variants where operation is any WriteOperation {
             let insert = try connection.prepare("INSERT OR IGNORE INTO operations (number, name, steps) VALUES (?1, ?2, ?3)")
@@ -68,7 +70,8 @@ enum Schema {
 
     static let now = "strftime('%Y-%m-%d %H:%M:%S', 'now')"
 
-    /// Records a script that was applied. The column `release` exists since the fourth script of each kind.
+    /// Adds the row for an applied migration to `migrations`. The column `release` exists only from the fourth migration on, in ledgers and
+    /// in tables.
     private static func record(_ migration: Migration, _ connection: borrowing Connection) throws(StorageError) {
         let hasRelease = migration.number >= 4
         let record = try connection.prepare(
@@ -83,7 +86,7 @@ enum Schema {
         try record.run()
     }
 
-    /// Fills the columns that the script has added, since SQL can't compute them.
+    /// Computes the values of the columns that a migration has just added, where SQL can't compute them.
     private static func fill(
         _ connection: borrowing Connection, _ kind: DatabaseKind, after migration: Migration
     ) throws(StorageError) {
@@ -116,10 +119,11 @@ enum Schema {
 }
 
 extension Migration {
-    /// The checksum as the files record it.
+    /// The checksum of the migration's SQL, in hexadecimal, as the table `migrations` records it.
     var checksum: String { hexadecimal(Checksum.of(sql)) }
 
-    /// Another script would change nearly all digits. A single wrong one is damage to the record, on which no data depends.
+    /// Whether `checksums` has this migration's checksum, allowing one wrong digit. A different script would change nearly all digits, so a
+    /// single wrong one is damage to the record, which is harmless.
     fileprivate func isRecorded(in checksums: [String]) -> Bool {
         let own = checksum
         return checksums.contains(own) || checksums.contains { $0.count == own.count && zip(own, $0).count(where: !=) == 1 }

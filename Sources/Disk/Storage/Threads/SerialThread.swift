@@ -6,25 +6,27 @@ import Glibc
 import HeapModule
 import Synchronization
 
-/// A thread that does its work in order, at once or after a delay. `ThreadPool` shares such threads among many files.
+/// A thread that runs work items in order, as soon as possible or after a delay. `ThreadPool` shares such threads among many files.
 package final class SerialThread: StorageExecutor {
     private struct State {
         var work: [@Sendable () -> Void] = []
         var delayed = Heap<Delayed>()
         var delayedCount: UInt64 = 0
-        /// The thread waits for a signal. The next caller that enqueues something gives one signal.
+        /// Whether the thread waits on `wakeSemaphore`. The caller that clears this flag signals the semaphore, so each sleep gets one
+        /// signal.
         var isAsleep = false
         var isStopping = false
         /// The thread that `stop` has yet to join.
         var thread: pthread_t?
-        /// The thread records this itself, since its first work may begin before `init` returns, and its last after `stop` is called.
+        /// The thread's id, for `isOwnedByCaller`. `unjoinedThread` can't serve for that: the first work may begin before `init` has set
+        /// it, and the last may run after `stop` has cleared it.
         var runningThread: pthread_t?
     }
 
-    /// Kept in a heap, since one thread holds the timers of thousands of files.
+    /// Work that waits for a deadline. It is kept in a heap, since one thread holds the timers of thousands of files.
     private struct Delayed: Comparable {
         let deadline: DispatchTime
-        /// Work that is due at the same moment runs in submission order.
+        /// Breaks ties between equal deadlines, so that such work runs in submission order.
         let number: UInt64
         let work: @Sendable () -> Void
 
@@ -42,7 +44,7 @@ package final class SerialThread: StorageExecutor {
     private let state = Mutex(State())
     private let wake = DispatchSemaphore(value: 0)
 
-    /// Linux shows only the first 15 bytes of `name`.
+    /// Starts the thread. `name` is cut to 15 bytes, since Linux shows no more.
     package init(name: String) throws(StorageError) {
         self.name = String(decoding: name.utf8.prefix(15), as: UTF8.self)
         let box = Unmanaged.passRetained(self)
@@ -63,7 +65,8 @@ package final class SerialThread: StorageExecutor {
     }
 
     package func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void) {
-        // Work comes up to an eighth late, so that one wake-up serves many files. A wider grid would make all of them work at once.
+        // Round the deadline up to a multiple of an eighth of the delay (500 ms at most), so that one wake-up serves many files' timers.
+        // Coarser rounding would make all files work at the same time.
         let grid = UInt64(min(max(1, delay.nanoseconds / 8), 500_000_000))
         let earliest = (DispatchTime.now() + .nanoseconds(Int(delay.nanoseconds))).uptimeNanoseconds
         let deadline = DispatchTime(uptimeNanoseconds: (earliest / grid + 1) * grid)
@@ -71,7 +74,7 @@ package final class SerialThread: StorageExecutor {
             let isFirst = state.delayed.min.map { deadline < $0.deadline } ?? true
             state.delayedCount += 1
             state.delayed.insert(Delayed(deadline: deadline, number: state.delayedCount, work: work))
-            // Only the earliest deadline changes how long the thread sleeps.
+            // Wake the thread only if the new deadline is the earliest, since only then must its sleep end sooner.
             guard isFirst, state.isAsleep else { return false }
             state.isAsleep = false
             return true
@@ -105,7 +108,7 @@ package final class SerialThread: StorageExecutor {
             case .run(let work): for item in work { item() }
             case .sleep(let deadline):
                 if wake.wait(timeout: deadline) == .timedOut {
-                    // A signal may have come just after the timeout. Take it, so that it doesn't wake the thread for nothing.
+                    // A caller may have signalled just after the timeout. Consume that signal, or it would end the next sleep for nothing.
                     let isStillAsleep = state.withLock { state in
                         defer { state.isAsleep = false }
                         return state.isAsleep
@@ -117,7 +120,8 @@ package final class SerialThread: StorageExecutor {
         }
     }
 
-    /// Returns all work that is ready, so that the lock is taken only once for it.
+    /// Decides whether the thread runs work, sleeps or stops. It hands out all ready work together, so that the lock is taken only once for
+    /// it.
     private func next() -> Next {
         state.withLock { state in
             let now = DispatchTime.now()

@@ -2,18 +2,22 @@ import DecreeInvariants
 package import DecreePaxos
 import Dispatch
 
-/// Runs a store's work, one piece at a time, in the order in which it was enqueued.
+/// Runs a store's work items one at a time, in the order in which they were enqueued.
+///
+/// SQLite's calls block, so they must stay off the event loops. A store is the object that owns a replica's ledger, table or snapshots, and
+/// it does its file work on an executor. A node uses `SerialQueue`, and the simulator an executor on virtual time.
 package protocol StorageExecutor: Sendable {
     func enqueue(_ work: @escaping @Sendable () -> Void)
     /// Runs `work` once `delay` has passed and the work before it is done. If the executor stops first, it drops the work.
     func enqueue(after delay: TimeSpan, _ work: @escaping @Sendable () -> Void)
     /// Runs `work` on the caller's thread if no other work runs or waits, and returns its result. Otherwise returns false.
     func runIfIdle(_ work: () -> Bool) -> Bool
-    /// The same for work that changes nothing and takes its own locks. Work that is enqueued meanwhile may run beside it.
+    /// Like `runIfIdle`, for read-only work that takes its own locks. It does not block the executor, so work that is enqueued meanwhile
+    /// may run concurrently.
     func readIfIdle(_ work: () -> Bool) -> Bool
-    /// Runs such work even if other work waits, since it needs no order.
+    /// Like `readIfIdle`, but may run `work` even while the executor is busy. It is for reads that need not come after the enqueued work.
     func readBeside(_ work: () -> Bool) -> Bool
-    /// Returns how long `work` takes.
+    /// Runs `work` and returns how long it took.
     func measure(_ work: () -> Void) -> TimeSpan
     /// Whether the caller is work that was enqueued here, or that `runIfIdle` runs.
     var isOwnedByCaller: Bool { get }
@@ -24,10 +28,10 @@ extension StorageExecutor {
     package func readIfIdle(_ work: () -> Bool) -> Bool { runIfIdle(work) }
     package func readBeside(_ work: () -> Bool) -> Bool { readIfIdle(work) }
 
-    /// An executor without threads of its own can't run two calls side by side.
+    /// True by default: an executor without threads of its own runs all work on its caller's thread.
     package var isOwnedByCaller: Bool { true }
 
-    /// Guards a function that relies on the order of this executor's work.
+    /// Ends the process unless the caller runs on this executor. It guards functions that rely on the executor's serial order.
     package func assertOwnedByCaller(file: StaticString = #fileID, line: UInt = #line) {
         invariant(isOwnedByCaller, "a store's work runs on its executor", file: file, line: line)
     }

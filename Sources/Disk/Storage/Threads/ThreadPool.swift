@@ -5,12 +5,12 @@ import Dispatch
 import Glibc
 import Synchronization
 
-/// Threads for one kind of work on many files. SQLite's calls block, so the number of threads says how many may do so at once. A thread is made
-/// when all others are busy.
+/// A pool of threads for one kind of work on many files. SQLite's calls block, so the number of threads bounds how many calls run at the
+/// same time. A new thread is started when all others are busy, up to `threadsMax`.
 package final class ThreadPool: Sendable {
     private struct State {
         var threads: [SerialThread] = []
-        /// The most recently used thread is taken first.
+        /// The threads without work, as a stack: the most recently used one is taken first.
         var idle: [SerialThread] = []
         /// Queues that have work and no thread.
         var waiting: Deque<SerialQueue> = []
@@ -33,16 +33,16 @@ package final class ThreadPool: Sendable {
         }
     }
 
-    /// Call it once all queues have stopped.
+    /// Ends all threads and waits for them. The pool's queues must have stopped before, since no thread would run their work afterwards.
     package func stop() {
         for thread in state.withLock({ $0.threads }) { thread.stop() }
     }
 
-    /// The queue has work, and no thread yet.
+    /// Gives a thread to a queue that has work: an idle thread, or a new one. If neither is available, the queue waits for a busy one.
     fileprivate func serve(_ queue: SerialQueue) {
         let thread = state.withLock { state -> SerialThread? in
             if let thread = state.idle.popLast() { return thread }
-            // Without a further thread the work waits for the others.
+            // If no thread can be started, that is no error: the queue waits for one of the existing threads.
             if state.threads.count < threadsMax, let thread = try? SerialThread(name: "\(name) \(state.threads.count + 1)") {
                 state.threads.append(thread)
                 return thread
@@ -58,7 +58,7 @@ package final class ThreadPool: Sendable {
         while true {
             let hasMore = queue.work()
             let next = state.withLock { state -> SerialQueue? in
-                // Queues that have waited meanwhile go first.
+                // A queue with more work goes behind the waiting queues, so that it can't starve them.
                 if hasMore { state.waiting.append(queue) }
                 if let next = state.waiting.popFirst() { return next }
                 state.idle.append(thread)
@@ -70,9 +70,10 @@ package final class ThreadPool: Sendable {
     }
 }
 
-/// The work on one file, which the threads of a pool do in order, one piece at a time.
+/// The queue of work on one file. The threads of a pool run its items in order, one at a time.
 ///
-/// The queue has no limit of its own, because its callers bound it: a ledger has one write under way, a table has what its group has in flight.
+/// The queue has no limit of its own, because its callers bound it: a ledger has one write in flight, and a table only the entries that its
+/// Paxos group has in flight.
 package final class SerialQueue: StorageExecutor {
     private struct State {
         var work: [@Sendable () -> Void] = []
@@ -83,7 +84,8 @@ package final class SerialQueue: StorageExecutor {
 
     private let pool: ThreadPool
     private let state = Mutex(State())
-    /// All enqueued work is done, and the queue has not stopped. It changes only under the lock of `state`.
+    /// Whether all enqueued work is done and the queue has not stopped. `readIfIdle` reads it without a lock, but it changes only under the
+    /// lock of `state`.
     private let isIdle = Atomic<Bool>(true)
     /// The thread that runs this queue's work right now, or 0. It is a thread of the pool, or the caller of `runIfIdle`.
     private let owner = Atomic<pthread_t>(0)
@@ -113,8 +115,8 @@ package final class SerialQueue: StorageExecutor {
     package func readIfIdle(_ work: () -> Bool) -> Bool { isIdle.load(ordering: .acquiring) && work() }
     package func readBeside(_ work: () -> Bool) -> Bool { work() }
 
-    /// Returns once all work enqueued so far is done. What comes later is dropped, and so is delayed work that is not due yet. Don't call it on
-    /// a thread of the pool.
+    /// Stops the queue, and returns once all work enqueued so far is done. Later work is dropped, and so is delayed work that is not due
+    /// yet. It blocks until a thread of the pool has run that work, so it must not be called on one.
     package func stop() {
         let done = DispatchSemaphore(value: 0)
         enqueue({ done.signal() }, isLast: true)
@@ -149,7 +151,7 @@ package final class SerialQueue: StorageExecutor {
         return work()
     }
 
-    /// True if more work has come.
+    /// Ends a thread's turn on this queue. Returns true if more work has arrived, so that the queue still needs a thread.
     private func keepsThread() -> Bool {
         state.withLock { state in
             state.hasThread = !state.work.isEmpty

@@ -10,25 +10,27 @@
 struct DiskReserve: Sendable {
     let byteCount: UInt64
 
-    /// `directory` is the node's.
+    /// Returns the path of the reserve file in a node's directory.
     static func path(in directory: String) -> String { directory + "/RESERVE" }
 
     var freeBytesToOpen: UInt64 { byteCount / 8 }
     var freeBytesToWrite: UInt64 { byteCount }
-    /// The margin keeps a disk at the limit from accepting and refusing writes in turn.
+    /// The free space at which refused writes are accepted again. It is a tenth above `freeBytesToWrite`, so that a disk at the limit does
+    /// not flap between the two states.
     var freeBytesToResumeWrites: UInt64 { byteCount + byteCount / 10 }
-    /// The half on top leaves space for one batch of a table before writes are refused.
+    /// With less free space, snapshots are deleted or abandoned. It is half a reserve above `freeBytesToWrite`, which leaves space for one
+    /// batch of a table before writes are refused.
     var freeBytesToKeepSnapshots: UInt64 { byteCount + byteCount / 2 }
-    /// With less free space, the disk counts as tight.
+    /// With less free space than this, batches get smaller, and a reader may no longer make a write-ahead log grow.
     var ampleFreeBytes: UInt64 { 2 * byteCount }
-    /// Writes can resume with what the new file leaves.
+    /// The free space at which the reserve file is created again: its size, plus enough for writes to resume afterwards.
     var freeBytesToRecreate: UInt64 { byteCount + freeBytesToResumeWrites }
 
-    /// What a snapshot needs to begin, beyond what it needs to continue. Otherwise a disk at the limit would begin and abandon one copy after
-    /// the other.
+    /// The extra free space that a snapshot needs to begin, beyond what it needs to continue. Without it, a disk at the limit would begin
+    /// and abandon one copy after the other.
     var snapshotMarginBytes: UInt64 { byteCount / 2 }
-    /// What the batches of all tables may take together on a full disk.
+    /// The most bytes that the batches of all tables may take together on a full disk.
     var batchBytesOnFullDisk: UInt64 { byteCount / 4 }
-    /// How long a reader may make a write-ahead log, however little is free.
+    /// The size up to which a reader may make a write-ahead log grow, however little space is free.
     var walBytesAlwaysAllowed: UInt64 { byteCount / 8 }
 }

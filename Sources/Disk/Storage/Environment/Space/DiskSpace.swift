@@ -10,7 +10,7 @@ struct DiskSpace {
     let snapshots: SnapshotSpace
     private(set) var hasFreeSpace = true
 
-    /// `directory` is the node's.
+    /// `directory` is the node's directory, which holds the reserve file.
     init(directory: String, _ environment: StorageEnvironment) {
         self.directory = directory
         reservePath = DiskReserve.path(in: directory)
@@ -21,19 +21,21 @@ struct DiskSpace {
 
     var isShort: Bool { fileSystem.freeBytes(in: directory).map { $0 < reserve.freeBytesToWrite } ?? false }
 
-    /// Opening files takes a little space. On a full disk, deleting the reserve provides it.
+    /// Deletes the reserve file if the disk is too full to open the databases, which takes a little space.
     func freeSpaceToOpen() {
         guard let free = fileSystem.freeBytes(in: directory), free < reserve.freeBytesToOpen else { return }
         _ = fileSystem.releaseSpace(reservePath)
     }
 
-    /// Returns the free bytes for `check`, or nil if they are unknown. Snapshots give way before they cost a write, and deleting them may take a while.
+    /// Returns the free bytes to pass to `update`, or nil if they are unknown. If writes would be refused, it first deletes snapshots to
+    /// free space, which may take a while.
     func measure() -> UInt64? {
         guard let free = fileSystem.freeBytes(in: directory) else { return nil }
         return hasFreeSpace && free >= reserve.freeBytesToWrite ? free : snapshots.yieldToWrites() ?? free
     }
 
-    /// Call it periodically. Returns whether there is free space if that has changed, else nil.
+    /// Updates `hasFreeSpace` from a periodic measurement, and recreates the reserve file once there is space for it. Returns the new value
+    /// of `hasFreeSpace`, or nil if it is unchanged.
     mutating func check(free: UInt64?) -> Bool? {
         guard let free else { return nil }
         var isKept = fileSystem.fileNumber(of: reservePath) != nil
@@ -47,7 +49,8 @@ struct DiskSpace {
         return nil
     }
 
-    /// Call it when SQLite has found the disk full. Returns false if it was not full before, else nil.
+    /// Records that SQLite has found the disk full, and deletes the reserve file. Returns the new value of `hasFreeSpace`, which is false,
+    /// or nil if it was false already.
     mutating func noteDiskFull() -> Bool? {
         _ = fileSystem.releaseSpace(reservePath)
         return hasFreeSpace ? change(to: false) : nil

@@ -1,12 +1,13 @@
 import DecreeReplica
 import Synchronization
 
-/// The snapshots on one node's disk: the copies that are under way, and the kept files that may be deleted. All replicas of the node share it.
+/// Tracks the snapshots on one node's disk: the copies that are being written, and the finished files that may be deleted. All replicas of
+/// the node share it.
 package final class SnapshotRegistry: Sendable {
     fileprivate struct State {
-        /// By the path of the growing file.
+        /// The bytes that each unfinished snapshot has written and has yet to write, by the path of its file.
         var copies: [String: (written: UInt64, remaining: UInt64)] = [:]
-        /// By the path of their folder, oldest first.
+        /// The snapshots that may be deleted, by the path of their folder. Each list has the oldest first.
         var expendable: [String: [SnapshotSpace.Expendable]] = [:]
     }
 
@@ -16,10 +17,10 @@ package final class SnapshotRegistry: Sendable {
     package init() {}
 }
 
-/// Divides a disk between clients' writes, which come first, snapshots in transfer, and kept snapshots, which come last
+/// Divides a disk's free space by priority: clients' writes come first, then snapshots in transfer, then stored snapshots
 /// (docs/internals/snapshot-files.md, "Disk space").
 struct SnapshotSpace: Sendable {
-    /// A snapshot whose contents the replica's table has too. Any thread may delete its file.
+    /// A snapshot that can be deleted without a loss, since the replica's table has all of its writes. Any thread may delete its file.
     struct Expendable: Sendable {
         let path: String
         let byteCount: UInt64
@@ -28,7 +29,8 @@ struct SnapshotSpace: Sendable {
         let noticed: @Sendable (String) -> Void
     }
 
-    /// A copy takes up to four inodes. The others stay for the write-ahead logs and the node's small files.
+    /// The free inodes that a new snapshot needs. It takes up to four itself, and the others stay for the write-ahead logs and the node's
+    /// small files.
     private static let freeInodesMin: UInt64 = 16
 
     private let directory: String
@@ -36,7 +38,7 @@ struct SnapshotSpace: Sendable {
     private let fileSystem: any StorageFileSystem
     private let registry: SnapshotRegistry
 
-    /// `directory` is the node's.
+    /// `directory` is the node's directory, which holds the reserve file.
     init(directory: String, _ environment: StorageEnvironment) {
         self.directory = directory
         reserve = environment.limits.reserve
@@ -44,19 +46,21 @@ struct SnapshotSpace: Sendable {
         registry = environment.snapshotRegistry
     }
 
-    /// Snapshots give way when less than this is free. It includes the space to make the reserve's file again, if that is missing.
+    /// The free space below which snapshots are deleted or abandoned. If the reserve file is missing, it includes the space to recreate
+    /// that.
     private var floorBytes: UInt64 {
         reserve.freeBytesToKeepSnapshots + (fileSystem.fileNumber(of: DiskReserve.path(in: directory)) == nil ? reserve.byteCount : 0)
     }
 
-    /// Claims space for the file at `path` to grow to `byteCount`, or renews the claim. It deletes idle snapshots if that is enough. Otherwise it
-    /// returns what a new attempt would lack, and the caller has to delete the file and `release` it.
+    /// Claims space for the file at `path` to grow to `byteCount`, or renews the claim. It deletes idle snapshots if that frees enough.
+    /// Returns nil on success. Otherwise it returns the space that a new attempt would lack, and the caller has to delete the file and call
+    /// `releaseClaim`.
     func claim(_ path: String, byteCount: UInt64, written: UInt64) -> DiskShortage? {
         registry.state.withLock { state in
             let folder: String = FileSystem.parent(of: path)
             guard let free = fileSystem.freeBytes(in: folder) else { return nil }
             let isNew: Bool = state.copies[path] == nil
-            // A peer names the size of its snapshot, and no sum may overflow.
+            // Cap the size, since it may come from a peer, and the additions below must not overflow.
             let remaining: UInt64 = min(byteCount - min(written, byteCount), 1 << 50)
             let toContinue: UInt64 = floorBytes + remaining
             let toBegin: UInt64 = state.copies.reduce(toContinue + reserve.snapshotMarginBytes) {
@@ -79,8 +83,8 @@ struct SnapshotSpace: Sendable {
         registry.state.withLock { $0.expendable[folder] = snapshots.isEmpty ? nil : snapshots }
     }
 
-    /// Deletes kept snapshots while too little is free for clients' writes. Returns the bytes that those writes can count on, or nil without
-    /// any snapshot. They include the copies under way, which give way at their next step.
+    /// Deletes stored snapshots while too little space is free for clients' writes. Returns the bytes that those writes can count on, or
+    /// nil if there are no snapshots. The bytes of unfinished copies count as free, since these are abandoned at their next step.
     @discardableResult
     func yieldToWrites() -> UInt64? {
         registry.state.withLock { state in
@@ -93,7 +97,8 @@ struct SnapshotSpace: Sendable {
         }
     }
 
-    /// Deletes the idle snapshots after a write has failed for lack of space. A quota may not show in the free bytes.
+    /// Deletes all snapshots that are not in transfer, after a write has failed for lack of space. It ignores the free bytes, since they
+    /// may not reflect a quota.
     func deleteIdle() { registry.state.withLock { _ = delete(existing($0).filter { !$0.isInTransfer }, free: 0, until: .max) } }
 
     private func existing(_ state: SnapshotRegistry.State) -> [Expendable] {
@@ -101,7 +106,8 @@ struct SnapshotSpace: Sendable {
         return all.filter { !$0.awaitsReader } + all.filter(\.awaitsReader)
     }
 
-    /// Returns the free bytes afterwards. It counts them, since some file systems report freed blocks late.
+    /// Deletes snapshots in order until `needed` bytes are free, and returns the free bytes. It adds up the files' sizes and does not
+    /// measure again, since some file systems report freed blocks late.
     private func delete(_ snapshots: [Expendable], free: UInt64, until needed: UInt64) -> UInt64 {
         var free: UInt64 = free
         for snapshot in snapshots where free < needed {

@@ -4,7 +4,7 @@ import DecreeSQLite
 /// it, and appends instead. Once the log is long and space is short, nothing more is written until SQLite can restart it.
 struct WALLimit {
     private let framesMax: Int
-    /// A shorter log is never a reason to wait, since any passing reader causes one.
+    /// A log with fewer frames never blocks a write, since even a short-lived reader can make it that long.
     private let framesAlwaysAllowed: Int
     private let freeBytesMin: UInt64
     private let fileSystem: any StorageFileSystem
@@ -16,16 +16,17 @@ struct WALLimit {
         fileSystem = environment.fileSystem
     }
 
-    /// Whether a transaction may begin. Before it says no, it waits for the reader for the connection's busy timeout.
+    /// Returns whether a write transaction may begin. If the log is too long, it tries to truncate the log, and waits for the reader up to
+    /// the connection's busy timeout.
     func isOpen(_ connection: borrowing Connection) throws(StorageError) -> Bool {
         guard isTooLong(connection) else { return true }
-        // Truncates the log, so that the next writer restarts it.
+        // Truncate the log, so that the next write starts it from the beginning.
         return try connection.checkpoint(.truncate).isComplete
     }
 
     func isSpaceShort(_ connection: borrowing Connection) -> Bool { freeBytes(connection) ?? 0 < freeBytesMin }
 
-    /// Whether the log may grow by so many frames, and leave as much free.
+    /// Whether the disk has space for twice `count` frames, so that the log can grow by `count` and leave as much free.
     func hasFreeSpace(forFrames count: Int64, _ connection: borrowing Connection) -> Bool {
         freeBytes(connection) ?? .max >= 2 * UInt64(count) * UInt64(DatabaseKind.pageBytes)
     }
@@ -35,7 +36,8 @@ struct WALLimit {
         guard frames >= framesAlwaysAllowed else { return false }
         let free = freeBytes(connection)
         if frames >= framesMax, free ?? 0 < freeBytesMin { return true }
-        // On a full disk a log may take half of what was left, because the other replicas need the rest for their deletes.
+        // The log is also too long once it is as large as the remaining free space. It has then taken half of what was left, and the other
+        // replicas need the rest for their deletes.
         return free ?? .max <= UInt64(frames) * UInt64(DatabaseKind.pageBytes)
     }
 

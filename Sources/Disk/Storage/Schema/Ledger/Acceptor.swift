@@ -5,14 +5,15 @@ import DecreeSQLite
 struct Acceptor: Hashable {
     var promise = Ballot.zero
     var chosenUpTo = Slot.none
-    /// Nothing may rely on rows up to here any more. They are deleted or written over later, if they still exist.
+    /// The last slot that was compacted. Log rows up to it may still exist until they are deleted or overwritten, but nothing may rely on
+    /// them.
     var compactedUpTo = Slot.none
     /// The stamp of the entry at `compactedUpTo`.
     var compactedStamp = Stamp.zero
     var stage = Stage.bootstrapping
     /// The number in the name of the current table's file.
     var tableGeneration: UInt64 = 1
-    /// Covers all rows of `genesis`, `configurations` and `replicated_settings`.
+    /// The checksum over all rows of `genesis`, `configurations` and `replicated_settings`.
     var membersChecksum: UInt64 = 0
 
     static let select = """
@@ -20,6 +21,7 @@ struct Acceptor: Hashable {
         FROM acceptor
         """
 
+    /// The SQL that `write(with:)` runs.
     static let write = """
         INSERT OR REPLACE INTO acceptor
             (id, promise_round, promise_node, chosen_up_to, compacted_up_to, compacted_stamp, stage, table_generation, members_checksum, checksum)
@@ -28,14 +30,15 @@ struct Acceptor: Hashable {
 
     static func missing(_ path: String) -> StorageError { .ledgerDamaged(path, "the acceptor row, with the promise, is missing") }
 
-    /// Nil if the ledger has no such row. Throws if the row is damaged: a value that the disk has changed must not be mistaken for a promise.
+    /// Returns the `acceptor` row, or nil if the ledger has none. Throws if the row is damaged: a value that the disk has changed must not
+    /// be mistaken for a promise.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> Acceptor? {
         guard let found = try checked(connection) else { return nil }
         guard let acceptor = found else { throw .ledgerDamaged(connection.path, "the acceptor row is not what this program wrote") }
         return acceptor
     }
 
-    /// Nil if there is no row. The inner value is nil if the row holds values that no version writes, or does not match its checksum.
+    /// Returns the row if it is intact, nil if there is none, and `.some(nil)` if it holds invalid values or does not match its checksum.
     private static func checked(_ connection: borrowing Connection) throws(StorageError) -> Acceptor?? {
         let statement = try connection.prepare(Acceptor.select)
         guard try statement.step() else { return nil }
@@ -43,7 +46,7 @@ struct Acceptor: Hashable {
         return acceptor
     }
 
-    /// The row as stored, and its checksum. Nil if the row holds values that no version writes.
+    /// Decodes a row of `selectSQL` and its stored checksum, without comparing them. Returns nil if a column holds an invalid value.
     static func row(_ row: borrowing Statement) -> (acceptor: Acceptor, checksum: UInt64)? {
         guard let round = row.count(0), let node = UInt16(exactly: row.integer(1)), let chosen = row.count(2), let compacted = row.count(3),
             let stage = UInt8(exactly: row.integer(5)).flatMap(Stage.init), let generation = row.count(6)

@@ -3,9 +3,9 @@ import DecreeSQLite
 
 /// The configurations and settings that a group has chosen up to some slot. A ledger and a snapshot store them in the same tables.
 struct GroupRecord: Hashable, Sendable {
-    /// Ascending by number.
+    /// The chosen memberships of the group, ascending by configuration number.
     var configurations: [ChosenConfiguration] = []
-    /// Ascending by slot.
+    /// The chosen settings of the group, ascending by slot.
     var settings: [ChosenSettings] = []
 
     /// Whether the group has a single member, which no peer can repair.
@@ -25,7 +25,7 @@ struct GroupRecord: Hashable, Sendable {
         try connection.execute("DELETE FROM configurations; DELETE FROM replicated_settings")
     }
 
-    /// Adds an entry that is known to be chosen. The record may have it already.
+    /// Adds the configuration or settings of a chosen log entry, unless the record has them already. Other entries are ignored.
     mutating func take(_ row: SlottedEntry) {
         switch row.entry.content {
         case .configuration(let configuration):
@@ -39,7 +39,7 @@ struct GroupRecord: Hashable, Sendable {
     }
 }
 
-/// The rows of `replicated_settings`.
+/// Reads and writes the table `replicated_settings`: the feature level and α that the group has chosen.
 enum StoredSettings {
     /// A row with its feature level as a plain number, since an error has to name a level that this program does not support.
     struct Row {
@@ -56,7 +56,8 @@ enum StoredSettings {
         try statement.run(with: chosen.slot.rawValue, Int64(level.rawValue), Int64(chosen.settings.alpha), level.release)
     }
 
-    /// Throws if the group uses a feature level that this program does not support. Nothing has been written by then.
+    /// Returns the chosen settings, ascending by slot. Throws if a row is damaged, or if the group uses a feature level that this program
+    /// does not support. A start checks this before it writes anything.
     static func checked(_ connection: borrowing Connection) throws(StorageError) -> [ChosenSettings] {
         guard let rows = try rows(connection) else { throw Members.damage(connection.path) }
         if let newer = rows.last(where: { FeatureLevel(rawValue: $0.level) > .newest }) {
@@ -72,8 +73,8 @@ enum StoredSettings {
         }
     }
 
-    /// Ascending by slot. Empty for a file of release 0.1.0, which lacks the table and may be read without an upgrade. Nil if a row holds values that
-    /// no version writes.
+    /// Returns the rows, ascending by slot, or nil if one holds an invalid value. A file of release 0.1.0 that is read without an upgrade
+    /// lacks the table, and yields no rows.
     static func rows(_ connection: borrowing Connection) throws(StorageError) -> [Row]? {
         guard try connection.hasTable("replicated_settings") else { return [] }
         return try connection.checkedRows("SELECT slot, feature_level, alpha, release FROM replicated_settings ORDER BY slot") { row in

@@ -1,15 +1,17 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// The ledger's `identity` row: the ledger's owner. It is written once; each start only increments its boot.
+/// The ledger's `identity` row, which says whose ledger this is. It is written once, and afterwards each start only increments its boot
+/// count.
 struct Identity: Hashable {
     let owner: ReplicaOwner
-    /// As read from the row it lacks the random number of its start, which is in the table `starts`.
+    /// The replica's node, incarnation and boot. When it is read from the row, the boot has only its count: its random number is in the
+    /// table `starts`.
     let replica: ReplicaIdentity
     /// The backup that the replica was restored from, if any. The log begins after it.
     let origin: Origin
 
-    /// Nil if the ledger has no identity yet.
+    /// Returns the identity, or nil if the ledger has none yet. Throws if the row is damaged.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> Identity? {
         guard let found = try row(connection) else { return nil }
         guard let identity = found.identity, LedgerChecksum.of(identity) == found.checksum else {
@@ -18,7 +20,8 @@ struct Identity: Hashable {
         return identity
     }
 
-    /// The row as stored, and its checksum. The identity is nil if the row holds values that no version writes.
+    /// Returns the identity and its stored checksum, without comparing them, or nil if there is no row. The identity is nil if a column
+    /// holds an invalid value.
     static func row(_ connection: borrowing Connection) throws(StorageError) -> (identity: Identity?, checksum: UInt64)? {
         let row = try connection.prepare(
             "SELECT cluster, node, node_id, shard, shard_id, incarnation, boot, origin_slot, origin_hash, checksum FROM identity")
@@ -31,7 +34,7 @@ struct Identity: Hashable {
         return (identity, row.unsigned(9))
     }
 
-    /// Call it inside a transaction.
+    /// Writes the identity of a new ledger, and records its first start in `starts`.
     func insert(_ connection: borrowing Connection) throws(StorageError) {
         let statement = try connection.prepare(
             """
@@ -45,7 +48,8 @@ struct Identity: Hashable {
         try StoredStarts.add(replica.boot, connection)
     }
 
-    /// Call it inside a transaction. `number` is random, drawn for this start.
+    /// Increments the stored boot count, records this start in `starts`, and returns the updated identity. `number` is random, drawn for
+    /// this start.
     func nextBoot(number: UInt32, _ connection: borrowing Connection) throws(StorageError) -> Identity {
         let boot = Boot(count: replica.boot.count + 1, number: number)
         let next = Identity(
@@ -57,7 +61,7 @@ struct Identity: Hashable {
 }
 
 extension ReplicaOwner {
-    /// From the columns 0 to 4. Nil if they hold values that no version writes.
+    /// Decodes the owner from the columns 0 to 4 of a row. Returns nil if they hold invalid values.
     init?(_ row: borrowing Statement) {
         guard let node = UInt16(row.text(2)).map(NodeID.init(rawValue:)), let shard = UInt32(row.text(4)) else { return nil }
         self.init(cluster: row.text(0), nodeName: row.text(1), node: node, shardName: row.text(3), shard: ShardID(rawValue: shard))

@@ -2,7 +2,8 @@ import DecreeHashing
 import DecreePaxos
 import DecreeSQLite
 
-/// The checksums of the ledger's single rows, and one over all members' rows. They are part of the disk format and must never change.
+/// Computes the checksums of the ledger's `acceptor` and `identity` rows, and one over the group's members and settings. They are part of
+/// the disk format and must never change.
 enum LedgerChecksum {
     static func of(_ acceptor: Acceptor) -> UInt64 {
         var state = Checksum.combine(acceptor.promise.round, UInt64(acceptor.promise.node.rawValue))
@@ -25,7 +26,8 @@ enum LedgerChecksum {
         return Checksum.combine(state, identity.origin.hash)
     }
 
-    /// All arguments ascend: genesis by node, the configurations by number, the settings by slot.
+    /// The checksum over the group's members and settings. It depends on the order, so the arguments must be sorted: `genesis` by node,
+    /// `configurations` by number, `settings` by slot.
     static func of(genesis: [Configuration.Member], configurations: [ChosenConfiguration], settings: [StoredSettings.Row]) -> UInt64 {
         // Without any members the checksum is 0, so that a new ledger's row needs no special case.
         var state: UInt64 = 0

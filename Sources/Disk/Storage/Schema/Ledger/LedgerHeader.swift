@@ -1,13 +1,14 @@
 import DecreeSQLite
 
-/// All that a ledger holds besides its log, checked against its checksums. A start and every tool read it through this type.
+/// Everything that a ledger holds besides its log, verified against its checksums. A node's start and every tool read a ledger through this
+/// type, so that all make the same checks.
 struct LedgerHeader: Sendable {
     let identity: Identity
     let acceptor: Acceptor
     let group: GroupRecord
     let segmentMap: SegmentMap
 
-    /// Nil if the ledger is new.
+    /// Reads and verifies the header. Returns nil if the ledger is new, with neither an identity nor an acceptor row.
     init?(_ connection: borrowing Connection) throws(StorageError) {
         let identity = try Identity.read(connection)
         let acceptor = try Acceptor.read(connection)
@@ -20,7 +21,8 @@ struct LedgerHeader: Sendable {
         let members = try Members.checksum(connection)
         guard acceptor.membersChecksum == members else { throw Members.damage(connection.path) }
         segmentMap = try SegmentMap.read(connection)
-        // A tool reads a file of release 0.1.0 without an upgrade.
+        // Verify the recorded starts too, if there are any. A file of release 0.1.0, which a tool reads without an upgrade, lacks these
+        // tables.
         guard try connection.hasTable("starts") else { return }
         _ = try StoredStarts.read(connection)
         _ = try StoredPeers.read(connection)

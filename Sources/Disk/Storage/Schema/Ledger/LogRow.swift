@@ -2,15 +2,17 @@ import DecreeInvariants
 import DecreePaxos
 import DecreeSQLite
 
-/// One row of the ledger's `log_rows`, and how it is checked.
+/// Writes, reads and verifies the rows of the ledger's `log_rows`. Each row holds one log entry and its checksum.
 enum LogRow {
-    /// The view `log` has the same columns.
+    /// The columns that hold an entry. The view `log` has the same ones.
     static let columns = "slot, ballot_round, ballot_node, stamp, kind, payload, checksum"
 
-    /// The place is the row id, so this replaces the row that is there. If the new row has the same size, it stays in the same page.
+    /// The SQL that writes an entry. The column `place` is the row id, so this replaces any row that is there. A new row of the same size
+    /// stays in the same page.
     static let write = "INSERT OR REPLACE INTO log_rows (\(columns), place) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)"
 
-    /// Reads from a place on, without an upper bound. If rows are not in the order of their places, the file is damaged, and a bound could hide that.
+    /// The SQL that reads the rows from a row id on. It has no upper bound on purpose: rows that are out of order show that the file is
+    /// damaged, and a bound could hide them.
     static let read = "SELECT \(columns), place FROM log_rows WHERE place >= ?1 ORDER BY place"
 
     static let deleteIfLong = "DELETE FROM log_rows WHERE place = ?1 AND length(payload) >= ?2"
@@ -32,7 +34,7 @@ enum LogRow {
         }
     }
 
-    /// The current row of a query for `columns`. Nil if the row is damaged.
+    /// Decodes the current row of a query for `columns`. Returns nil if the row is damaged.
     static func entry(_ row: borrowing Statement) -> SlottedEntry? {
         let slot = Slot(row.unsigned(0))
         guard let node = UInt16(exactly: row.integer(2)), let kind = UInt8(exactly: row.integer(4)),

@@ -6,18 +6,18 @@ enum LogFinding {
     case row(SlottedEntry)
     /// The row of an older slot, which was compacted and not written over yet. The slot itself has no row.
     case leftover
-    /// Neither of these. If the row is sound but belongs elsewhere, `misplaced` is its slot.
+    /// The row is neither the slot's entry nor a compacted leftover. If it is intact but lies at the wrong row id, `misplaced` is its slot.
     case damaged(misplaced: Slot?)
 }
 
 /// Reads the rows of a segment.
 extension SegmentMap {
-    /// Scans the places of a segment from the place of `slot` on, ascending. For each place with a row it calls `found` with the slot that belongs
-    /// there. It stops when `found` returns false.
+    /// Scans a segment's rows in ascending order, starting at the row id of `slot`. For each row it calls `found` with the slot that
+    /// belongs at that row id, until `found` returns false.
     ///
-    /// A row counts as a leftover only if its checksum holds for a slot that has been compacted. Otherwise an accepted entry could seem absent
-    /// because a disk has changed its slot. It could also seem absent because a disk has changed a place: SQLite searches by place, and may then miss
-    /// the rows that follow. So the scan checks the order of the places too.
+    /// Damage must never make an accepted entry seem absent. A disk may have changed a row's slot, so a row counts as a leftover only if
+    /// its checksum holds and its slot has been compacted. A disk may also have changed a row id, which can make SQLite's search miss the
+    /// rows that follow, so the scan checks that the row ids ascend.
     func scan(
         _ segment: Segment, from slot: Slot, compactedUpTo: Slot, with rows: borrowing Statement,
         _ found: (Slot, LogFinding) throws(StorageError) -> Bool
@@ -66,7 +66,8 @@ extension SegmentMap {
         return fits && slotted.slot <= compactedUpTo ? .leftover : .damaged(misplaced: slotted.slot)
     }
 
-    /// The current row is the first one after a segment. It has to be in its own place, and the row after it has to have a higher place.
+    /// Checks the first row beyond a segment, which may be a row of the segment whose id was damaged. Returns the damage, or nil if the row
+    /// lies where its slot belongs and the next row has a higher id.
     private func behind(_ place: Int64, _ compactedUpTo: Slot, _ row: borrowing Statement) throws(StorageError) -> LogFinding? {
         if let slotted = LogRow.entry(row), slotted.slot > compactedUpTo, self.place(of: slotted.slot) != place {
             return .damaged(misplaced: slotted.slot)

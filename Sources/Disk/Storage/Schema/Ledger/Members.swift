@@ -26,13 +26,14 @@ enum Members {
         return found
     }
 
-    /// Ascending by number.
+    /// Returns the chosen configurations, ascending by number. Throws if a row holds an invalid value.
     static func configurations(_ connection: borrowing Connection) throws(StorageError) -> [ChosenConfiguration] {
         guard let found = try configurationRows(connection) else { throw damage(connection.path) }
         return found
     }
 
-    /// The checksum over the rows as stored. Nil if a row holds values that no version writes.
+    /// Computes the checksum over the stored rows of `genesis`, `configurations` and `replicated_settings`. Returns nil if a row holds an
+    /// invalid value.
     static func checksum(_ connection: borrowing Connection) throws(StorageError) -> UInt64? {
         guard let genesis = try genesisRows(connection), let configurations = try configurationRows(connection),
             let settings = try StoredSettings.rows(connection)

@@ -3,11 +3,12 @@ import DecreeInvariants
 import DecreePaxos
 import DecreeSQLite
 
-/// Maps slots to places: the ledger's `log_places` and `log_segments`. A place is a row's position in the file, its row id.
+/// Maps the log's slots to row ids, so that new entries overwrite compacted ones and SQLite neither allocates nor frees pages. It is stored
+/// in the ledger's `log_places` and `log_segments`. The schema calls a row id a `place`.
 ///
-/// A segment is a fixed number of consecutive slots. Its rows are next to each other, at the segment's position. Once a whole segment has been
-/// compacted, it loses its position, and the next new segment takes that. The new rows are written over the old ones, in the same pages, so that no
-/// pages are allocated or freed.
+/// A segment is a fixed number of consecutive slots. A position is a block of as many consecutive row ids, which holds one segment. Once a
+/// whole segment has been compacted, its position is free for the next new segment. A free position is stale while it still has the old
+/// rows.
 struct SegmentMap: Hashable, Sendable {
     struct Segment: Hashable, Sendable {
         let number: Int64
@@ -16,16 +17,16 @@ struct SegmentMap: Hashable, Sendable {
 
     /// The number of slots in a segment. It stays the same for as long as the file exists.
     let slots: Int64
-    /// Ascending by number.
+    /// The segments that have a position, ascending by number.
     private(set) var segments: [Segment] = []
     /// Free positions that still have obsolete rows.
     private(set) var stale: Set<Int64> = []
-    /// The first segment may be compacted in part. Its rows up to this slot have been deleted.
+    /// The last slot whose row has been deleted from the first segment. That segment may be partly compacted, and then keeps its position.
     private(set) var deletedUpTo = Slot.none
 
     static let slotsMax: Int64 = 1 << 20
-    /// This many free positions may have rows in any case, and otherwise twice as many as there are used ones. Each time a busy log's table has made
-    /// a batch durable, the log compacts about as many segments as it keeps, and needs their positions again before the next batch.
+    /// This many stale positions may always keep their rows. A busy log may keep twice as many as it has segments: each time the table has
+    /// made a batch durable, the log compacts about as many segments as it keeps, and needs their positions again before the next batch.
     static let staleKept = 8
     /// The limit of a segment's number and position, which no log ever reaches.
     private static let numberMax: Int64 = 1 << 40
@@ -35,7 +36,7 @@ struct SegmentMap: Hashable, Sendable {
         self.slots = Int64(slots)
     }
 
-    /// Nil if the values are not what was written.
+    /// Builds the map from stored values. Returns nil if they are out of range, or if two segments share a position.
     private init?(slots: Int64, segments: [Segment]) {
         guard slots > 0, slots <= Self.slotsMax else { return nil }
         let bounds = 0..<Self.numberMax
@@ -46,7 +47,7 @@ struct SegmentMap: Hashable, Sendable {
         self.segments = segments
     }
 
-    // MARK: Slots and places
+    // MARK: Slots and row ids
 
     func number(of slot: Slot) -> Int64 { Int64(clamping: slot.rawValue) / slots }
 
@@ -60,7 +61,7 @@ struct SegmentMap: Hashable, Sendable {
 
     func place(of slot: Slot, in segment: Segment) -> Int64 { segment.position * slots + Int64(clamping: slot.rawValue) % slots }
 
-    /// Nil if no row of the slot's segment was ever written, or if all of them are compacted.
+    /// Returns the slot's row id, or nil if its segment has no position: none of its rows was ever written, or all of them are compacted.
     func place(of slot: Slot) -> Int64? {
         let index = index(of: number(of: slot))
         guard index < segments.endIndex, segments[index].number == number(of: slot) else { return nil }
@@ -72,7 +73,7 @@ struct SegmentMap: Hashable, Sendable {
 
     /// The index of the first segment with this number or a higher one.
     private func index(of number: Int64) -> Int {
-        // The newest segment is almost always the one.
+        // Try the newest segment before the binary search, since almost all lookups are for it.
         guard let last = segments.last, last.number >= number else { return segments.endIndex }
         if last.number == number { return segments.endIndex - 1 }
         var low = segments.startIndex
@@ -86,8 +87,8 @@ struct SegmentMap: Hashable, Sendable {
 
     // MARK: Changes
 
-    /// The slot's place. If the slot's segment has no position yet, it gets the lowest free one.
-    /// `reuse` gets the places of that position if they still have obsolete rows.
+    /// Returns the row id at which to write a slot. If the slot's segment has no position yet, it gets the lowest free one. If that
+    /// position still has compacted rows, `reuse` is first called with its row ids.
     mutating func take(_ slot: Slot, reuse: (Range<Int64>) throws(StorageError) -> Void) throws(StorageError) -> Int64 {
         let number = number(of: slot)
         let index = index(of: number)
@@ -110,10 +111,12 @@ struct SegmentMap: Hashable, Sendable {
     /// Whether compacted rows remain in the file: in a free position, or in the compacted part of the first segment.
     func hasDead(compactedUpTo: Slot) -> Bool { !stale.isEmpty || deadInFirst(compactedUpTo) != nil }
 
-    /// Whether more compacted rows remain than a log that grows again would soon write over. An idle log needs few of them.
+    /// Whether there are more stale positions than new entries would soon overwrite, so that some should be deleted. A log that has long
+    /// been idle keeps fewer.
     func hasManyStale(isLongIdle: Bool) -> Bool { stale.count > (isLongIdle ? Self.staleKept : max(Self.staleKept, 2 * segments.count)) }
 
-    /// The next places that hold obsolete rows. The highest position comes first, since new segments use the lowest first.
+    /// Returns the next range of row ids with compacted rows, or nil if there is none. The highest stale position comes first, since new
+    /// segments reuse the lowest ones.
     func dead(compactedUpTo: Slot) -> Range<Int64>? {
         stale.max().map(places) ?? deadInFirst(compactedUpTo)
     }
@@ -123,14 +126,15 @@ struct SegmentMap: Hashable, Sendable {
         return first.position * slots..<place(of: compactedUpTo, in: first) + 1
     }
 
-    /// Records that `places`, which `dead` returned, have no rows any more.
+    /// Records that the rows of a range from `nextRowIDsToDelete` have all been deleted.
     mutating func deleted(_ places: Range<Int64>, compactedUpTo: Slot) {
         if stale.remove(places.lowerBound / slots) == nil { deletedUpTo = compactedUpTo }
     }
 
     // MARK: The file
 
-    /// Throws if the map is not what this program wrote. With a wrong map, an accepted row could go unnoticed because its place is unknown.
+    /// Reads the map, and throws if it is damaged. With a wrong map, an accepted entry would be looked for at the wrong row id, and seem
+    /// absent.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> SegmentMap {
         guard let found = try checked(connection) else { throw .ledgerDamaged(connection.path, damage) }
         return found
@@ -138,7 +142,7 @@ struct SegmentMap: Hashable, Sendable {
 
     static let damage = "the index of the log's segments is not what this program wrote"
 
-    /// Nil if the rows are not what was written.
+    /// Reads the map. Returns nil if it is missing, invalid or does not match its checksum.
     static func checked(_ connection: borrowing Connection) throws(StorageError) -> SegmentMap? {
         guard let found = try row(connection), let segmentMap = found.map, segmentMap.checksum == found.checksum else { return nil }
         return segmentMap
@@ -153,14 +157,15 @@ struct SegmentMap: Hashable, Sendable {
         return (SegmentMap(slots: row.integer(0), segments: segments), row.unsigned(1))
     }
 
-    /// Part of the disk format: it must never change.
+    /// The checksum that `log_places` stores for the map. It is part of the disk format and must never change.
     private var checksum: UInt64 {
         segments.reduce(Checksum.combine(UInt64(slots), UInt64(segments.count))) { state, segment in
             Checksum.combine(Checksum.combine(state, UInt64(segment.number)), UInt64(segment.position))
         }
     }
 
-    /// Call it inside a transaction. `old` is the map that the file holds.
+    /// Writes the differences from `old`, the map that the file holds, and the new checksum. The caller's transaction makes the segments
+    /// and their checksum change together.
     func write(over old: SegmentMap, _ connection: borrowing Connection) throws(StorageError) {
         let kept = Set(old.segments).intersection(segments)
         for segment in old.segments where !kept.contains(segment) {
@@ -175,7 +180,7 @@ struct SegmentMap: Hashable, Sendable {
         try row.run()
     }
 
-    /// Completes a ledger whose rows a migration has just given their places. A map that can't be right gets no checksum, and is refused when the
+    /// Stores the map's checksum after the migration that introduced the map. An invalid map gets no checksum, and so is refused when the
     /// ledger is opened.
     static func fill(_ connection: borrowing Connection) throws(StorageError) {
         guard let segmentMap = try row(connection)?.map else { return }

@@ -2,13 +2,15 @@ import DecreeHashing
 import DecreePaxos
 import DecreeSQLite
 
-/// The rows of `starts`: this replica's starts, which peers may remember.
+/// Reads and writes the ledger's `starts`: one row for each start of this replica. If a peer remembers a start that is not among them, this
+/// directory is an older copy (docs/internals/rollback.md).
 enum StoredStarts {
-    /// How many starts the ledger keeps. It can't check what a peer remembers of an older one. It then believes the peer, and this replica stops
-    /// voting.
+    /// How many starts the ledger keeps. If a peer remembers an older start, the replica can't check it. It then assumes that its directory
+    /// was rolled back, and stops voting.
     static let keptMax: UInt64 = 10_000
 
-    /// Call it inside the transaction that counts the boot.
+    /// Records a start, and deletes those beyond `startsKeptMax`. It is part of the transaction that increments the boot count in
+    /// `identity`, so that the two always agree.
     static func add(_ boot: Boot, _ connection: borrowing Connection) throws(StorageError) {
         let insert = try connection.prepare("INSERT OR REPLACE INTO starts (boot, number, checksum) VALUES (?1, ?2, ?3)")
         try insert.run(with: boot.count, Int64(boot.number), checksum(boot))
@@ -16,7 +18,7 @@ enum StoredStarts {
         try connection.execute("DELETE FROM starts WHERE boot <= \(boot.count - keptMax)")
     }
 
-    /// Ascending.
+    /// Returns the recorded starts, oldest first. Throws if a row is damaged.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> [Boot] {
         let starts: [Boot]? = try connection.checkedRows("SELECT boot, number, checksum FROM starts ORDER BY boot") { row in
             guard let count = row.count(0), let number = UInt32(exactly: row.integer(1)) else { return nil }
@@ -27,7 +29,7 @@ enum StoredStarts {
         return starts
     }
 
-    /// Adds the row of a ledger that has only counted its boots so far.
+    /// Completes the row that the migration to `starts` has made for the last boot. Older releases drew no random number, so it gets 0.
     static func fill(_ connection: borrowing Connection) throws(StorageError) {
         guard let boot = try connection.integer("SELECT boot FROM starts") else { return }
         try add(Boot(count: UInt64(boot), number: 0), connection)
@@ -36,7 +38,7 @@ enum StoredStarts {
     private static func checksum(_ boot: Boot) -> UInt64 { Checksum.combine(boot.count, UInt64(boot.number)) }
 }
 
-/// The rows of `peer_starts`: what this replica remembers of its peers.
+/// Reads and writes the ledger's `peer_starts`: the last known start of each peer, and the highest ballot that was promised to it.
 enum StoredPeers {
     static func write(_ memory: PeerMemory, _ connection: borrowing Connection) throws(StorageError) {
         let statement = try connection.prepare(
@@ -50,7 +52,7 @@ enum StoredPeers {
             memory.promised.round, checksum(memory))
     }
 
-    /// Ascending by node.
+    /// Returns what is remembered of each peer, ascending by node. Throws if a row is damaged.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> [PeerMemory] {
         let damage = "what it remembers of its peers is not what this program wrote"
         let peers = try connection.checkedRows(
@@ -76,7 +78,8 @@ enum StoredPeers {
     }
 }
 
-/// The row of `older_copy`: the node that remembers more of this replica than its directory holds.
+/// Reads and writes the ledger's `older_copy`. Its row names the peer that has shown this directory to be rolled back, by remembering a
+/// later state of this replica.
 enum StoredReporter {
     static func write(_ reporter: NodeID, _ connection: borrowing Connection) throws(StorageError) {
         try connection.execute(

@@ -1,7 +1,7 @@
 import DecreeSQLite
 import DecreeShardState
 
-/// The table's `absent_keys`.
+/// The SQL table `absent_keys`: the keys that did not exist when a client ran `WATCH` on them, and have not been written since.
 enum AbsentKeyTable: MachineTable {
     static let damage = "the row of a watched key does not match its checksum"
 

@@ -1,7 +1,7 @@
 import DecreeSQLite
 import DecreeShardState
 
-/// The table's `deferred`.
+/// The SQL table `deferred`: the long commands that are applied in steps, and the commands that wait for them.
 enum DeferredTable: MachineTable {
     static let damage: String = "the row of a deferred command does not match its checksum"
 

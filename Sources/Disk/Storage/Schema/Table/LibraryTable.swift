@@ -2,7 +2,8 @@ import DecreeRows
 import DecreeSQLite
 import DecreeShardState
 
-/// The table's `function_libraries`. There are few, and they seldom change, so all are written at each change.
+/// The SQL table `function_libraries`: the libraries of `FUNCTION LOAD`. There are few, and they seldom change, so each change rewrites all
+/// of them.
 enum LibraryTable: MachineTable {
     static let damage: String = "a function library does not match its checksum"
 

@@ -2,7 +2,7 @@ import DecreeRows
 import DecreeSQLite
 import DecreeShardState
 
-/// An SQL table with a part of the state machine. It is small, and is read whole when the file is opened.
+/// An SQL table that stores some of the state machine's data other than keys. It is small, and is read whole when the file is opened.
 protocol MachineTable {
     associatedtype Contents
 
@@ -22,18 +22,18 @@ extension MachineTable {
     }
 }
 
-/// What the file has of the state machine, once the batch in flight is written.
+/// Remembers what the small tables will contain once the batch in flight is written, so that the next batch writes only the differences.
 struct MachineTables: Sendable {
     struct Changes: Sendable {
         let sessions: SessionChanges
         fileprivate let absentKeys: [(checksum: UInt64, version: UInt64?)]
         fileprivate let deferred: [DeferredCommands.Record]
         fileprivate let parts: TransactionParts.Changes
-        /// Libraries and transfers are written whole, if any has changed.
+        /// All libraries, or nil if none has changed. Libraries and transfers are rewritten whole at each change.
         fileprivate let libraries: [FunctionLibrary]?
         fileprivate let transfers: [KeyTransfer]?
 
-        /// Writes all but the sessions, whose statements the file keeps.
+        /// Writes all changes except those of the sessions. `SessionTable` writes these, with statements that stay prepared.
         func write(_ connection: borrowing Connection) throws(StorageError) {
             try AbsentKeyTable.write(absentKeys, connection)
             try DeferredTable.write(deferred, connection)
@@ -66,13 +66,14 @@ struct MachineTables: Sendable {
             transfers: exchange(&transfers, with: machine.transfers) == machine.transfers ? nil : machine.transfers.all)
     }
 
-    /// The SQL for `state.machine_hash`. It adds 40 bits of each checksum, since SQLite refuses a sum that overflows. This is part of
-    /// the disk format.
+    /// The SQL expression for `state.machine_hash`, the sum of the row checksums of all small tables. It adds only the upper 40 bits of
+    /// each, since SQLite refuses a sum that overflows. This is part of the disk format.
     static let hash: String = [
         "sessions", "absent_keys", "deferred", "transaction_parts", "transaction_floor", "function_libraries", "key_transfers",
     ].map { "(SELECT ifnull(sum(checksum >> 24), 0) FROM \($0))" }.joined(separator: " + ")
 
-    /// Each change of these tables outside of a batch ends with this.
+    /// Recomputes `state.machine_hash`, if the file has that column. A batch does so itself, but any other change of the small tables must
+    /// end with this call.
     static func writeHash(_ connection: borrowing Connection) throws(StorageError) {
         if try hasHash(connection) { try connection.execute("UPDATE state SET machine_hash = \(hash)") }
     }

@@ -2,11 +2,13 @@ import DecreeRows
 import DecreeSQLite
 import DecreeShardState
 
-/// The table's `transaction_parts`, `transaction_locks` and `transaction_floor`.
+/// The SQL tables that hold this shard's records as a participant of cross-shard transactions: `transaction_parts`, `transaction_locks` and
+/// `transaction_floor`.
 enum PartTable: MachineTable {
     static let damage: String = "the row of a transaction across shards does not match its checksum"
 
-    /// A transaction may lock more keys than a reader needs to see.
+    /// The most locks of one transaction that `transaction_locks` lists. That table is only for people who query the file, so it need not
+    /// be complete.
     private static let shownLocksMax: Int = 10_000
 
     static func write(_ changes: TransactionParts.Changes, _ connection: borrowing Connection) throws(StorageError) {

@@ -2,18 +2,19 @@ package import DecreePaxos
 import DecreeSQLite
 package import DecreeShardState
 
-/// The table's `refusals`. The log has no outcomes, so `decree sql` needs these to tell which of its commands have happened.
+/// The SQL table `refusals`: the recent log entries whose commands had no effect. The log records no outcomes, so `decree sql` needs this
+/// table to tell which logged commands took effect.
 package struct RefusalTable {
     typealias Row = (slot: Slot, refusal: RefusedCommands)
 
-    /// Twice what a log keeps by default.
+    /// For how many of the newest slots the refusals are kept: twice as many as a log keeps by default.
     private static let slotsKept = 131_072
 
-    /// Up to this slot an entry may have been refused without a record.
+    /// The last slot for which the table may be incomplete: an entry up to here may have been refused without having a row.
     package let unknownUpTo: Slot
     private var refusals: [Slot: RefusedCommands]
 
-    /// For a replay, which meets all refusals itself.
+    /// Creates an empty table for a replay of the log, which adds each refusal as it applies the entry.
     package init() {
         unknownUpTo = .none
         refusals = [:]

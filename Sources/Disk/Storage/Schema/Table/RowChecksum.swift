@@ -22,7 +22,7 @@ package enum RowChecksum {
             value, seed: seed(id: id, key: key, kind: kind, createdSlot: createdSlot, modifiedSlot: modifiedSlot, expiresAt: expiresAt))
     }
 
-    /// What a row's checksum has before its value.
+    /// Returns the checksum of all of a row's columns except its value. It is the seed for the checksum of the value.
     static func seed(id: UInt64, key: Key, kind: Int64, createdSlot: UInt64, modifiedSlot: UInt64, expiresAt: UInt64?) -> UInt64 {
         var state = Checksum.combine(id, UInt64(bitPattern: kind))
         state = Checksum.combine(state, createdSlot)
@@ -49,10 +49,11 @@ package enum RowChecksum {
 
     static func of(part bytes: [UInt8]) -> UInt64 { Checksum.of(bytes, seed: 2) }
 
-    /// 0 for a table that has no floor yet.
+    /// The checksum of the `transaction_floor` row. The floor 0 stands for no row, and so adds 0 to the table's hash.
     static func of(floor: UInt64) -> UInt64 { floor == 0 ? 0 : Checksum.combine(3, floor) }
 
-    /// The table's hash. `rowsHash` is the sum over the rows of its keys.
+    /// Returns the hash of the whole table: `rowsHash`, the sum over the keys' rows, plus the checksums of all other data of the state
+    /// machine.
     package static func of(_ machine: StateMachine, over rowsHash: UInt64) -> UInt64 {
         let absentKeys = machine.absentKeys.versions.reduce(rowsHash) { $0 &+ of(absentKey: $1.key, version: $1.value) }
         let deferred = machine.deferred.checksums.reduce(absentKeys) { $0 &+ Checksum.combine($1.value, $1.key) }

@@ -1,7 +1,8 @@
 import DecreeSQLite
 import DecreeShardState
 
-/// The table's `sessions`. They are written in the same transaction as the rows that their commands changed.
+/// The SQL table `sessions`, which lets a retried write take effect only once. A session's row is written in the same transaction as the
+/// rows that its commands changed.
 struct SessionTable: ~Copyable {
     private let upsert: Statement
     private let delete: Statement
@@ -25,7 +26,8 @@ struct SessionTable: ~Copyable {
         for id in changes.removed { try delete.run(with: id.rawValue) }
     }
 
-    /// Throws if a row is damaged. A session that has forgotten what it applied would apply it again.
+    /// Returns all sessions. Throws if a row is damaged, since a session that has forgotten which commands it applied would apply a retry
+    /// again.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> [SessionRecord] {
         let rows = try self.rows(connection)
         if let damaged = rows.first(where: { RowChecksum.of($0.record) != $0.checksum }) {

@@ -11,28 +11,29 @@ struct TableState: Hashable {
     var appliedUpTo = Slot.none
     var keyCount: UInt64 = 0
     var others = OtherDatabases()
-    /// Nil for a file of an older release that is read without an upgrade.
+    /// The counts of the keys' TTLs. They are nil for a file of an older release that is read without an upgrade.
     var ttlCounts: TTLCounts? = TTLCounts()
     var largestID: UInt64 = 0
     /// The sum of the checksums of the keys' rows.
     var rowsHash: UInt64 = 0
     /// The stamp of the entry at `appliedUpTo`.
     var stamp = Stamp.zero
-    /// The table came from a peer, and no quorum has been found to have the same since.
+    /// Whether the table was copied from a peer, and no comparison of hashes has shown since that a quorum has the same contents.
     var isCopy = false
     /// The log's time at `appliedUpTo`, in milliseconds since 1970.
     var time: UInt64 = 0
 
-    /// The ledger vouches for the owner, and the rows for their hash. This is part of the disk format, and must never change.
+    /// The checksum of the row. It leaves out the owner and `rowsHash`, which are verified against the ledger and the keys' rows. This is
+    /// part of the disk format, and must never change.
     private var checksum: UInt64 {
         let numbers = [appliedUpTo.rawValue, keyCount, largestID, stamp.rawValue, time].reduce(0, Checksum.combine)
         return Checksum.of(Array("\(others)/\(ttlCounts?.description ?? "")".utf8), seed: numbers)
     }
 
-    /// Nil if the file has no such row yet, because nothing was ever applied to it.
+    /// Returns the `state` row, or nil if the file has none yet because nothing was ever applied to it. Throws if the row is damaged.
     static func read(_ connection: borrowing Connection) throws(StorageError) -> TableState? {
         guard let found = try unchecked(connection) else { return nil }
-        // No checksum covers the id, but with another one SQLite would refuse the next update.
+        // Check the row's id too. No checksum covers it, and if it is not 1, SQLite would refuse the next update.
         guard found.isIntact, try connection.integer("SELECT id FROM state") == 1 else {
             throw .damaged(connection.path, "the state row is not what this program wrote")
         }
@@ -41,7 +42,7 @@ struct TableState: Hashable {
 
     /// The row as stored, and whether it matches its checksum. Nil if there is no row.
     static func unchecked(_ connection: borrowing Connection) throws(StorageError) -> (state: TableState, isIntact: Bool)? {
-        // A snapshot of an older release lacks some columns, and is read without an upgrade.
+        // Select NULL for the columns that the file lacks, since a snapshot of an older release is read without an upgrade.
         let present = try connection.rows("SELECT name FROM pragma_table_info('state')") { $0.text(0) }
         let newer = ["is_copy", "time", "other_databases", "ttl_counts", "state_checksum"].map { present.contains($0) ? $0 : "NULL" }
         let row = try connection.prepare(
@@ -70,10 +71,11 @@ struct TableState: Hashable {
         try connection.prepare("UPDATE state SET state_checksum = ?1").run(with: state.checksum)
     }
 
-    /// Counts the TTLs of a table that has not kept these counts so far.
+    /// Computes `ttl_counts` from the keys' rows, after the migration that added that column.
     static func fillTTLCounts(_ connection: borrowing Connection) throws(StorageError) {
         var counts = TTLCounts()
-        // The index costs a random page for each row. Unless few rows have a TTL, one pass through the table reads much less.
+        // Use the expiry index only if few rows have a TTL. It costs a random page read for each row, so otherwise a full scan reads much
+        // less.
         let areFew: Bool =
             try connection.integer("SELECT 16 * count(*) < (SELECT key_count FROM state) FROM key_values WHERE expires_at IS NOT NULL") == 1
         let source: String = areFew ? "key_values" : "key_values NOT INDEXED"
@@ -88,9 +90,10 @@ struct TableState: Hashable {
         try update.run()
     }
 
-    /// Throws unless this is the state of the table that a ledger names.
+    /// Throws unless the owner, incarnation and generation equal those of `expected`, which come from the ledger.
     func check(isOf expected: TableState, path: String) throws(StorageError) {
-        // No other replica has this incarnation, so another owner beside it is damage.
+        // Report the file as another replica's only if its incarnation differs too. Incarnations are unique, so a different owner with the
+        // same incarnation is damage.
         if incarnation != expected.incarnation { try owner.check(expected.owner, path: path) }
         guard owner == expected.owner, incarnation == expected.incarnation, generation == expected.generation else {
             throw StorageError(
@@ -121,6 +124,7 @@ struct TableState: Hashable {
         try statement.run(with: incarnation.description, generation, Int64(isCopy ? 1 : 0), from: 6)
     }
 
+    /// The SQL that `update(with:)` runs.
     static let update = """
         UPDATE state SET applied_up_to = ?1, key_count = ?2, largest_id = ?3, rows_hash = ?4, stamp = ?5, is_copy = ?6, time = ?7,
             other_databases = ?8, ttl_counts = ?9, state_checksum = ?10, machine_hash = \(MachineTables.hash)

@@ -2,7 +2,8 @@ import DecreeRows
 import DecreeSQLite
 import DecreeShardState
 
-/// The table's `key_transfers`. There are few, and all are written at each change.
+/// The SQL table `key_transfers`: the ranges of keys that are moving to or from this shard. There are few, so each change rewrites all of
+/// them.
 enum TransferTable: MachineTable {
     static let damage: String = "the row of a transfer of keys does not match its checksum"
 
@@ -14,7 +15,7 @@ enum TransferTable: MachineTable {
             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
             """)
         for transfer in transfers {
-            // A parameter that is not bound is NULL.
+            // A range without an upper bound leaves `end_key` unbound, which stores NULL.
             try transfer.keys.upper?.bind(to: insert, at: 8)
             try insert.run(
                 with: transfer.link.number, transfer.keys.lower, Int64(transfer.stage.rawValue), transfer.attempt, transfer.slotsBefore,
@@ -24,7 +25,7 @@ enum TransferTable: MachineTable {
 
     static func rows(_ connection: borrowing Connection) throws(StorageError) -> [KeyTransfer]? {
         guard try connection.hasTable("key_transfers") else { return [] }
-        // A backup may have the format of an earlier release.
+        // A backup from an earlier release may lack the column `copy`.
         let hasCopy: Bool = try connection.integer("SELECT count(*) FROM pragma_table_info('key_transfers') WHERE name = 'copy'") == 1
         let select =
             "SELECT receiver, first_key, end_key, stage, attempt, slots_before, checksum, \(hasCopy ? "copy" : "NULL") FROM key_transfers"
