@@ -3,14 +3,15 @@ package import DecreePaxos
 package import DecreeRows
 package import DecreeShardState
 
-/// Reports each change of one key while a tool replays a log. It goes by what the state machine writes, so it knows no command.
+/// Reports each change of one key while a tool replays a log. It observes the rows that the state machine writes, so it needs no knowledge
+/// of individual commands.
 package final class KeyWatch {
-    /// The entry with which a command has entered the log. A later one may carry it out.
+    /// The log entry that first contained a command. A deferred command, or a transaction across shards, takes effect at a later entry.
     package struct Origin {
         package let slot: Slot
         package let stamp: Stamp
         package let session: SessionID
-        /// The entry's writes are separate commands, and no transaction.
+        /// Whether the entry holds several independent commands, as opposed to one command or one transaction.
         package let isShared: Bool
 
         package init(slot: Slot, stamp: Stamp, of command: SessionCommand?) {
@@ -23,30 +24,32 @@ package final class KeyWatch {
 
     package struct Change {
         package let origin: Origin
-        /// The entry that was being applied.
+        /// The slot at which the change took effect. For a deferred command it is later than the origin's slot.
         package let appliedAt: Slot
         package let mutation: Mutation
-        /// The shard's time.
+        /// The shard's time at the change, in milliseconds since 1970.
         package let time: UInt64
         package let elements: [ElementChange]
     }
 
-    /// The rows include what has expired and is not removed yet. The change is nil for the state with which the replay begins.
+    /// The callback that receives a change and the rows after it. The change is nil for the state with which the replay begins. The rows
+    /// still show what has expired and has not been removed yet.
     package typealias Report = (Change?, any ReadableRows) throws -> Void
 
     private let key: Key
     private let report: Report
     private var entry = Origin(slot: .none, stamp: .zero, of: nil)
-    /// While a key moves, only one of the two shards that have its row serves it.
+    /// Whether this shard serves the key. While a key moves, two shards have its row, and only the one that serves it reports changes.
     private var isServed = false
     private var hasRow = false
     private var hasBegun = false
-    /// The origins of deferred commands and of commits, by their slots.
+    /// The origins of deferred commands and of commits, by the slots under which their writes are reported.
     private var origins: [Slot: Origin] = [:]
     private var prepares: [TransactionID: Origin] = [:]
-    /// The last flush of the key's database that has begun to run in steps. A later entry hides its rows.
+    /// The origin of the last flush of the key's database that runs in steps. The key disappears only at a later entry, and that change is
+    /// attributed to this origin.
     private var flush: Origin?
-    /// A command that runs in steps has changed the key, and is not complete.
+    /// What a command that runs in steps has changed of the key so far. It is reported as one change when the command completes.
     private var unfinished: (slot: Slot, elements: [ElementChange])?
 
     package init(_ key: Key, report: @escaping Report) {
@@ -86,7 +89,7 @@ package final class KeyWatch {
     func didApply(_ mutation: Mutation, _ outcome: Outcome, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows) throws {
         let isDeferred = if case .failed(.deferred) = outcome { true } else { false }
         if isDeferred { origins[entry.slot] = origins[entry.slot] ?? entry }
-        // A command that runs in steps has reported its first one.
+        // Skip a deferred command whose first step has already been recorded, or it would be reported as complete.
         if !isDeferred || unfinished == nil { try wrote(mutation, at: entry.slot, isLast: true, &rows) }
         if hasRow, isServed, !rows.memory.flushed.isEmpty, try !hasRow(in: rows) {
             try send(.write(Flush(database: DecreeRows.Database(of: key))), from: flush ?? entry, [], rows)

@@ -2,7 +2,8 @@ import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
 
-/// A table that is being opened and does not serve yet. It has both halves, the file and what was applied over it, on the thread that opens it.
+/// A table that is being opened and does not serve yet. The opening thread owns both the file and the applied state, which later go to
+/// separate executors.
 struct OpenTable: ~Copyable {
     var file: TableFile
     var applied: AppliedTable
@@ -11,7 +12,7 @@ struct OpenTable: ~Copyable {
         throws(StorageError)
     {
         var file = try TableFile(path: path, checksums: checksums, environment: environment, expected: expected)
-        // A start writes batches before the table has its share of the caches.
+        // Give the writer a cache now, since a start writes batches before the table gets its share of the node's cache budget.
         try file.fitCache(byteCount: environment.batchPageBytes)
         applied = AppliedTable(
             path: path, checksums: checksums, file.state, try file.machine(), isRollingForward: true, environment: environment,
@@ -19,8 +20,8 @@ struct OpenTable: ~Copyable {
         self.file = file
     }
 
-    /// Applies a part of the log again. Its commands are not answered: their clients belonged to an earlier process. Changes that do not
-    /// fit into memory are written into the file.
+    /// Applies log entries again, and writes a batch whenever memory is full. The outcomes are dropped, since the clients belonged to an
+    /// earlier process.
     mutating func replay(_ entries: [SlottedEntry]) throws(StorageError) {
         var rest = entries[...]
         while !rest.isEmpty {
@@ -29,7 +30,7 @@ struct OpenTable: ~Copyable {
         }
     }
 
-    /// Returns how many of the entries have fitted into memory.
+    /// Applies entries until memory is full, and returns how many it has applied.
     @discardableResult mutating func replayUntilFull(_ entries: ArraySlice<SlottedEntry>) throws(StorageError) -> Int {
         var outcomes: [AppliedCommand] = []
         var hashes: [TableHash] = []
@@ -46,7 +47,7 @@ struct OpenTable: ~Copyable {
 }
 
 extension StorageError {
-    /// Describes an obstacle that a start does not wait for any longer.
+    /// Turns the cause of a stall into an error, for a start that has stopped waiting for it.
     fileprivate init(_ stallCause: StallCause, path: String) {
         switch stallCause {
         case .lock: self = .locked(path)

@@ -2,8 +2,8 @@ import DecreeReplica
 import DecreeSQLite
 import Synchronization
 
-/// The one path of all damage to an open table, whichever thread finds it. It records on the disk what the next opening has to do, and
-/// then asks for that opening.
+/// Handles all damage to an open table, whichever thread finds it. It marks the table as suspect on the disk, so that the next opening
+/// checks or rebuilds it. Then it asks the node to reopen the replica.
 final class TableDamage: Sendable {
     private let ledger: LedgerStore
     private let fileSystem: any StorageFileSystem
@@ -18,24 +18,24 @@ final class TableDamage: Sendable {
         table = Mutex((path, checksums))
     }
 
-    /// A snapshot replaces the table.
+    /// Directs later reports to the snapshot file that replaces the table.
     func watch(_ path: String, _ checksums: PageChecksums) { table.withLock { $0 = (path, checksums) } }
 
     var path: String { table.withLock { $0.path } }
 
-    /// `decree verify` leaves a mark. If it can't be read now, the next call tries again.
+    /// Reports the table as suspect if `decree verify` has left a suspect mark. A read error is ignored, since the next call tries again.
     func lookForMark() {
         if let reason = try? SuspectMark(ofTable: path, fileSystem).reason() { suspect(reason) }
     }
 
-    /// Has all rows checked. Only the result decides whether the table is kept.
+    /// Reports the table as suspect, so that the next opening checks all of its rows. The table is kept if it passes that check.
     func suspect(_ reason: String) {
         let (path, checksums) = table.withLock { $0 }
         checksums.recordMismatch(reason)
         report(.damaged(path, reason))
     }
 
-    /// Takes any error that has ended the use of the table.
+    /// Handles an error that has ended the use of the table. Damage reopens the replica; any other error goes to `handlers.failed`.
     func report(_ error: StorageError) {
         let (path, mismatch) = table.withLock { ($0.path, $0.checksums.mismatch) }
         guard error.kind == .damaged else { return handlers.failed(error) }
@@ -43,7 +43,7 @@ final class TableDamage: Sendable {
         ledger.perform(
             { [fileSystem] (file) throws(StorageError) in
                 try SuspectMark(ofTable: path, fileSystem).set(mismatch ?? "a read has failed")
-                // The only copy is never given up unchecked.
+                // The page checksums did not show this damage, so rebuild the table without a check, unless it is the group's only copy.
                 if mismatch == nil, try !GroupRecord.read(file.connection).isAlone { try file.abandonTable(fileSystem) }
             },
             then: { [handlers] _ in handlers.completed(.tableDamaged(mismatch.map { "\(path): \($0)" } ?? error.description)) })

@@ -2,18 +2,20 @@ import DecreeSQLite
 
 /// Keeps a table's caches within its share of the node's memory.
 extension TableStore {
-    /// Less is not worth a walk through the heap.
+    /// If the share shrinks by at least this much, free memory is returned to the system. Less is not worth a walk through the heap.
     private static let releasedBytesMin = 4 << 20
 
+    /// Records that the table is in use, and starts the periodic reviews of its cache share unless they are running.
     func noteUse() {
         guard let share = writer.share, share.noteUse() else { return }
         executor.enqueue { [self] in review(share) }
     }
 
+    /// Recomputes the table's share from its file sizes, resizes the caches, and schedules the next review unless the table is idle.
     private func review(_ share: CacheShare) {
         let before = share.byteCount
         let goesOn = table.perform { (table) throws(StorageError) in
-            // Only the share depends on the sizes. If the disk fails, the next read or write reports it.
+            // Errors are ignored here, since only the share depends on the sizes. If the disk fails, the next read or write reports it.
             let sizes = [table.path, table.path + "-wal"].compactMap { try? environment.fileSystem.byteCount(of: $0) }
             let goesOn = share.review(fileBytes: Int(clamping: sizes.reduce(0, +)))
             try table.fitCaches(byteCount: share.byteCount, isIdle: !goesOn)

@@ -1,15 +1,16 @@
 import DecreePaxos
 import DecreeSQLite
 
-/// The table's part in making and installing snapshots, on its own executor.
+/// The table's side of making and installing snapshots.
 extension TableStore {
-    /// Copies the table, with everything applied by now, to `path`, which is free. It copies in steps, with other work between them. A failure ends
-    /// the copy and nothing else.
+    /// Copies the table, with everything applied by now, to `path`, where no file may exist. It copies in steps, with other work between
+    /// them. A failure ends only the copy: the table stays in use.
     func makeSnapshot(at path: String, then: @escaping @Sendable (Result<TableCopy, SnapshotFailure>) -> Void) {
         writer.executor.enqueue { [self] in copy(.first, to: path, then) }
     }
 
-    /// The file may be seconds behind the table, and the peers forget the hashes of such slots. So the copy ends with a batch of its own.
+    /// Runs one step of the copy, and schedules the next. Before the last step it writes a fresh batch: the file may be seconds behind the
+    /// applied state, and peers would have forgotten their hashes for so old a slot.
     private func copy(_ step: TableBackup.Step, to path: String, _ then: @escaping @Sendable (Result<TableCopy, SnapshotFailure>) -> Void) {
         switch writer.copy(step, to: path) {
         case nil: return
@@ -26,14 +27,14 @@ extension TableStore {
         }
     }
 
-    /// Abandons a table that differs from a quorum's.
+    /// Fails the table as damaged, so that it is rebuilt. This is for a table that differs from a quorum's.
     func giveUp(_ reason: String) {
         executor.enqueue { [self] in
             _ = table.perform { (table) throws(StorageError) -> Void in throw StorageError(.damaged, "\(table.path) \(reason)") }
         }
     }
 
-    /// Pauses the table until `switchOver`, if it is behind a snapshot at `slot`. Work that comes meanwhile waits.
+    /// Pauses the table until `switchOver` if it is behind the snapshot at `slot`. Work that arrives meanwhile waits in the backlog.
     func pause(for slot: Slot, then: @escaping @Sendable (_ isBehind: Bool) -> Void) {
         executor.enqueue { [self] in
             let isBehind = table.perform { (table) throws(StorageError) in
@@ -44,10 +45,11 @@ extension TableStore {
         }
     }
 
-    /// Makes the file at `path`, which the ledger names, the table, and closes the old one. It waits while a lock or a full disk blocks it.
+    /// Replaces the table with the file at `path`, which the ledger already names, and closes the old file. It retries while a lock or a
+    /// full disk blocks it.
     ///
-    /// The table is paused, so it makes no more batches. If the writer still has a batch that waits for a lock or for disk space, that batch goes with the
-    /// old file.
+    /// The table is paused, so it makes no more batches. If the writer still has a batch that waits for a lock or for disk space, that
+    /// batch is dropped with the old file.
     func switchOver(to path: String, checksums: PageChecksums, _ expected: TableState, then: @escaping @Sendable () -> Void) {
         damage.watch(path, checksums)
         writer.switchOver(to: path, checksums: checksums, expected) { [self] state, machine in
@@ -65,7 +67,7 @@ extension TableStore {
         }
     }
 
-    /// Applies rows of the log without answers. Then it reports the slot that the table has reached.
+    /// Applies log entries without reporting their outcomes. Then it passes the slot and the stamp that the table has reached to `then`.
     func replay(_ entries: [SlottedEntry], then: @escaping @Sendable (_ slot: Slot, _ stamp: Stamp) -> Void) {
         executor.enqueue { [self] in
             let isDone = TableWork.call { [self] in

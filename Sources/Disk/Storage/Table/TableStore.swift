@@ -6,8 +6,10 @@ import DecreeSQLite
 package import DecreeShardState
 import Synchronization
 
-/// A replica's table on its own executor. It applies chosen entries in memory, over the file, and answers reads. `TableWriter` writes the file on
-/// another executor. So neither waits for the file, unless a write takes so long that memory fills up.
+/// Runs a replica's table on its own executor: it applies chosen entries, and answers reads. A SQLite transaction for each entry would be
+/// too slow, so changes collect in memory (`AppliedTable`), and `TableWriter` writes them as a *batch* on another executor. Neither entries
+/// nor reads wait for that write, unless it takes so long that memory fills up. Short work runs *inline*, on the caller's thread, and work
+/// that can't run yet waits in the *backlog*.
 package final class TableStore: TablePort, LedgerDependent, Sendable {
     let executor: any StorageExecutor
     let handlers: StorageHandlers
@@ -17,18 +19,21 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     let damage: TableDamage
     private let viewReader: ViewReader
     private let reportsChanges = Atomic(false)
+    /// Copies of the table's `keyCount` and `hasRange`, which other threads read without its lock.
     private let appliedKeyCount = Atomic<UInt64>(0)
     private let hasAppliedRange: Atomic<Bool>
-    /// Whether a flush for `makeDurable` is under way.
+    /// Whether a flush that `makeDurable` has started is in flight.
     private let isFlushing = Atomic(false)
 
     private let isReleasePlanned = Atomic(false)
-    /// Set while the table's thread only polls for pages, and so frees the table within microseconds.
+    /// Set while the table's thread only polls for pages from the disk. It then holds the table's lock for mere microseconds, so an inline
+    /// read may retry that lock.
     private let isPolling = Atomic(false)
 
-    /// How long inline reads may keep the file's locks.
+    /// How long inline reads may keep their read transaction, and with it SQLite's locks on the file.
     private static let releaseDelay = TimeSpan.milliseconds(5)
-    /// How long an applied entry stays only in memory under light load. After a crash, the ledger replays the lost entries.
+    /// How long an applied entry stays only in memory under light load. A crash loses nothing, since a start replays such entries from the
+    /// ledger.
     private static let writeInterval = TimeSpan.milliseconds(100)
 
     init(
@@ -54,11 +59,11 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
                 FreeMemory.giveBackSoon()
             }
         }
-        // Write what the start has applied, even if nothing more comes.
+        // Apply and write what the start has left, even if no further work arrives.
         executor.enqueue { [self] in takeBacklog() }
     }
 
-    /// The rows of all databases, as of a moment ago.
+    /// The number of keys in all databases. It may lag slightly behind what has been applied.
     package var keyCount: UInt64 { appliedKeyCount.load(ordering: .relaxed) }
 
     package var hasRange: Bool { hasAppliedRange.load(ordering: .relaxed) }
@@ -67,14 +72,14 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         if !hasRange, table.hasRange { hasAppliedRange.store(true, ordering: .relaxed) }
     }
 
-    /// A table that is made again has another path.
+    /// The path of the table's file. It changes when the table is rebuilt or replaced by a snapshot.
     package var path: String { damage.path }
 
-    /// Nil unless a write waits.
+    /// What keeps the writer from writing its batch, or nil if it is not stalled.
     package var stall: StorageStall? { writer.stall }
 
     package func apply(_ entries: [SlottedEntry]) {
-        // An election alone must not give a thousand idle tables a share of the caches.
+        // Only commands count as use. Otherwise the no-ops of an election would give a thousand idle tables a share of the caches.
         if entries.contains(where: { if case .command = $0.entry.content { true } else { false } }) { noteUse() }
         guard !entries.isEmpty, !applyInline(entries) else { return }
         executor.enqueue { [self] in
@@ -116,16 +121,18 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
             answer = borrowTable(read)
             return answer != nil
         }
-        // Last, since it may enqueue a review.
+        // Record the use only after the read, since recording may enqueue a review of the cache share on the executor.
         if isAnswered { noteUse() }
         return answer
     }
 
+    /// Runs an inline read if the table's lock is free. If the read leaves a read transaction open, this schedules its end.
     private func borrowTable<Answer: Sendable>(_ read: (inout AppliedTable) -> Answer?) -> Answer? {
         var holdsLocks = false
         let answer: Answer? = table.ifAvailable(mayRetry: isPolling.load(ordering: .relaxed)) { table, isCrowded in
             defer { holdsLocks = table.holdsLocks }
-            // To ask the disk for a page takes as long as a whole read. The table's thread can do that while the loop serves its sockets.
+            // Under contention, look only at memory. Asking the disk for a page takes as long as a whole read, and the table's thread can
+            // do that while the event loop serves its sockets.
             return isCrowded ? table.withoutFile(read) : read(&table)
         }
         if holdsLocks, !isReleasePlanned.exchange(true, ordering: .relaxed) {
@@ -146,7 +153,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
 
     package func openView() { executor.enqueue { [self] in take(.openView) } }
 
-    /// Answers on the caller's thread if all queries are brief, and no other work waits.
+    /// Answers on the caller's thread if all queries fit the inline budget, and no other work waits. Returns whether it has answered.
     private func answerAllInline(_ queries: [Query], at time: ReadTime) -> Bool {
         guard queries.count <= AppliedTable.inlineCountMax else { return false }
         return executor.readIfIdle {
@@ -165,7 +172,8 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         }
     }
 
-    /// Applies brief entries on the caller's thread if no other work waits. Two thread switches would take longer.
+    /// Applies a few small entries on the caller's thread if no other work waits, since two thread switches would take longer than the
+    /// work. Returns whether it has applied them.
     private func applyInline(_ entries: [SlottedEntry]) -> Bool {
         guard entries.count <= AppliedTable.inlineCountMax, entries.commandCount <= AppliedTable.inlineCountMax else { return false }
         return executor.runIfIdle {
@@ -174,7 +182,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
                 var after = TableFollowUp()
                 try apply(entries, isAnswered: true, &table, &after)
                 noteRange(of: table)
-                // Taking a batch frees the one before, which is not brief.
+                // Leave a due batch to the executor: taking it may free the previous batch, which is too slow for the caller's thread.
                 if table.isBatchDue { after.continuations.append { [self] in executor.enqueue { [self] in takeBacklog() } } }
                 after.needsInterval = table.beginsInterval()
                 return after
@@ -198,7 +206,8 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         }
     }
 
-    /// Writes what is applied, and closes the file after all earlier work. A write that still waits is dropped without an answer.
+    /// Writes what is applied, and closes the file after all earlier work. Entries that still wait in the backlog are dropped without an
+    /// answer.
     package func close() {
         table.beginClosing()
         writer.share?.end()
@@ -209,7 +218,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
                 try table.releaseLocks()
                 return table.isDirty && !table.isPaused ? table.takeBatch() : nil
             }
-            // The reader closes first. The writer closes last, and then empties the write-ahead log.
+            // Close the reading connection first. The writer's is then the last one, and empties the write-ahead log as it closes.
             table.close()
             if let last, let last { writer.write(last) {} }
             writer.close()
@@ -225,7 +234,8 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
 
     package var byteCount: Int { writer.usedBytes.load(ordering: .relaxed) }
 
-    /// Takes a batch as soon as possible, and reports its slot. Calls `then` on the writer's executor, between that batch and the next.
+    /// Fixes the slot of the snapshot that is being copied: takes a batch as soon as possible, and reports its slot. Calls `then` on the
+    /// writer's executor, between that batch and the next.
     func sealSnapshot(then: @escaping @Sendable (Slot) -> Void) {
         executor.enqueue { [self] in
             runWithFollowUp { (table, _) throws(StorageError) in table.snapshotSeal = then }
@@ -234,7 +244,8 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
 
     func lookForSuspectMark() { damage.lookForMark() }
 
-    /// Makes the table durable while the disk is full. Then the log's rows can be deleted, which frees space. It is called repeatedly.
+    /// Writes and checkpoints the table while the disk is full, so that the ledger can compact its log and free space. The ledger repeats
+    /// this call, so only one flush is started at a time.
     func makeDurable() {
         writer.executor.enqueue { [writer] in writer.checkpointOnFullDisk() }
         guard !isFlushing.exchange(true, ordering: .relaxed) else { return }
@@ -244,22 +255,23 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         }
     }
 
-    /// Call it on the executor. Work that comes while nothing can be applied has to wait, because everything is answered in order.
+    /// Performs `work` now, or appends it to the backlog if the table is blocked or earlier work waits. So everything is answered in order.
     func take(_ work: TableWork) {
         runWithFollowUp { (table, after) throws(StorageError) in try perform(work, &table, &after) }
     }
 
-    /// Call it on the executor. It continues with the work that had to wait.
+    /// Performs the work that has waited in the backlog, as far as the table can now.
     func takeBacklog() {
         guard !table.isClosing else { return }
         runWithFollowUp { (table, after) throws(StorageError) in try perform(table.backlog.takeAll(), &table, &after) }
     }
 
-    /// Runs `body`, and then its follow-up work. The handlers that it calls may enqueue more work at once.
+    /// Runs `body` under the table's lock, and collects the events, batches and timers that result. Those run after the lock is released,
+    /// since a handler may submit more work immediately.
     private func runWithFollowUp(_ body: (inout AppliedTable, inout TableFollowUp) throws(StorageError) -> Void) {
         let after = table.perform { (table) throws(StorageError) in
             var after = TableFollowUp()
-            // A table that has just been opened or installed may have a clock offset.
+            // Report a changed time first, since a table that has just been opened or installed may have a clock offset.
             if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
             try body(&table, &after)
             try table.releaseLocks()
@@ -274,14 +286,14 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
                 after.events.append(.snapshotSealed(slot))
                 after.continuations.append { [writer] in writer.executor.enqueue { seal(slot) } }
             }
-            // The batch does not count any more, so memory has room again.
+            // Taking the batch has emptied the changes in memory, so work that waited for capacity can continue.
             if !after.batches.isEmpty, !table.isWaiting {
                 try perform(table.backlog.takeAll(), &table, &after)
                 try table.releaseLocks()
             }
             after.needsInterval = table.beginsInterval()
             if let delay = table.planPoll() { after.continuations.append { [self] in resume(after: delay, poll) } }
-            // Before `applied`, so that the leader proposes no step too many.
+            // Put this event before `applied`, or the leader would propose another step for a long command that needs none.
             if let wants = table.takeWantsStep() { after.events.insert(.wantsStep(wants), at: 0) }
             for (read, source) in table.recorder.longReads.takeAdded() {
                 after.continuations.append { [self] in answer(read, from: source) }
@@ -303,6 +315,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         if delay == .zero { executor.enqueue(work) } else { executor.enqueue(after: delay, work) }
     }
 
+    /// Hands a long read to the `ViewReader`. When it is done, this frees its view, and resumes the reads that waited for one.
     private func answer(_ read: LongReadViews.Read, from source: LongReadViews.Source) {
         viewReader.answer(read, from: source) { [self] error in
             executor.enqueue { [self] in
@@ -323,7 +336,8 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         for event in after.events { handlers.completed(event) }
         for batch in after.batches {
             writer.write(batch) { [self] in
-                // A checkpoint follows. An inline read that still sees the file as before the batch would keep it from emptying the WAL.
+                // End the inline reads' transaction now. It sees the file as before the batch, and would keep the checkpoint that follows
+                // from emptying the write-ahead log.
                 releaseLocks()
                 executor.enqueue { [self] in batchIsWritten() }
             }
@@ -339,6 +353,8 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         }
     }
 
+    /// Runs the timer of one batch interval in `looks` ticks. Each tick checks whether writes have paused, and the last one ends the
+    /// interval.
     private func runInterval(_ wait: BatchPace.Wait, looks: Int) {
         let whole = Self.writeInterval * Int64(wait.intervalCount)
         executor.enqueue(after: TimeSpan(nanoseconds: whole.nanoseconds / Int64(environment.limits.looksPerInterval))) { [weak self] in
@@ -392,14 +408,15 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     private func answer(
         _ queries: [Query], at time: ReadTime, _ table: inout AppliedTable, _ after: inout TableFollowUp
     ) throws(StorageError) -> Int {
-        // The replica has to know the transactions that are open at this read.
+        // Report changed transaction parts first, since the replica has to know which transactions are open at this read.
         if let parts = table.takePartChanges() { after.add(parts) }
         let answers = try table.answers(queries, at: time)
         if !answers.isEmpty { after.events.append(.answers(answers)) }
         return answers.count
     }
 
-    /// After a long read the next ones wait too, even if they have not come yet: the executor may have hundreds of them before the next entry.
+    /// Ends the reads' time slice, and schedules the next if it was used up. Reads that arrive until then wait for that slice too:
+    /// otherwise hundreds of them, already queued on the executor, could run before the next entry.
     private func endReadSlice(_ applied: inout AppliedTable, _ after: inout TableFollowUp) {
         guard let delay = applied.endReadSlice() else { return }
         after.continuations.append { [self] in resume(after: delay) { [self] in take(.waitingReads) } }
@@ -409,7 +426,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         _ entries: [SlottedEntry], isAnswered: Bool, _ table: inout AppliedTable, _ after: inout TableFollowUp
     ) throws(StorageError) {
         table.beginApplying(isAnswered: isAnswered, notesChanges: reportsChanges.load(ordering: .relaxed))
-        // A snapshot may have replaced the table since, and may include some of the entries.
+        // Skip entries that are already applied: a snapshot that includes them may have replaced the table since they were queued.
         let applied = table.appliedUpTo
         let rest = entries.drop { $0.slot <= applied }
         var outcomes: [AppliedCommand] = []
@@ -417,7 +434,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
         var hashes: [TableHash] = []
         let count = try table.apply(rest, to: &outcomes, &hashes)
         if let expired = table.takeExpiredCounts(), isAnswered { environment.expiredTotals.add(expired) }
-        // The replica has to know the shard's time before it acts on these outcomes.
+        // Report a changed time before the outcomes, since the replica has to know the shard's time when it acts on them.
         if let change = table.takeTimeChange() { after.events.append(.expiry(change)) }
         let waiting = rest.dropFirst(count)
         if !waiting.isEmpty { table.backlog.append(isAnswered ? .apply(Array(waiting)) : .replay(Array(waiting))) }
@@ -429,32 +446,34 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     }
 }
 
-/// Work for a table, which is done in order.
+/// One unit of work for a table. The table performs them in the order of their arrival.
 enum TableWork: Sendable {
     case apply([SlottedEntry])
-    /// Entries whose commands need no answer.
+    /// Applies entries without reporting their outcomes.
     case replay([SlottedEntry])
     case read([Query], ReadTime)
+    /// Gives the `WaitingReads` their next time slice.
     case waitingReads
     case dropReads(keeping: Int)
     case job(any TableJob)
     case openView
     case findExpired(UInt64, fromStart: Bool, onlyDebt: Bool)
-    /// Everything that a start has left is applied.
+    /// Tells the replica that the entries left over from the start have been applied, up to this slot.
     case rolledForward(to: Slot)
-    /// Reports that everything before it is done.
+    /// Calls the closure once all earlier work is done.
     case call(@Sendable () -> Void)
 }
 
-/// What is done once the table is free for other work again.
+/// What has to be sent, written or scheduled once the table's lock is released.
 private struct TableFollowUp: Sendable {
     var events: [StorageEvent] = []
-    /// One at most. An optional would make this value large, and it is copied for each entry.
+    /// The batch to write, if any. It is an array because an optional batch would make this struct large, and it is copied for each entry.
     var batches: [TableBatch] = []
     var needsInterval = false
     var continuations: [@Sendable () -> Void] = []
 
-    /// The leader has to know of a lock before its coordinator does, whose prepare may come at once.
+    /// Inserts changed transaction parts ahead of the `applied` event that caused them. The leader has to know of a lock before the
+    /// coordinator gets its outcome, since the coordinator's prepare may follow immediately.
     mutating func add(_ parts: PartChanges) {
         let start: Int = events.lastIndex { if case .parts = $0 { true } else { false } } ?? 0
         events.insert(.parts(parts), at: events[start...].firstIndex { if case .applied = $0 { true } else { false } } ?? events.count)

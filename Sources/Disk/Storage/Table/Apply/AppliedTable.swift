@@ -9,30 +9,33 @@ import DecreeShardState
 /// What a batch writes into a table's file: rows, sessions and the applied slot, atomically.
 struct TableBatch: Sendable {
     let rows: RowChanges
+    /// The batch before this one, which the writer's thread frees.
     let obsolete: ObsoleteChanges
     let machine: MachineTables.Changes
     let refusals: [RefusalTable.Row]
     let state: TableState
-    /// The batch has filled its memory, so the next one will probably follow soon.
+    /// Whether the batch was taken because memory was full. The next one will then probably follow soon.
     let isFull: Bool
     /// How many pages the elements of deleted collections may take in the write-ahead log. The other elements are deleted in later steps.
     let removalPagesMax: Int
 }
 
-/// A replica's table as of everything applied: the state machine, over rows of which the newest are in memory only (ADR 11). The ledger can rebuild
-/// what the file lacks.
+/// A table with all entries applied: the state machine, and rows whose newest changes are only in memory (ADR 11). It applies entries,
+/// answers reads, and gathers its changes into a *batch*, which the writer puts into the file in one transaction. After a crash, the
+/// ledger's log supplies what the file lacks. Reads run in *time slices*, so that they take turns with entries.
 struct AppliedTable: ~Copyable {
     /// The applied state other than the rows.
     struct Memory: Sendable {
         fileprivate(set) var state: TableState
         fileprivate(set) var machine: StateMachine
+        /// The state machine as of the last batch. The next batch writes only what differs from it.
         fileprivate var written: MachineTables
         fileprivate var recentHashes: [TableHash] = []
         fileprivate var rowsHashes: RowsHashes
         fileprivate var schedule: BatchSchedule
     }
 
-    /// What a start has replayed, on its way to the table's thread.
+    /// The state that a start has replayed in memory, in a form that can be sent to the table's thread.
     struct Replayed: Sendable {
         let memory: Memory
         fileprivate let rows: OverlaidRows.Memory
@@ -42,32 +45,34 @@ struct AppliedTable: ~Copyable {
     let path: String
     private var memory: Memory
     private var rows: OverlaidRows
-    /// A hash of the whole table is due at each slot that this divides.
+    /// The table's hash is computed at each slot that is a multiple of this, so that replicas can compare it.
     let hashEvery: UInt64
-    /// A batch has been taken, and is not in the file yet.
+    /// Whether a batch has been taken, and is not in the file yet.
     private(set) var isBatchInFlight = false
     /// Callbacks that wait until everything applied up to a slot is in the file. They are called in order.
     private var flushes: [(slot: Slot, then: @Sendable () -> Void)] = []
-    /// Set while the copy for a snapshot waits for its last batch. It gets that batch's slot.
+    /// The callback of a snapshot's copy that waits for its last batch. It gets that batch's slot.
     var snapshotSeal: (@Sendable (Slot) -> Void)?
     private var expiry = ExpiryReports()
     var backlog = TableBacklog()
-    /// The keys of the entries up to this slot have been asked of the disk, and so have those of the next job.
+    /// The disk has been asked for the keys of all entries up to this slot, so they are not requested again.
     private var fetchedUpTo: Slot = .none
+    /// The same for the keys of the next job.
     private var isJobFetched = false
-    /// A buffer for `prefetchRows`.
+    /// A buffer that `prefetchRows` reuses, to save an allocation for each call.
     private var nextHashes: [UInt32] = []
     var waitingReads = WaitingReads()
     private let readWorkMax: Int
     private let fileSystem: any StorageFileSystem
     private(set) var recorder: ApplyRecorder
     private var reportedWantsStep: Bool = false
-    /// A snapshot is about to replace this table.
+    /// Set while a snapshot is about to replace this table. It then performs no work, and takes no batch.
     var isPaused = false
 
     static let recentHashesMax = 64
 
-    /// `state` is that of the file at `path`, which is open and stays so. With `isRollingForward`, a start has the table to itself and replays the log.
+    /// `state` is what the file at `path` holds; the caller keeps that file open for writing. `isRollingForward` says that a start has the
+    /// table to itself, and replays the log.
     init(
         path: String, checksums: PageChecksums, _ state: TableState, _ machine: StateMachine, isRollingForward: Bool = false,
         environment: StorageEnvironment,
@@ -113,12 +118,13 @@ struct AppliedTable: ~Copyable {
     mutating func fitCaches(byteCount: Int, isIdle: Bool) throws(StorageError) {
         try releaseLocks()
         try rows.fitCaches(byteCount: byteCount)
-        // The last batch stays in memory until the next one is taken, though the file has it.
+        // The last batch normally stays in memory until the next is taken. An idle table frees it by taking an empty batch.
         if isIdle, !isDirty, !isBatchInFlight, !isPaused { _ = rows.takeBatch() }
         if isIdle { memory.rowsHashes.trim(isIdle: true) }
     }
 
-    /// `written` is the state of the file, unless a snapshot has replaced the table since.
+    /// Closes the reading connection after the writer has closed the idle file in the state `written`. It does nothing if a snapshot has
+    /// replaced that file since.
     func closeReader(at written: TableState) { if written.generation == memory.state.generation { rows.stored.close(at: written) } }
 
     var replayed: Replayed {
@@ -130,12 +136,13 @@ struct AppliedTable: ~Copyable {
     var appliedStamp: Stamp { memory.state.stamp }
     var keyCount: UInt64 { rows.count }
     var deferred: DeferredCommands { memory.machine.deferred }
+    /// Whether the shard has been given its range of keys.
     var hasRange: Bool { memory.machine.transfers.incoming != nil }
 
     /// Whether there are applied changes that are in no batch yet.
     var isDirty: Bool { memory.schedule.isDirty }
 
-    /// Whether memory is full until the next batch is taken.
+    /// Whether the unwritten changes have reached their limit, so that no entry is applied until the next batch is taken.
     var isFull: Bool {
         memory.schedule.isFull(
             keyCount: rows.count, changedCount: rows.memory.changes.placeCount, valueBytes: rows.memory.changes.valueBytes,
@@ -145,10 +152,10 @@ struct AppliedTable: ~Copyable {
     /// Whether entries and queries have to wait in the backlog.
     var isWaiting: Bool { isPaused || backlog.yield != nil || (isBatchInFlight && isFull) }
 
-    /// Whether no earlier work waits.
+    /// Whether new work can run immediately: the table is not blocked, and the backlog is empty.
     var isFree: Bool { !isWaiting && backlog.isEmpty }
 
-    /// Whether the work may be done now, although earlier work waits.
+    /// Whether `work` may run ahead of the backlog. Only reads may, and only while the table has yielded.
     func letsPass(_ work: TableWork) -> Bool {
         guard backlog.yield != nil, !isPaused else { return false }
         return switch work {
@@ -163,7 +170,7 @@ struct AppliedTable: ~Copyable {
         !isPaused && backlog.letsPass(query, at: point, applied: appliedUpTo)
     }
 
-    /// For a tool that replays the log.
+    /// Makes the table report the changes of one key to `watch`. Only tools that replay the log use this.
     mutating func use(_ watch: KeyWatch) throws(StorageError) {
         rows.noteChanges(true)
         recorder.watch = watch
@@ -175,7 +182,8 @@ struct AppliedTable: ~Copyable {
         recorder.isAnswering = isAnswered
     }
 
-    /// Whether there are deferred commands, and memory for their next step. Nil if that has not changed since the last call.
+    /// Returns whether the leader should propose a step: a deferred command needs one, and memory can hold its changes. Returns nil if that
+    /// has not changed since the last call.
     mutating func takeWantsStep() -> Bool? {
         let wants =
             memory.machine.deferred.wantsStep
@@ -183,10 +191,10 @@ struct AppliedTable: ~Copyable {
         return exchange(&reportedWantsStep, with: wants) == wants ? nil : wants
     }
 
-    /// Nil if no part of a transaction across shards has changed since the last call.
+    /// Returns how this shard's records of transactions across shards have changed since the last call, or nil if they have not.
     func takePartChanges() -> PartChanges? { recorder.takePartChanges(all: memory.machine.deferred.parts.all.map(\.open)) }
 
-    /// More entries or queries than these are worth waking a thread.
+    /// The most entries, commands or queries that are handled inline. For more, waking the table's thread is worth its cost.
     static let inlineCountMax = 16
     private static let inlineEntryBytesMax = 4096
     private static let inlineQueryBytesMax: Int = 2048
@@ -194,7 +202,8 @@ struct AppliedTable: ~Copyable {
     /// Whether applying the entries takes only microseconds, and needs no file.
     func fitsInline(_ entries: [SlottedEntry]) -> Bool { isFree && entries.allSatisfy { fitsInline($0.entry) } }
 
-    /// What `answers` would give. Nil if other work has to come first, or if the read is too long (`InlineView`).
+    /// Answers one query on the caller's thread, with the same result as `answers`. Returns nil if other work has to come first, or if the
+    /// read exceeds the limits of `InlineView`.
     mutating func inlineAnswer(_ query: Query, at point: ReadPoint) -> Outcome? {
         guard hasReached(point) || letsPass(query, at: point), !memory.machine.deferred.lock(query) else { return nil }
         let time: ReadTime = inShardTime(point.time)
@@ -219,7 +228,7 @@ struct AppliedTable: ~Copyable {
         return read(&self)
     }
 
-    /// Inline reads keep the file's locks for the next ones, which saves each two system calls.
+    /// Whether a read transaction is open. Inline reads leave it open for the next ones, which saves each of them two system calls.
     var holdsLocks: Bool { rows.stored.holdsLocks }
 
     func releaseLocks() throws(StorageError) { try rows.stored.endReading() }
@@ -232,7 +241,7 @@ struct AppliedTable: ~Copyable {
         return Self.readInline(at: time.time, memory.machine, &rows) { read($0, $1) }
     }
 
-    /// The parameters lend the two fields separately, so that neither is copied.
+    /// This is static, so that `machine` and `rows` are borrowed as separate parameters, and neither is copied.
     private static func readInline(
         at time: UInt64, _ machine: borrowing StateMachine, _ rows: inout OverlaidRows,
         _ read: (InlineView, StateMachine) throws -> Outcome?
@@ -259,10 +268,10 @@ struct AppliedTable: ~Copyable {
 
     // MARK: Applying
 
-    /// While entries need the file, the keys of so many commands are fetched together.
+    /// How many upcoming keys are requested from the disk, or prefetched, together.
     private static let aheadCount = 128
 
-    /// Asks the disk for the keys of the next work, and yields if it has yet to read some.
+    /// Asks the disk for the rows that `work` and the entries behind it need. If some have not arrived, the table yields until they do.
     mutating func requestKeys(of work: TableWork, before works: ArraySlice<TableWork>) {
         guard !rows.memory.hidesFile, !memory.state.incarnation.isWitness else { return }
         var missing: [HashedKey] = []
@@ -280,14 +289,14 @@ struct AppliedTable: ~Copyable {
             fetchedUpTo = entries.last?.slot ?? .none
             prefetchRows(of: entries[...])
             for slotted in entries { slotted.entry.forEachFirstKey { rows.request(Key($0), missing: &missing) } }
-            // To decode the entries once more pays only beside a wait for the disk.
+            // Finding a command's other keys means decoding it again. That is worth it only if the table has to wait for the disk anyway.
             if !missing.isEmpty { missing += rows.request(entries.flatMap { $0.entry.furtherKeys.prefix(Self.aheadCount) }) }
         default: return
         }
         if !missing.isEmpty { backlog.yield = TableBacklog.Yield(missing: missing) }
     }
 
-    /// The disk reads the first pages of these entries while earlier work waits for its own.
+    /// While earlier work waits for the disk, asks for the first rows of these entries too, so that the disk reads them in parallel.
     mutating func requestKeys(ofLater entries: [SlottedEntry]) {
         if backlog.yield?.missing.isEmpty == false { _ = rows.request(Self.nextKeys(of: entries[...])) }
     }
@@ -307,29 +316,31 @@ struct AppliedTable: ~Copyable {
         rows.memory.changes.prefetch(nextHashes)
     }
 
-    /// Returns how soon `poll` has to be called; nil unless the table has yielded, and no call is planned.
+    /// Returns the delay after which the caller has to call `pollDisk`, and marks that call as scheduled. Returns nil if the table has not
+    /// yielded, or if a call is already scheduled.
     mutating func planPoll() -> TimeSpan? {
         guard let yield = backlog.yield, !yield.isPollPlanned else { return nil }
         backlog.yield?.isPollPlanned = true
         return yield.missing.isEmpty ? .zero : yield.diskWait.delay
     }
 
-    /// Ends the yield once the pages have come, or have taken too long.
+    /// Checks whether the requested pages have arrived. It ends the yield if they all have, or if they have taken too long.
     mutating func poll() {
         guard var yield = backlog.yield.take(), let last = yield.missing.last else { return }
         rows.stored.beginReading()
-        // The last key's page was asked for last. When it has come, each key gets one page further.
+        // Probe only the last key, whose page was requested last. Once that has arrived, every key can descend one more page.
         guard yield.diskWait.extend(forPageAt: rows.pendingPage(of: last)) else { return }
         if yield.diskWait.isNew { yield.missing.removeAll { rows.pendingPage(of: $0) == nil } }
         yield.isPollPlanned = false
         if !yield.missing.isEmpty { backlog.yield = yield }
     }
 
-    /// Waits for the disk. No client waits for entries that are replayed.
+    /// Loads the rows of the next entries into the cache, and blocks on the disk to do so. That suits replayed entries, for which no client
+    /// waits.
     private func fetchAhead(_ entries: ArraySlice<SlottedEntry>) {
         guard rows.stored.checkRecentUse(), !rows.memory.hidesFile, !memory.state.incarnation.isWitness else { return }
         rows.stored.beginReading()
-        // A start must not take longer for a larger file.
+        // A replay does not read the surrounding pages too, or a start would take longer for a larger file.
         rows.stored.nonblocking.readsAround = recorder.isAnswering
         defer { rows.stored.nonblocking.readsAround = true }
         rows.fetchAhead(Self.nextKeys(of: entries))
@@ -344,7 +355,7 @@ struct AppliedTable: ~Copyable {
         var fetchedCount = 0
         for slotted in entries {
             if isFull { break }
-            // A row of long reads must not keep back the outcomes before them, nor the reads of other clients.
+            // Yield after a long read, so that a series of them delays neither the outcomes before them nor other clients' reads.
             if exchange(&recorder.hasMetLongRead, with: false), count > 0 {
                 backlog.yield = TableBacklog.Yield()
                 break
@@ -377,22 +388,23 @@ struct AppliedTable: ~Copyable {
         return count
     }
 
-    /// Whether reads have taken so long that other work should come first.
+    /// Whether reads have used up their time slice, so that other work should come first.
     var isReadBudgetSpent: Bool { rows.effort.count >= 0 }
 
-    /// Reads that have waited also get as much as the other work has taken meanwhile.
+    /// Gives reads a new budget of work. If they have waited for this slice, the budget also includes the work that entries have done
+    /// meanwhile, so that both get about equal time.
     mutating func beginReadSlice() {
         rows.effort.count = -readWorkMax - (waitingReads.isPlanned ? rows.effort.count : 0)
         waitingReads.isPlanned = false
-        waitingReads.stallCause = nil
+        waitingReads.blocker = nil
     }
 
     /// Returns how soon the reads need another time slice, or nil if they need none or wait for a long read.
     mutating func endReadSlice() -> TimeSpan? {
-        waitingReads.isPlanned = isReadBudgetSpent || waitingReads.stallCause != nil
+        waitingReads.isPlanned = isReadBudgetSpent || waitingReads.blocker != nil
         rows.effort.count = 0
-        guard waitingReads.stallCause == .disk else { return waitingReads.isPlanned && waitingReads.stallCause == nil ? .zero : nil }
-        // The attempts have the disk read the pages of the later reads meanwhile.
+        guard waitingReads.blocker == .disk else { return waitingReads.isPlanned && waitingReads.blocker == nil ? .zero : nil }
+        // Try the later reads too, and ignore the results. This makes the disk fetch their pages while the first read waits.
         if waitingReads.diskWait.isNew {
             let queries: [Query] = waitingReads.upcoming
             var keys: [Key] = []
@@ -403,7 +415,8 @@ struct AppliedTable: ~Copyable {
         return waitingReads.diskWait.delay
     }
 
-    /// The answers to the first queries, until the reads have had their turn. They are as of everything applied.
+    /// Answers the queries in order, as of everything applied. It returns fewer answers than queries if the time slice ends, or if a read
+    /// has to wait.
     mutating func answers(_ queries: [Query], at time: ReadTime) throws(StorageError) -> [Outcome] {
         var answers: [Outcome] = []
         answers.reserveCapacity(queries.count)
@@ -424,7 +437,8 @@ struct AppliedTable: ~Copyable {
         return answers
     }
 
-    /// Returns nil if the read has to wait, for the disk or for another long one.
+    /// Answers one query, or hands it to `LongReadViews` if it is too much work. Returns nil if the read has to wait for the disk or for a
+    /// free view.
     private mutating func answer(_ query: Query, at time: ReadTime) throws -> Outcome? {
         if memory.machine.deferred.lock(query, for: time.wait) {
             return .failed(memory.machine.deferred.stall(query, for: time.wait) ? .undecided : .locked)
@@ -433,14 +447,14 @@ struct AppliedTable: ~Copyable {
         defer { rows.effort.countMax = .max }
         do {
             if query.isLong { throw TooMuchWork() }
-            // While this thread waits for the disk, it would hold the table's lock, and so hold up cached keys and entries.
+            // Try without waiting for the disk first. A wait would hold the table's lock, and so delay entries and reads of cached keys.
             rows.stored.forbidWaits(pagesMax: DiskWait.pagesMax)
             let attempt = Result { try rows.answer(query, at: time, memory.machine) }
             switch (rows.stored.allowWaits(), attempt) {
             case (nil, .success(let answer)): return answer
             case (nil, .failure(let error as TooMuchWork)): throw error
             case (.pending(let offset)?, _) where waitingReads.diskWait.extend(forPageAt: offset):
-                waitingReads.stallCause = .disk
+                waitingReads.blocker = .disk
                 return nil
             default: break
             }
@@ -448,15 +462,16 @@ struct AppliedTable: ~Copyable {
         } catch is TooMuchWork {
             rows.effort.countMax = .max
             let isAdded = try recorder.longReads.add(query, at: time, memory.machine, over: rows, slot: appliedUpTo)
-            if !isAdded { waitingReads.stallCause = .longReads }
+            if !isAdded { waitingReads.blocker = .longReads }
             return isAdded ? .failed(.takesLong) : nil
         }
     }
 
-    /// A read that takes more turns than this begins again on another thread.
+    /// A read that needs more work than this many time slices is abandoned, and starts again on another thread.
     private static let longReadSlices: Int = 4
 
-    /// Any other reader of the file meets an error again, and reports it.
+    /// Opens a view of the current rows for another thread. An error only leaves the view nil: the file's next reader meets it again, and
+    /// reports it.
     func openView() -> StorageEvent { .viewOpened(try? TableView(rows.memory, over: rows.stored), memory.machine) }
 
     mutating func run(_ job: any TableJob) throws(StorageError) {
@@ -557,12 +572,13 @@ struct AppliedTable: ~Copyable {
         return hash
     }
 
-    /// Nil if the slot has not been applied, or is too long ago.
+    /// Returns the hash that the rows had at `slot`, or nil if that slot is not applied yet or is too long ago.
     mutating func rowsHash(at slot: Slot) -> TableHash? {
         memory.rowsHashes.value(at: slot).map { TableHash(slot: slot, value: $0, isCopy: memory.state.isCopy) }
     }
 
-    /// A table that differs from a quorum's at the same slot stops answering.
+    /// Throws `damaged` if this table's hash differs from the quorum's `hash` for the same slot, so that the table stops answering. A match
+    /// confirms a table that was copied from a peer.
     private mutating func compare(_ own: TableHash?, _ hash: UInt64) throws(StorageError) {
         guard let own else { return }
         guard own.value != hash else {
@@ -577,7 +593,7 @@ struct AppliedTable: ~Copyable {
 
     // MARK: Writing
 
-    /// It is time to write what has been applied since the last batch: `schedule` says so, or memory is full, or a flush or a snapshot waits for it.
+    /// Whether the next batch should be taken now: the schedule says so, or memory is full, or a flush or a snapshot waits for it.
     var isBatchDue: Bool {
         guard isDirty, !isBatchInFlight, !isPaused else { return false }
         return isFull || !flushes.isEmpty || snapshotSeal != nil
@@ -587,7 +603,7 @@ struct AppliedTable: ~Copyable {
 
     mutating func dueBatch() -> TableBatch? { isBatchDue ? takeBatch() : nil }
 
-    /// A table's last batch may be taken while another is being written.
+    /// Moves all unwritten changes into a batch. Only at closing may this happen while the previous batch is still in flight.
     mutating func takeBatch() -> TableBatch {
         let wasFull = isFull
         completeHash()
@@ -611,7 +627,7 @@ struct AppliedTable: ~Copyable {
         memory.schedule.batchIsWritten()
     }
 
-    /// Returns true if the caller has to start the interval's timer.
+    /// Begins a batch interval if one is needed and none is running. Returns true if it has; the caller then has to start the timer.
     mutating func beginsInterval() -> Bool { memory.schedule.beginsInterval() }
 
     mutating func lookForPause() { memory.schedule.lookForPause() }
@@ -648,12 +664,12 @@ struct AppliedTable: ~Copyable {
         return done
     }
 
-    /// Valid only while no batch is being written.
+    /// The first slot that the file lacks. It is computed from the entries since the last batch, so that batch has to be written.
     private var firstUnwritten: Slot { Slot(memory.state.appliedUpTo.rawValue - UInt64(memory.schedule.entryCount) + 1) }
 }
 
 extension Entry {
-    /// The keys that `forEachFirstKey` leaves out.
+    /// The keys of a single command other than its first, which `forEachFirstKey` leaves out.
     fileprivate var furtherKeys: ArraySlice<Key> {
         guard commandCount == 1, case .command(let bytes) = content else { return [] }
         return (try? SessionCommand(bytes: bytes))?.mutation.keys.all.dropFirst() ?? []

@@ -4,25 +4,28 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Turns what happens to deferred commands within an entry into `AppliedCommand`s. Confined to the table's thread.
+/// Collects what the state machine reports while it applies an entry, beyond that entry's own outcome: late outcomes of deferred commands,
+/// long reads, refusals and changed transaction parts. Confined to the table's thread.
 final class ApplyRecorder {
     private let node: NodeID
     let longReads = LongReadViews()
-    /// False while the log is replayed: those commands have no clients.
+    /// Whether clients wait for the outcomes. It is false while the log is replayed.
     var isAnswering: Bool = false
     var hasMetLongRead = false
+    /// Outcomes and key changes of deferred commands, which come from a later entry than the command's own.
     private var late: [AppliedCommand] = []
-    /// For each running write, by its slot: the last key whose events it has caused. They come only once.
+    /// For each write that runs in steps, by its slot: the last key whose keyspace events it has caused. This keeps a later step from
+    /// repeating them.
     private var notified: [UInt64: Key] = [:]
 
     private var notices: [String] = []
     private var parts: [TransactionID: OpenTransaction?] = [:]
-    /// The replica knows nothing of the parts that this table has begun with.
+    /// Set when the replica has to be sent all open transaction parts instead of the changes, because the table was opened or replaced.
     var owesAllParts: Bool = false
-    /// The refusals that no batch has taken yet.
+    /// The commands that had no effect since the last batch. The next batch stores them for `decree sql`.
     var refusals: [RefusalTable.Row] = []
 
-    /// Only tools set these two.
+    /// Observers that only offline tools set.
     var watch: KeyWatch?
     var onRefusal: ((Slot, RefusedCommands) -> Void)?
 
@@ -47,7 +50,8 @@ final class ApplyRecorder {
         }
     }
 
-    /// A node with a table answers its own reads. The leader has given those of any other node a lower limit, and may be this one.
+    /// Whether this replica has to compute the answer to a long read in the log. A node with a table answers its own reads. A read from a
+    /// node without one is recognized by its lower limit on the answer: the leader answers it, and this replica may be the leader.
     private func isNeeded(_ read: SessionCommand) -> Bool {
         read.session.node == node.rawValue || read.answerBytesMax ?? 0 < Outcome.bytesMax + Outcome.excessBytes
     }
@@ -58,7 +62,8 @@ final class ApplyRecorder {
         return exchange(&owesAllParts, with: false) ? PartChanges(all: all()) : PartChanges(changed)
     }
 
-    /// An operator who wants the keys back needs the slot. A node alone can't go back once its log is compacted beyond its snapshots.
+    /// Queues a log message with the slot of a `FLUSHALL` or `FLUSHDB`, which an operator needs to restore the keys. It urges haste: a
+    /// node's own directory can't be restored to that slot once its log is compacted beyond its snapshots.
     func noteFlush(in shard: String, at slot: Slot, _ outcome: Outcome) {
         if case .failed(let failure) = outcome, failure != .deferred { return }
         guard isAnswering else { return }
@@ -68,7 +73,7 @@ final class ApplyRecorder {
                 + "compacts its log, and try its directory as --from. Failing that, they may be only in earlier backups")
     }
 
-    /// Lines for the node's log.
+    /// Removes and returns the queued messages for the node's log.
     func takeNotices() -> [String] { exchange(&notices, with: []) }
 
     func moveLate(to outcomes: inout [AppliedCommand]) { if !late.isEmpty { outcomes += exchange(&late, with: []) } }

@@ -1,59 +1,65 @@
 import DecreePaxos
 
-/// When a table writes its next batch, and how much it may hold in memory until then. A plain value: `AppliedTable` counts here what it applies.
+/// Decides when a table writes its next batch, and how much it may hold in memory until then. It does no I/O: `AppliedTable` tells it what
+/// is applied, and when an *interval*, one period of the table's write timer, has passed.
 ///
-/// A small batch is written after one interval, and any batch once writes stop, so that readers of the file soon see acknowledged writes. Under load
-/// a batch costs a page for nearly each of its rows, until it holds many rows of each page: then a batch waits until memory is full, or for
-/// `intervalsMax` intervals.
+/// A small batch is written after one interval, and any batch once writes stop, so that readers of the file soon see acknowledged writes.
+/// Under load, nearly each row of a batch costs a page write, unless the batch is so large that many rows share a page. So under load a
+/// batch waits until memory is full, or for `intervalsMax` intervals.
 struct BatchSchedule {
-    /// Applied and in no batch yet.
+    /// The number of entries that are applied and in no batch yet.
     private(set) var entryCount = 0
-    /// The limits on entries count each command of a shared entry.
+    /// The number of commands in those entries. The limits apply to this count, since a shared entry holds several commands.
     private var commandCount = 0
     private var byteCount = 0
-    /// Whether any of these entries may be a command.
+    /// Whether any unwritten entry may be a command, as opposed to a no-op or a configuration.
     var hasCommands = false
     /// How many intervals have passed since the first change that no batch has taken.
     private var intervals = 0
     private var isIntervalRunning = false
-    /// Nothing was applied during the last interval.
+    /// Whether the last interval has passed without a write.
     private var isQuiet = false
     private var pauses = WritePauses()
-    /// How many batches the present load has had.
+    /// How many batches have been taken since writes last paused or slowed to a trickle.
     private var batchesOfLoad = 0
     private let stagger: Stagger
-    /// How many intervals of the start-up period remain. During it nothing counts as quiet and no wait is staggered, so that the replayed
-    /// entries are not written during elections. The first batch ends it, since no intervals pass while a table is idle.
+    /// How many intervals of the start-up period remain. During it no interval counts as quiet and no wait is shortened, so that the
+    /// replayed entries are not written during elections. The first batch ends the period, since an idle table runs no timer that could.
     private var startIntervals: Int = 0
     private let limits: StorageLimits
     private let budget: WriteBudget
-    /// The budget's share as of the last entry. Another thread must not change whether memory is full.
+    /// A copy of `budget.share`, taken at the last entry, so that another thread can't change the result of `isFull` between two calls.
     private var budgetBytes: Int
     private var busyMark: WriteBudget.BusyMark?
-    /// The budget's count as of the last entry, for the same reason.
+    /// A copy of `budget.busyCount`, taken at the last entry for the same reason.
     private var busyCount = 1
-    /// For how many commands, or changed keys and elements, the disk has room if all replicas write at once.
+    /// How many commands, or changed keys and elements, fit into the free disk space even if all replicas write at the same time.
     private var ownCapacity = Self.diskCapacityMin
-    /// The same for the space that is far from the reserve. The busy replicas share it.
+    /// How many such changes fit into the free space well above the disk's reserve. The replicas that have unwritten commands share it.
     private var spareCapacity = 0
 
     static let intervalsMax = 50
     private static let startIntervalsMax = 20
+    /// A batch waits one interval for each this many bytes of paged strings, up to `pagedIntervalsMax` intervals.
     private static let pagedBytesOfInterval: Int = 512 << 10
     private static let pagedIntervalsMax: Int = 20
     /// A batch with at most this many entries is written at the next interval, even if more arrive.
     private static let smallBatchEntriesMax = 16
-    /// Behind more entries, a short pause is probably a slow commit under load. A batch would cause the next one.
+    /// A short pause triggers a batch only if it has at most this many commands. With more, the pause is probably a slow commit under load,
+    /// and writing a batch would cause the next slow commit.
     private static let pauseEntriesMax = 1024
-    /// A start writes no more entries than these at a short pause. More would take the processors from the elections.
+    /// The same limit during the start-up period. A larger batch would take processor time from the elections.
     private static let startEntriesMax = 8192
+    /// `isFilling` applies only to tables with at most this many keys.
     private static let fillingKeysMax: UInt64 = 32_768
-    /// A table counts as large if its keys exceed this number of full batches.
+    /// A table counts as large if it has more keys than this many full batches would hold.
     private static let largeTableBatches = 6
-    /// For a scattered delete SQLite may balance three pages of rows. It also changes a page in the indexes of keys and of TTLs.
+    /// The disk space that one change may need at worst. For a scattered delete SQLite may balance three pages of rows, and it changes one
+    /// page each in the indexes of keys and of TTLs.
     private static let diskBytesOfChange = UInt64(5 * DatabaseKind.pageBytes)
     private static let diskCapacityMin = 32
-    /// A smaller batch rewrites about as many pages as a full one. So only a load that has lasted for so many batches gets one.
+    /// Under load, one batch is made smaller to put the replicas out of step (`Stagger`). That batch rewrites about as many pages as a full
+    /// one, so it comes only after the load has lasted for this many batches.
     private static let batchesBeforeStagger = 4
 
     init(node: NodeID, _ limits: StorageLimits, _ budget: WriteBudget) {
@@ -83,8 +89,9 @@ struct BatchSchedule {
 
     mutating func batchIsWritten() { if !hasCommands { busyMark = nil } }
 
-    /// A batch is one transaction, so one that outgrows the disk can never be written. On a full disk it has to fit into the reserve.
-    /// All replicas of the node may write at once, and a write-ahead log keeps the space of a failed transaction.
+    /// Limits the size of a batch by the free disk space. A batch is one transaction, so one that outgrows the disk can never be written.
+    /// On a full disk it has to fit into the reserve. The space is divided among all replicas of the node: they may write at the same time,
+    /// and a write-ahead log keeps the space even of a failed transaction.
     mutating func fit(freeBytes: UInt64?) {
         let free = freeBytes ?? .max
         let usable = max(free / 2, limits.reserve.batchBytesOnFullDisk) / UInt64(budget.replicaCount)
@@ -94,19 +101,21 @@ struct BatchSchedule {
 
     private var diskCapacity: Int { max(ownCapacity, spareCapacity / busyCount) }
 
-    /// Deleting the elements of removed collections may change so many pages, beside those of the batch's own changes.
+    /// How many pages a batch may change to delete the elements of removed collections, in addition to the pages of its own changes.
     var removalPagesMax: Int { 2 * diskCapacity }
 
-    /// Whether memory is full until the next batch is taken.
+    /// Whether the unwritten changes have reached a limit of memory or of disk space, so that a batch has to be taken before the next
+    /// entry.
     func isFull(keyCount: UInt64, changedCount: Int, valueBytes: Int, pagedBytes: Int) -> Bool {
         if max(commandCount, changedCount) >= diskCapacity { return true }
-        // Paged strings may exceed the budget, or each small change of one would fill a batch.
+        // Paged strings don't count against the memory budget. One may exceed it alone, and each small change would then fill a batch.
         if max(byteCount, valueBytes - pagedBytes) >= budgetBytes { return true }
         if commandCount >= staggered(entriesMax(keyCount: keyCount)) { return true }
         return max(byteCount, valueBytes) >= staggered(limits.unwrittenBytesMax)
     }
 
-    /// Half of the memory is kept for other commands while a batch is being written.
+    /// Whether long commands may take another step while a batch is in flight. They get only half of the memory, so that other commands can
+    /// go on.
     func hasCapacityForSteps(valueBytes: Int) -> Bool { 2 * valueBytes < min(staggered(limits.unwrittenBytesMax), budgetBytes) }
 
     private func staggered(_ size: Int) -> Int { max(1, batchesOfLoad == Self.batchesBeforeStagger ? stagger.shorten(size) : size) }
@@ -115,15 +124,16 @@ struct BatchSchedule {
         batchesOfLoad == 0 && startIntervals == 0 ? stagger.shorten(Self.intervalsMax) : Self.intervalsMax
     }
 
-    /// In a table so large that hardly two rows of a batch share a page, a larger batch saves little, and costs every start. Its pages have to fit
-    /// into the writer's cache with those of the indexes, or SQLite would write some twice.
+    /// Returns how many commands fill a batch. A large table gets smaller batches: hardly two of a batch's rows share a page there, so a
+    /// larger one saves little, and lengthens the replay at every start. Its pages also have to fit into the writer's cache with those of
+    /// the indexes, or SQLite would write some twice.
     private func entriesMax(keyCount: UInt64) -> Int {
         let most = limits.unwrittenEntriesMax
         return keyCount > UInt64(Self.largeTableBatches * most) ? max(1, most / 5) : most
     }
 
-    /// Enough intervals have passed for the next batch. A paged string is written whole, however little of it has changed. So the batch waits
-    /// for further changes.
+    /// Whether a pause in the writes, or the intervals that have passed, call for the next batch. A batch with paged strings waits longer
+    /// for further changes, since such a string is written whole, however little of it has changed.
     func isDue(pagedBytes: Int, keyCount: UInt64, writtenKeyCount: UInt64) -> Bool {
         let isFilling = isFilling(from: writtenKeyCount, to: keyCount)
         let fitsPause = isFilling || commandCount <= (startIntervals > 0 ? Self.startEntriesMax : Self.pauseEntriesMax)
@@ -133,9 +143,9 @@ struct BatchSchedule {
             && intervals >= min(pagedBytes / Self.pagedBytesOfInterval, Self.pagedIntervalsMax)
     }
 
-    /// Whether the batch mostly adds keys, and grows the table by a quarter. New rows go to new pages, so waiting would save only the
-    /// pages of the index. Since such batches grow with the table, they write the index no more than five times over. That is
-    /// negligible only in a small table.
+    /// Whether the batch mostly adds keys, and grows a small table by a quarter. Such a batch is written early: new rows go to new pages,
+    /// so waiting would save only pages of the index. Since these batches grow with the table, they write the index no more than five times
+    /// over, which is negligible only in a small table.
     private func isFilling(from before: UInt64, to now: UInt64) -> Bool {
         guard startIntervals == 0, now > before, now <= Self.fillingKeysMax else { return false }
         return now - before >= max(before / 4, UInt64(commandCount - commandCount / 8))
@@ -143,7 +153,8 @@ struct BatchSchedule {
 
     mutating func batchTaken() {
         let isTrickle = intervals > 0 && commandCount <= Self.smallBatchEntriesMax
-        // All replicas see a load begin at the same moment, and would stay in step.
+        // Count the batches of a lasting load, so that one can be staggered. All replicas see the load begin at the same moment, and would
+        // otherwise write their batches in step.
         batchesOfLoad = isQuiet || pauses.isPaused || isTrickle ? 0 : batchesOfLoad + 1
         pauses.recordBatch()
         startIntervals = 0
@@ -155,7 +166,7 @@ struct BatchSchedule {
         isQuiet = false
     }
 
-    /// Returns true if the caller has to start the interval's timer.
+    /// Begins an interval if one is needed and none is running. Returns true if it has; the caller then has to start the timer.
     mutating func beginsInterval() -> Bool {
         guard !isIntervalRunning, isDirty && (hasCommands || limits.writesWithoutCommands) || pauses.needsIdleInterval else { return false }
         pauses.beginInterval()
@@ -173,6 +184,6 @@ struct BatchSchedule {
         if isDirty { intervals += count }
     }
 
-    /// The interval of the table that this one replaces keeps running.
+    /// Adopts the running interval of the table that this one replaces, so that no second timer is started.
     mutating func takesOver(from other: BatchSchedule) { isIntervalRunning = other.isIntervalRunning }
 }

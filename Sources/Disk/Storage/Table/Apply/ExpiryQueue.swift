@@ -1,8 +1,9 @@
 import DecreeReplica
 import HeapModule
 
-/// A row that expires.
+/// A row with an expiry time, as an item of the `ExpiryQueue`.
 struct ExpiringRow: Comparable, Sendable {
+    /// A row's position in the order of expiry: by time, then by id.
     struct Place: Hashable, Comparable, Sendable {
         let expiresAt: UInt64
         let id: UInt64
@@ -21,26 +22,28 @@ struct ExpiringRow: Comparable, Sendable {
     static func == (left: ExpiringRow, right: ExpiringRow) -> Bool { left.place == right.place }
 }
 
-/// The rows of a table that expire next, for the leader that has them deleted. It holds a bounded number of them, and the file has the rest in
-/// order.
+/// A priority queue of the rows that expire next, from which the leader picks the keys to delete. It holds a bounded number of rows, and
+/// loads the later ones from the file's index of expiry times.
 ///
-/// A row that has changed since stays in the queue. The caller that removes it has to check that it still expires at that time.
+/// A row stays in the queue when its key changes. So whoever pops a row has to check that it still expires at that time.
 struct ExpiryQueue: Sendable {
-    /// Rows that one load reads from the file.
+    /// The most rows that one load reads from the file.
     static let loadMax = 4096
-    /// Rows that a load takes if they are in memory. Each load has to go through all of those.
+    /// The most rows that one load takes, including those that are only in memory. It is higher because each load has to scan all rows in
+    /// memory, so fewer loads are cheaper.
     static let heldLoadMax: Int = 3 * loadMax
     private static let countMax = 4 * loadMax
 
     private var rows = Heap<ExpiringRow>()
-    /// Every row up to here is in `rows`, or has been taken out.
+    /// Every row up to this position is in `rows`, or has been popped. Later rows have yet to be loaded.
     private(set) var loadedUpTo = ExpiringRow.Place.first
-    /// When the last row expired that was taken out to be deleted.
+    /// The latest expiry time among the rows that were handed out for deletion.
     var takenUpTo: UInt64 = 0
-    /// The `ExpiryWork` that writes owe. It is negative if a search has taken more.
+    /// The removals, in units of `ExpiryWork`, that writes have caused while expired keys wait. It is negative if a search has handed out
+    /// more than was owed.
     var debt: Int = 0
 
-    /// For a table without rows.
+    /// The queue of a table without rows, which has nothing to load.
     static let ofNone = ExpiryQueue(loadedUpTo: .last)
 
     var first: ExpiringRow? { rows.min }
@@ -52,14 +55,14 @@ struct ExpiryQueue: Sendable {
         if rows.count > Self.countMax { keepOnlyTheNext() }
     }
 
-    /// A write at `time` has set a TTL, whose removal will cost `work`.
+    /// Adds to the debt for a TTL that a write has set at `time`, if expired keys are already waiting. `work` is the cost of its removal.
     mutating func charge(_ work: Int, at time: UInt64) {
         if let first = rows.min, first.place.expiresAt <= time { debt += ExpiryWork.debtFactor * work }
     }
 
     mutating func popFirst() -> ExpiringRow? { rows.popMin() }
 
-    /// `found` are the rows after `loadedUpTo`, in order. Fewer than `loadMax` means that there are no more.
+    /// Adds `found`, the next rows after `loadedUpTo` in order. Fewer than `loadedRowsMax` means that the table has no more.
     mutating func loads(_ found: [ExpiringRow]) {
         loadedUpTo = found.count < Self.loadMax ? .last : found[found.count - 1].place
         for row in found { rows.insert(row) }

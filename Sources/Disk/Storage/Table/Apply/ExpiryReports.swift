@@ -2,25 +2,29 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// Decides what a table tells its replica about expiry and time.
+/// Builds the `TableExpiry` reports with which a table tells its replica which keys have expired, when the next will, and how the shard's
+/// time has changed. It remembers the last report, so that it reports only news.
 struct ExpiryReports {
-    /// With more skipped keys, all rows are searched again.
+    /// The most skipped keys that are tracked one by one. Beyond that, the search starts over on all rows.
     private static let skippedMax: Int = 4096
 
-    /// The last report's next expiry, in the shard's time.
+    /// The next expiry time that the last report named, in the shard's time.
     private var reportedExpiry: UInt64?
     private var isDebtReported: Bool = false
     private var reportedOffset: ClockOffset = .zero
-    /// The transfers under which expired keys were passed over, because the shard did not serve them.
+    /// The key transfers at the time when a search first ignored expired keys that the shard did not serve. If the served ranges change,
+    /// the search has to start over.
     private var passedOverUnder: KeyTransfers?
-    /// Expired keys that a removal has skipped, because they were in use. The rows' queue names each key only once.
+    /// Expired keys that a removal has skipped, because they were in use. They are kept here to be reported again, since the `ExpiryQueue`
+    /// yields each key only once.
     private var skipped: [Key] = []
-    /// Whether an entry may have freed some of them since they were last looked at.
+    /// Whether an entry may have released some of the skipped keys since they were last checked.
     var mayHaveFreedKeys: Bool = false
-    /// Keys have come from a shard whose time is later.
+    /// Set when the shard's time has jumped forward, because keys have come from a shard whose time is later.
     var hasAdoptedTime: Bool = false
 
-    /// A key expires only in the shard that serves it. Elsewhere its row may be outdated, and its TTL may have been extended.
+    /// Reports the keys that have expired at `time`. It leaves out keys that this shard does not serve: their rows may be outdated, and the
+    /// serving shard may have extended their TTLs.
     mutating func search(at time: UInt64, onlyDebt: Bool, _ rows: inout OverlaidRows, _ machine: StateMachine) throws -> TableExpiry {
         guard !machine.deferred.isResettingClock else {
             rows.forgetExpiring()
@@ -37,13 +41,14 @@ struct ExpiryReports {
         return found
     }
 
-    /// A removal of these keys has just been applied.
+    /// Remembers which of these expired keys the removal that was just applied has skipped, because they were in use.
     mutating func noteSkipped(among keys: [Key], _ rows: OverlaidRows, _ machine: StateMachine) {
-        // Only a table that has searched needs to know. A new leader searches all rows.
+        // Only a table that has searched, as a leader's does, tracks skipped keys. A new leader searches all rows anyway.
         guard rows.memory.expiring != nil, !machine.deferred.isIdle, skipped.count <= Self.skippedMax else { return }
         let used = keys.filter(machine.deferred.use)
         guard !used.isEmpty else { return }
-        // Each step of a long command makes its key due again. Each mention would become an entry once the key is free.
+        // Avoid duplicates. Each step of a long command makes its key due again, and each duplicate would cost a log entry once the key is
+        // free.
         let known = KeySet(skipped)
         skipped += used.filter { !known.contains($0) }
     }
@@ -55,7 +60,7 @@ struct ExpiryReports {
         return freed
     }
 
-    /// Nil unless the leader has to search sooner than the last report said.
+    /// Returns a new report if the leader has to search sooner than the last report said, and otherwise nil.
     mutating func earlierExpiry(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry? {
         if let earlier = passedOverUnder, earlier.servedRanges != machine.transfers.servedRanges { return restart(&rows, machine) }
         if exchange(&mayHaveFreedKeys, with: false), skipped.contains(where: { !machine.deferred.use($0) }) {
@@ -65,7 +70,7 @@ struct ExpiryReports {
         return report(next: next, expired: nil, rows, machine)
     }
 
-    /// Nil unless the shard's time has changed in another way than by its leader's clock.
+    /// Returns a report if the shard's time has jumped, by a clock reset or by keys from another shard, and otherwise nil.
     mutating func timeChange(_ rows: inout OverlaidRows, _ machine: StateMachine) -> TableExpiry? {
         guard hasAdoptedTime || machine.clockOffset != reportedOffset else { return nil }
         hasAdoptedTime = false

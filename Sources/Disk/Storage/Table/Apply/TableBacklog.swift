@@ -3,21 +3,22 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// The work that waits for a table, in its order (docs/internals/reads.md).
+/// The queue of work that a table can't perform yet, in the order of arrival (docs/internals/reads.md).
 struct TableBacklog {
-    /// The table has let go of its thread and its lock before the first work. Reads of keys that no waiting entry changes pass meanwhile.
+    /// A pause in which the table releases its thread and its lock before the first queued work. Meanwhile, reads may overtake the backlog
+    /// if no queued entry changes their keys.
     struct Yield {
-        /// The keys whose pages are on their way from the disk. Without any, the table only gives other work a turn.
+        /// The keys whose pages the disk is still reading. If there are none, the table has yielded only to let other work run.
         var missing: [HashedKey] = []
         var diskWait = DiskWait()
         var isPollPlanned = false
     }
 
     var yield: Yield?
-    /// The table answers reads in their order, so none passes these.
+    /// Whether reads are queued. No later read may then overtake the backlog, since the table answers reads in order.
     private(set) var hasReads = false
     private var works: [TableWork] = []
-    /// During a yield, these three cover all entries of `works`.
+    /// The keys that the queued entries write. Like `lastSlot` and `lastTime`, it is complete only during a yield.
     private let writes = OpenWrites()
     private var lastSlot: Slot = .none
     private var lastTime: UInt64 = 0
@@ -46,7 +47,8 @@ struct TableBacklog {
         lastTime = 0
     }
 
-    /// Whether a table at the slot `applied` gives the answer that it would give after this backlog, which has to reach `point`.
+    /// Whether `query` may be answered before the backlog: the table at slot `applied` gives the same answer as it would afterwards, and
+    /// the backlog reaches `point`.
     func letsPass(_ query: Query, at point: ReadPoint, applied: Slot) -> Bool {
         guard yield != nil, max(lastSlot, applied) >= point.slot, point.time.time >= lastTime else { return false }
         guard query.isOfClient, case .keys(let keys) = KeyScope(readBy: query) else { return false }

@@ -1,5 +1,6 @@
-/// Finds the short pauses at which a table writes its batch, so that a person's query sees the write before it. Far from its peers, a busy
-/// shard pauses in each round trip. So only a few pauses count, until a whole interval has passed without a write.
+/// Detects short pauses in the writes. The table writes a batch at such a pause, so that a person's SQL query sees the preceding write. But
+/// a busy shard that is far from its peers pauses in each round trip. So only `batchesMax` pauses count, until a whole interval has passed
+/// without a write.
 struct WritePauses {
     private static let batchesMax = 4
 
@@ -8,6 +9,7 @@ struct WritePauses {
     private var hasWriteSinceLook = false
     private(set) var hasWriteInInterval = false
 
+    /// Whether the timer has to keep running without writes, since only an idle interval resets the count of batches.
     var needsIdleInterval: Bool { batchCount > 0 }
 
     mutating func recordWrite() {

@@ -1,19 +1,20 @@
 import DecreeRows
 
-/// The current elements of one collection in some ranges of subkeys. Within such a range, an element that is not here does not exist.
+/// The cached elements of one collection. Some ranges of subkeys are cached completely, so within such a range an element that is not here
+/// does not exist.
 final class CachedElements {
     let collection: UInt64
-    /// The lower bound of each range, by its upper bound. Ranges neither overlap nor touch.
+    /// The cached ranges, as a map from upper bound to lower bound. Ranges neither overlap nor touch.
     private var ranges = SortedMap()
     private var elements = SortedMap()
-    /// The next eviction takes from the first range that ends here or later.
+    /// Where eviction continues: at the first range that ends at this subkey or later.
     private var hand: Bytes = []
     private(set) var byteCount: Int = emptyBytes
     var isUsed: Bool = false
-    /// Its index in the clock of `ElementCache`.
+    /// This collection's position in the `clock` array of `ElementCache`.
     var index: Int
 
-    /// What the maps and the allocator take for a collection, and for each element or range.
+    /// The estimated overhead of the maps and the allocator: for an empty collection, and for each element or range.
     private static let emptyBytes: Int = 768
     private static let entryBytes: Int = 128
     private static let evictedPerStepMax: Int = 64
@@ -27,10 +28,11 @@ final class CachedElements {
 
     var isEmpty: Bool { ranges.count == 0 }
 
-    /// Nil for a cache miss, and `.some(nil)` if the element is known not to exist.
+    /// Returns the cached element: nil for a cache miss, and `.some(nil)` if the element is known not to exist.
     func element(at subkey: Bytes) -> Bytes?? { range(around: subkey) == nil ? nil : .some(elements[subkey] ?? nil) }
 
-    /// Nil for a cache miss. A range that is cached only in part will do if that part has `limit` elements.
+    /// Returns the first `limit` elements of `wanted`, or nil for a cache miss. A partly cached range is a hit if its cached beginning has
+    /// `limit` elements.
     func elements(in wanted: ElementRange, limit: Int) -> [Element]? {
         guard let known = wanted.isReversed ? range(below: wanted.upper) : range(around: wanted.lower) else { return nil }
         let isWhole = wanted.isReversed ? !wanted.lower.precedes(known.lower) : !known.upper.precedes(wanted.upper)
@@ -41,7 +43,7 @@ final class CachedElements {
         return found.count == limit ? found : nil
     }
 
-    /// `found` are all elements of the range.
+    /// Caches `range`, and merges it with the ranges that it overlaps or touches. `found` has to hold all of its elements.
     func add(_ found: [Element], in range: ElementRange) {
         var joined = range
         while let next = self.range(notBelow: range.lower), !range.upper.precedes(next.lower) {
@@ -53,15 +55,15 @@ final class CachedElements {
         for element in found { set(element.value, at: element.subkey) }
     }
 
-    /// Follows a write. Nil removes the element.
+    /// Applies a write if its subkey lies in a cached range. A nil `value` removes the element.
     func put(_ value: Bytes?, at subkey: Bytes) {
         guard let known = range(around: subkey) else { return }
         set(value, at: subkey)
-        // A queue would leave such a range behind for each element that has passed through it.
+        // Drop a range that covered only the removed element. A queue would otherwise leave one behind for each element that it pops.
         if value == nil, known.lower == subkey, known.upper == subkey.appending(0) { remove(known) }
     }
 
-    /// Forgets the beginning of a range, or all of a short one.
+    /// Evicts the first elements of the next range, or the whole range if it is short.
     func evictSome() {
         guard let known = range(notBelow: hand) ?? range(notBelow: []) else { return }
         let evicted = elements.elements(in: known, limit: Self.evictedPerStepMax)
@@ -79,12 +81,12 @@ final class CachedElements {
     }
 
     private func range(around subkey: Bytes) -> ElementRange? {
-        // Ranges don't touch, so none begins where this one ends.
+        // If the subkey is this range's upper bound, no range contains it: ranges don't touch, so the next one begins later.
         guard let next = range(notBelow: subkey), subkey.precedes(next.upper) else { return nil }
         return subkey.precedes(next.lower) ? nil : next
     }
 
-    /// The range with the subkeys just below `bound`.
+    /// Returns the cached range that contains the subkeys directly below `bound`, where a reversed read begins.
     private func range(below bound: Bytes) -> ElementRange? {
         range(notBelow: bound).flatMap { $0.lower.precedes(bound) ? $0 : nil }
     }

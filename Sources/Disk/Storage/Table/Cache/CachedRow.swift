@@ -5,7 +5,7 @@ import Glibc
 /// A key and its row in one allocation. The key's bytes follow the header, and a short value follows them.
 final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
     struct Header {
-        /// A long value is shared with the writes and replies that have it.
+        /// The value, if it is too long to be stored after the key. Its storage is shared with writes and replies, without a copy.
         fileprivate var longValue: StringValue?
         fileprivate(set) var id: UInt64 = 0
         fileprivate var createdSlot: UInt64 = 0
@@ -15,14 +15,15 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
         fileprivate(set) var kind: Collection.Kind?
         /// False if the key is known not to exist.
         fileprivate(set) var hasRow: Bool = false
+        /// The reference bit of the clock algorithm.
         var isUsed: Bool = false
-        /// The cache keeps the row only for the work at hand.
+        /// Whether the row was not admitted, and stays only briefly for the command that has read it.
         var isTransient: Bool = false
         fileprivate let keyCount: UInt32
         fileprivate let shortCount: UInt32
     }
 
-    /// What the header, the allocator and the cache's index take for each key.
+    /// The estimated overhead of the header, the allocator and the cache's index for each key.
     private static let overheadBytes: Int = 136
 
     static func make(_ row: ResidentRow?, at key: HashedKey) -> CachedRow {
@@ -46,7 +47,7 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
         withUnsafeMutablePointerToElements { key.bytes.count == header.keyCount && memcmp(key.bytes, $0, key.bytes.count) == 0 }
     }
 
-    /// Returns false, and changes nothing, if the row needs an allocation of another size.
+    /// Overwrites the row in place. Returns false, and changes nothing, if the new row needs an allocation of another size.
     func replace(with row: ResidentRow?) -> Bool {
         guard Self.shortCount(of: row) == header.shortCount else { return false }
         store(row)
@@ -75,7 +76,7 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
     var hasLongValue: Bool { header.longValue != nil }
     var isPaged: Bool { header.longValue?.isPaged ?? false }
 
-    /// Requires a row without a long value.
+    /// Passes the value that is stored after the key to `body`, without a copy. The row must not have a long value.
     func withShortValue<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         withUnsafeMutablePointerToElements { body(UnsafeRawBufferPointer(start: $0 + Int(header.keyCount), count: Int(header.shortCount))) }
     }
@@ -89,13 +90,14 @@ final class CachedRow: ManagedBuffer<CachedRow.Header, UInt8> {
             expiresAt: header.expiresAt, checksum: header.checksum)
     }
 
-    /// Returns nil if the key has no row, or is a hash with a TTL: only its value tells whether that is the key's or a field's.
+    /// The key's state, if the header alone determines it. It is nil if the key has no row, or is a hash with an expiry time: only the
+    /// hash's value tells whether that time is the key's or a field's.
     var plainState: KeyState? {
         guard header.hasRow, header.kind != .hash || header.expiresAt == nil else { return nil }
         return KeyState(modifiedSlot: header.modifiedSlot, expiresAt: header.expiresAt, kind: header.kind)
     }
 
-    /// The row without a copy of its string.
+    /// The row's header, or nil if the key has no row. Unlike `row`, it does not copy a string's bytes.
     var rowHeader: RowHeader? {
         guard header.hasRow else { return nil }
         return RowHeader(

@@ -1,59 +1,63 @@
 import DecreeRows
 
-/// The ranges of elements that were read lately. The cache is write-through, so a cache hit needs no other look-up.
+/// Caches the ranges of collection elements that were read recently. Writes update it too, so a cache hit needs no other look-up.
 ///
-/// It evicts by the clock algorithm over collections, and takes a large collection apart in small steps.
+/// It evicts by the clock algorithm over collections, and evicts a large collection in small steps.
 final class ElementCache {
     private var byCollection: [UInt64: CachedElements] = [:]
-    /// A command mostly uses one collection, and asks for it many times.
+    /// The collection of the last look-up. It saves dictionary look-ups, since a command mostly asks for one collection many times.
     private var recent: CachedElements?
     private var clock: [CachedElements] = []
     private var hand: Int = 0
     private(set) var byteCount: Int = 0
     private var bytesMax: Int
     private var misses = RecentMisses()
-    /// One command may read several pages of a collection. They are one miss.
+    /// The collection that has missed last, and how often it has missed again since. One command may read several pages of a collection,
+    /// and `recentMisses` must see them as one miss.
     private var lastMiss: (collection: UInt64, count: Int) = (0, 0)
 
-    /// A longer page belongs to a long scan, whose pages grow.
+    /// A page with more elements is not cached. It belongs to a long scan, whose pages grow as it goes.
     private static let pageCountMax: Int = 512
-    /// How many elements are read ahead, and the size of those for which that is done.
+    /// How many elements are read ahead after a short range.
     static let aheadCount: Int = 64
+    /// Read-ahead happens only if the last element that was found is at most this large.
     private static let shortElementBytesMax: Int = 128
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
-    /// One page or one written value must not evict much.
+    /// The size of the largest page or written value that is cached, so that a single one can't evict much.
     private var pageBytesMax: Int { min(bytesMax / 4, 1 << 20) }
 
-    /// Nil for a cache miss, and `.some(nil)` if the element is known not to exist.
+    /// Returns the cached element: nil for a cache miss, and `.some(nil)` if the element is known not to exist.
     func element(at subkey: Bytes, of collection: UInt64) -> Bytes?? {
         guard let cached = find(collection), let value = cached.element(at: subkey) else { return nil }
         cached.isUsed = true
         return .some(value)
     }
 
-    /// Nil for a cache miss.
+    /// Returns the first `limit` elements of the range, or nil for a cache miss.
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) -> [Element]? {
         guard let cached = find(collection), let found = cached.elements(in: range, limit: limit) else { return nil }
         cached.isUsed = true
         return found
     }
 
-    /// `found` are the first elements of a range that is not empty, at most `limit`.
+    /// Caches the result of a read, if the collection is admitted. `found` holds the first elements of `range`, at most `limit`. The range
+    /// must not be empty.
     func add(_ found: [Element], in range: ElementRange, of collection: UInt64, limit: Int) {
         guard found.count <= Self.pageCountMax, find(collection) != nil || admit(collection) else { return }
         let pageBytes = found.reduce(CachedElements.byteCount(range.lower, range.upper)) {
             $0 + CachedElements.byteCount($1.subkey, $1.value)
         }
         guard pageBytes <= pageBytesMax else { return }
-        // More elements may follow a full page.
+        // More elements may follow a full page, so the range is then known only up to the last one found.
         let known = found.count < limit ? range : range.through(found[found.count - 1].subkey)
         change(find(collection) ?? insert(collection)) { $0.add(found, in: known) }
     }
 
-    /// The subkeys after a range whose elements are `found`, if they are worth reading too. Short ranges at random places would need many cache
-    /// misses to cover a collection. A cache that is nearly full would only evict for them.
+    /// Returns the range to read ahead after `range`, whose elements are `found`, or nil if that is not worthwhile. Without read-ahead,
+    /// short reads at random positions would need many misses to cover a collection. A nearly full cache does not read ahead, since it
+    /// would have to evict for that.
     func rangeAhead(of range: ElementRange, _ found: [Element]) -> ElementRange? {
         guard byteCount < bytesMax / 4 * 3, let last = found.last, last.subkey.count + last.value.count <= Self.shortElementBytesMax,
             let tag = last.subkey.first, tag < .max
@@ -63,7 +67,7 @@ final class ElementCache {
         return ahead.isEmpty ? nil : ahead
     }
 
-    /// Follows a write. Nil removes the element.
+    /// Applies a write to the cached elements of its collection, if there are any. A nil `value` removes the element.
     func put(_ value: Bytes?, at subkey: Bytes, of collection: UInt64) {
         guard let cached = find(collection) else { return }
         if let value, value.count > pageBytesMax, cached.element(at: subkey) != nil { return remove(cached) }
@@ -81,11 +85,12 @@ final class ElementCache {
 
     func fit(bytesMax: Int) {
         self.bytesMax = bytesMax
-        // The dictionary itself never shrinks.
+        // If nearly everything has to go, start over: evicting one by one would never shrink the dictionary's own storage.
         if byteCount / 16 > bytesMax { removeAll() }
         while byteCount > bytesMax { moveHand() }
     }
 
+    /// Records a miss, and returns whether the collection is to be cached.
     private func admit(_ collection: UInt64) -> Bool {
         lastMiss = (collection, lastMiss.collection == collection ? lastMiss.count + 1 : 0)
         guard lastMiss.count == 0 else { return lastMiss.count > 2 }
@@ -99,11 +104,12 @@ final class ElementCache {
 
     private func change(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
         measure(cached, body)
-        // A collection with half of the cache makes its own room, so that a scan in short pages leaves the other half alone.
+        // A collection that fills half of the cache evicts its own elements first, so that a scan in short pages spares the other half.
         while byteCount > bytesMax, !cached.isEmpty, cached.byteCount > bytesMax / 2 { measure(cached) { $0.evictSome() } }
         while byteCount > bytesMax { moveHand() }
     }
 
+    /// Runs `body`, updates `byteCount` by the collection's change in size, and removes the collection if it is empty then.
     private func measure(_ cached: CachedElements, _ body: (CachedElements) -> Void) {
         byteCount -= cached.byteCount
         body(cached)
@@ -128,7 +134,7 @@ final class ElementCache {
         byteCount -= cached.byteCount
     }
 
-    /// The hand stays at an unused collection until nothing of it is left.
+    /// One step of the clock algorithm. The hand stays at an unused collection until all of it is evicted.
     private func moveHand() {
         hand %= clock.count
         let cached = clock[hand]

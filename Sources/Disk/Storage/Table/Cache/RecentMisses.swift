@@ -1,9 +1,9 @@
-/// Decides what a full cache admits: only what has missed it twice within a short time. So a scan, which reads everything once, evicts
-/// nothing. The idea is that of the ghost queue in S3-FIFO (Yang and others, SOSP 2023).
+/// The admission policy of a nearly full cache: it admits only what has missed twice within a short time. So a scan, which reads everything
+/// once, evicts nothing. The idea is that of the ghost queue in S3-FIFO (Yang and others, SOSP 2023).
 struct RecentMisses {
     private var hashes: [UInt32] = []
 
-    /// Notes a miss, and returns whether the cache is to keep what it has read.
+    /// Records a miss, and returns whether the cache should admit the item.
     mutating func noteMiss(of hash: UInt32, cacheBytes: Int, bytesMax: Int) -> Bool {
         guard cacheBytes > bytesMax / 8 * 7 else { return true }
         let wanted: Int = max(bytesMax / 1024, 16)

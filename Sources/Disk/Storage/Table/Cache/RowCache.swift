@@ -1,14 +1,15 @@
 import DecreeRows
 import DequeModule
 
-/// The current rows of the keys that were used lately. The cache is write-through, so a cache hit needs no other look-up. A hit reads one bucket
-/// and one allocation: waiting for memory is the largest part of a pipelined read.
+/// Caches the current rows of recently used keys. Writes update it too, so a cache hit needs no other look-up. A hit touches only one
+/// bucket and one allocation, because waiting for memory is the largest cost of a pipelined read.
 ///
 /// It evicts by the clock algorithm: a hand sweeps the keys, and drops those that were not used since its last pass.
 final class RowCache {
-    /// An odd step reaches every bucket. With a step of 1, the buckets ahead of the hand would fill up, and look-ups there would get long.
+    /// How many buckets the clock hand advances at a time. An odd step reaches every bucket. With a step of 1, the buckets ahead of the
+    /// hand would fill up, and their probe sequences would get long.
     private static let handStep: Int = 0x9E37_79B1
-    /// A row's header, a short key, and the start of its value.
+    /// How much of a cached row is prefetched: enough for its header, a short key, and the start of its value.
     private static let prefetchedBytes = 192
 
     private var rows = KeyIndex<CachedRow>()
@@ -26,7 +27,7 @@ final class RowCache {
         hints.fit(bytesMax: bytesMax / 2)
     }
 
-    /// Nil for a cache miss. The result is current until the next `put`.
+    /// The key's cached row, or nil for a cache miss. The result is valid only until the next `put`, which may overwrite it in place.
     subscript(key: HashedKey) -> CachedRow? {
         guard let cached = find(key)?.item else { return nil }
         if !cached.header.isUsed { cached.header.isUsed = true }
@@ -43,7 +44,7 @@ final class RowCache {
 
     func put(_ row: ResidentRow?, at key: HashedKey) {
         let found: (bucket: Int, item: CachedRow)? = find(key)
-        // One long value must not evict all others.
+        // Don't cache a very long value, which would evict all others. Remove the key's outdated row instead.
         guard row?.value.count ?? 0 <= max(bytesMax / 4, 1 << 20) else { return found.map { remove($1, at: $0) } ?? () }
         var cached: CachedRow
         if let (bucket, earlier) = found {
@@ -62,7 +63,8 @@ final class RowCache {
         while byteCount > bytesMax { moveHand() }
     }
 
-    /// Takes what the file has for a key. A row that is not admitted stays for a moment, since a command may ask for it again.
+    /// Caches what was read from the file after a miss. A row that is not admitted still stays briefly, since the same command may ask for
+    /// it again.
     func add(_ row: ResidentRow?, at key: HashedKey) {
         guard bytesMax > 0 else { return }
         let isAdmitted: Bool = misses.noteMiss(of: key.hash, cacheBytes: byteCount, bytesMax: bytesMax)

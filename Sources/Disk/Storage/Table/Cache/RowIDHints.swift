@@ -1,13 +1,14 @@
-/// The row ids of keys that have left the cache, by their hashes. With its id, a row takes one page of the file, and none of the index.
-/// A hint takes 8 bytes, where the index takes 25 or more for a key. Hints may be lost, stale or another key's, since the reader compares the key.
+/// Remembers the row ids of evicted keys, by their hashes. With its id, reading a row takes one page of the file, and skips the index of
+/// keys. A hint takes 8 bytes, whereas the index takes 25 or more for a key. A hint may be lost, stale or another key's: that is harmless,
+/// since the reader compares the key.
 struct RowIDHints {
     private struct Hint {
         var hash: UInt32 = 0
-        /// The low half of the id. 0 in an empty slot.
+        /// The low 32 bits of the row id, or 0 in an empty slot.
         var id: UInt32 = 0
     }
 
-    /// A bucket fills one line of the processor's cache.
+    /// The number of hints in a bucket, chosen so that a bucket fills one line of the processor's cache.
     private static let bucketSize = 8
 
     private var hints: [Hint] = []
@@ -16,7 +17,8 @@ struct RowIDHints {
 
     var byteCount: Int { hints.count * MemoryLayout<Hint>.stride }
 
-    /// Returns the newest id up to `largestID` that fits the hint for this hash.
+    /// Returns the probable row id for this hash, or nil without a hint. A hint has only the low 32 bits, so this picks the highest id up
+    /// to `largestID` that ends in them.
     func id(of hash: UInt32, largestID: UInt64) -> UInt64? {
         guard !hints.isEmpty, case let hint = hints[slot(for: hash)], hint.hash == hash, hint.id != 0 else { return nil }
         return largestID &- UInt64(UInt32(truncatingIfNeeded: largestID) &- hint.id)
@@ -29,7 +31,7 @@ struct RowIDHints {
 
     mutating func fit(bytesMax: Int) {
         slotsMax = bytesMax / MemoryLayout<Hint>.stride
-        // The margin keeps a share that shrinks slowly from copying the hints each time.
+        // Shrink a little more than needed, so that a slowly falling limit does not copy the hints at each call.
         if hints.count > slotsMax { resize(to: slotsMax / 16 * 15) }
     }
 
@@ -38,7 +40,7 @@ struct RowIDHints {
         if exchange(&hints[slot(for: hint.hash)], with: hint).id == 0 { count += 1 }
     }
 
-    /// The slot that has this hash, else an empty one, else any of its bucket.
+    /// Returns the slot for this hash within its bucket: the one that has the hash, else an empty one, else one to overwrite.
     private func slot(for hash: UInt32) -> Int {
         let first: Int = (Int(hash) * (hints.count / Self.bucketSize)) >> 32 * Self.bucketSize
         for slot in first..<first + Self.bucketSize where hints[slot].hash == hash || hints[slot].id == 0 { return slot }

@@ -2,15 +2,16 @@ import DecreeRows
 import DecreeSQLite
 import DecreeShardState
 
-/// Checks a table by reading all of it.
+/// Checks a table for damage by reading all of it: SQLite's own structure, each row's checksum, and the counts and hashes in its state row.
+/// It decides whether a suspect table is kept, so it has to find every change that can alter an answer (docs/internals/page-sums.md).
 enum TableCheck {
     private static let writeVersionOffset = 18
 
-    /// One line for each problem; empty if the table is sound.
+    /// Returns one message for each problem, or none if the table is intact.
     static func problems(of connection: borrowing Connection, beginning: (CheckProgress.Step) -> Void = { _ in }) throws(StorageError)
         -> [String]
     {
-        // The check looks up each row in the index of keys. Without a cache, each look-up would read pages again.
+        // Enlarge the cache: the check looks up each row in the index of keys, and would otherwise read the same pages again and again.
         try connection.limitCache(byteCount: 32 << 20)
         let verdict = try connection.text("PRAGMA integrity_check(3)") ?? ""
         if verdict != "ok" { return [verdict.split(separator: "\n").joined(separator: "; ")] }
@@ -38,7 +39,8 @@ enum TableCheck {
         return problems + (try MachineTables.problems(in: connection)) + (try changedDefinitions(connection))
     }
 
-    /// Another page size is no damage, but the sums need this one.
+    /// Throws, with a remedy, if someone has changed the file's page size. That is not damage, but the page checksums need Decree's own
+    /// size.
     static func requirePageSize(_ connection: borrowing Connection) throws(StorageError) {
         guard try connection.integer("PRAGMA page_size") != Int64(DatabaseKind.pageBytes) else { return }
         let remedy = "PRAGMA journal_mode = DELETE; PRAGMA page_size = \(DatabaseKind.pageBytes); VACUUM"
@@ -46,7 +48,8 @@ enum TableCheck {
             .other, "\(connection.path) has been given another page size: run '\(remedy)' on it with sqlite3, and start again")
     }
 
-    /// Damage keeps the length of a text. A view that a person has replaced hardly does, and is no damage.
+    /// Reports definitions of tables and views that differ from Decree's own. It reports only those whose length is unchanged: damage keeps
+    /// the length, and a person's edit rarely does.
     private static func changedDefinitions(_ connection: borrowing Connection) throws(StorageError) -> [String] {
         guard try connection.integer("PRAGMA user_version") == Int64(DatabaseKind.table.migrations.count) else { return [] }
         let own = try DatabaseTemplate.definitions(.table)
@@ -54,7 +57,7 @@ enum TableCheck {
             .map { "the definition of \($0.key) has changed" }.sorted()
     }
 
-    /// Returns `stated` with the counts and the hash that the keys' rows give, and the rows that do not match their checksums.
+    /// Reads all keys' rows. Returns `stated` with its counts and hash recomputed from them, and the ids of rows that fail their checksums.
     static func count(_ connection: borrowing Connection, _ stated: TableState) throws(StorageError) -> (
         state: TableState, damagedIDs: [UInt64]
     ) {
@@ -70,7 +73,8 @@ enum TableCheck {
             state.largestID = max(state.largestID, rows.unsigned(0))
             state.others.add(1, of: key)
             state.ttlCounts?.replace(nil, with: RowTTL(rows.optional(7), Collection.Kind(column: rows.integer(2)), rows.bytes(6)), of: key)
-            // One bit turns a blob into a text with the same bytes, which has another order and another length.
+            // Check the column types too. One flipped bit turns a blob into a text with the same bytes, which passes the checksum but has
+            // another sort order and length.
             if rows.integer(8) == 1, let row = try? ReadStatements.check(rows) {
                 state.rowsHash &+= row.checksum
             } else {
@@ -80,13 +84,13 @@ enum TableCheck {
         return (state, damagedIDs)
     }
 
-    /// The problem of each collection whose elements are not those that its key's row sums up.
+    /// Returns a message, by collection id, for each collection whose elements are damaged or don't add up to the hash in its key's row.
     static func damagedCollections(_ connection: borrowing Connection) throws(StorageError) -> [UInt64: String] {
         guard try connection.hasTable("elements") else { return [:] }
         var missing: [UInt64: UInt64] = [:]
         let rows = try connection.prepare("SELECT value FROM key_values WHERE kind > 0")
         while try rows.step() {
-            // Which kind it is makes no difference here.
+            // Decode every collection as a set, since only its id and its hash are needed here.
             if let collection = Collection(kind: .set, bytes: rows.bytes(0)) { missing[collection.id] = collection.hash }
         }
         for draft in try DeferredTable.rows(connection)?.drafts ?? [] { missing[draft.id] = draft.hash }
@@ -98,7 +102,7 @@ enum TableCheck {
         while try elements.step() {
             let collection = elements.unsigned(0)
             let next = (collection: elements.integer(0), place: elements.bytes(1))
-            // A search misses the elements of swapped pages. Older versions of SQLite do not check their order.
+            // Check the order here, since older versions of SQLite don't. If pages were swapped, a search would miss their elements.
             if let last = exchange(&previous, with: next) {
                 let isInOrder =
                     last.collection == next.collection

@@ -3,11 +3,11 @@ import DecreePaxos
 import DecreeRows
 import DequeModule
 
-/// What the `UnhashedRows` were at recent slots. Their checksums are computed only if a peer asks for the hash at such a slot.
+/// The versions that the `UnhashedRows` had at recent slots. Their checksums are computed only if a peer asks for the hash at such a slot.
 struct UnhashedHistory: Sendable {
     private enum Content: Sendable {
         case whole(PagedString)
-        /// Relative to the next version of the same row.
+        /// The difference that restores this version from the next version of the same row.
         case undo(PagedString.Undo)
 
         var byteCount: Int {
@@ -25,24 +25,25 @@ struct UnhashedHistory: Sendable {
         var content: Content
     }
 
-    /// What the list and the allocator take for a version.
+    /// The estimated overhead of the deque and the allocator for each version.
     private static let versionBytes: Int = 160
 
-    /// Most of it is in strings that the cache has too. Beyond it, the oldest versions are forgotten.
+    /// The limit on `byteCount`, beyond which the oldest versions are forgotten. Most of these bytes are shared with the row cache.
     private let bytesMax: Int
     private var current: [UInt64: (row: UnhashedRows.Row, since: Slot)] = [:]
-    /// In the order in which they ended. Only the last version of each row is whole.
+    /// The replaced versions, in the order in which they were replaced. Only the last version of each row is stored whole.
     private var past: Deque<Version> = []
-    /// For each row of `past`: the index of its last version, plus `forgottenCount`.
+    /// For each row id in `pastVersions`: the index of its last version, plus `forgottenCount`, so that removals at the front don't change
+    /// it.
     private var lastVersions: [UInt64: Int] = [:]
     private var forgottenCount: Int = 0
     private var byteCount: Int = 0
-    /// The slots that need a forgotten version: ascending, and apart from each other.
+    /// The slots whose hashes can't be computed any more, since a version was forgotten. The ranges ascend, and neither overlap nor touch.
     private var lostSlots: Deque<Range<Slot>> = []
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
 
-    /// The changes hold from `slot` on, which never goes back.
+    /// Records changes that take effect at `slot`. Successive calls must not go back to an earlier slot.
     mutating func record(_ changes: [UnhashedRows.Change], at slot: Slot) {
         for (id, row) in changes {
             guard let ended = exchange(&current[id], with: row.map { ($0, slot) }), ended.since < slot else { continue }
@@ -55,7 +56,7 @@ struct UnhashedHistory: Sendable {
         while byteCount > bytesMax { forgetFirst() }
     }
 
-    /// Requires that `sum` is not called for an earlier slot afterwards.
+    /// Frees what only slots before `slot` need. `checksumSum` must not be called for such a slot afterwards.
     mutating func forget(before slot: Slot) {
         while !past.isEmpty, past[0].slots.upperBound <= slot { forgetFirst() }
         while let lost = lostSlots.first, lost.upperBound <= slot { lostSlots.removeFirst() }
@@ -63,7 +64,7 @@ struct UnhashedHistory: Sendable {
 
     mutating func forgetPastVersions() { while !past.isEmpty { forgetFirst() } }
 
-    /// The sum of the checksums that were put off at this slot. Nil if it is forgotten.
+    /// Returns the sum of the checksums that were postponed at this slot, or nil if a version that it needs is forgotten.
     func sum(at slot: Slot) -> UInt64? {
         guard !lostSlots.contains(where: { $0.contains(slot) }) else { return nil }
         var sum: UInt64 = current.values.reduce(0) { $1.since <= slot ? $0 &+ $1.row.checksum : $0 }

@@ -1,22 +1,22 @@
 import DecreeRows
 
-/// The rows whose checksums are put off. A checksum reads the whole value, and a long string may change in each slot
-/// (docs/internals/table.md, "Long strings").
+/// The rows whose checksums are postponed. Computing a checksum reads the whole value, which is too slow for a long string that changes in
+/// each slot (docs/internals/table.md, "Long strings").
 struct UnhashedRows: Sendable {
     struct Row: Sendable {
         let key: Key
-        /// `RowChecksum.seed`.
+        /// The part of the checksum that covers the row's other columns (`RowChecksum.seed`).
         let seed: UInt64
         let string: PagedString
 
         var checksum: UInt64 { string.checksum(seed: seed) }
     }
 
-    /// Without a row, that id has its checksum now, or is gone.
+    /// A row's new version. `row` is nil if that id is no longer postponed, because it has its checksum now or was removed.
     typealias Change = (id: UInt64, row: Row?)
 
     private var byID: [UInt64: Row] = [:]
-    /// Since the last `takeChanges`.
+    /// The ids that were added, replaced or removed since the last `takeChanges`.
     private var changedIDs: Set<UInt64> = []
 
     var hasChanges: Bool { !changedIDs.isEmpty }
@@ -28,12 +28,12 @@ struct UnhashedRows: Sendable {
 
     mutating func remove(id: UInt64) { if !byID.isEmpty, byID.removeValue(forKey: id) != nil { changedIDs.insert(id) } }
 
-    /// Returns the rows, ascending by id.
+    /// Removes and returns all rows, ascending by id.
     @discardableResult mutating func removeAll() -> [Row] {
         changedIDs.formUnion(byID.keys)
         return exchange(&byID, with: [:]).sorted { $0.key < $1.key }.map(\.value)
     }
 
-    /// Ascending by id.
+    /// Returns the changes since the last call, ascending by id.
     mutating func takeChanges() -> [Change] { exchange(&changedIDs, with: []).sorted().map { ($0, byID[$0]) } }
 }

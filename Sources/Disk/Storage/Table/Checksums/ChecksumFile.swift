@@ -1,21 +1,22 @@
 import DecreeSQLite
 
-/// Writes a table's `-sums`: the sums of all pages at one checkpoint, and a record for each commit and checkpoint since. Appending costs
-/// a batch 8 bytes for each page, however large the table is.
+/// Writes a table's `-sums` file: a *base* with the checksums of all pages at one checkpoint, then a record for each later commit and
+/// checkpoint. By appending, a batch costs 8 bytes for each page that it writes, however large the table is.
 struct ChecksumFile: PageChecksumStore {
-    /// The file is written anew once its records take as much as its base, and this much more.
+    /// The file is rewritten with a new base once its later records exceed the size of the base by this much.
     private static let slackBytes = 64 << 10
-    /// If a crash loses a checkpoint's record, the next start reads that checkpoint's pages. Few of them are not worth a sync.
+    /// A checkpoint's record is synced only if it covers more pages than this. If a crash loses the record, the next start merely reads
+    /// those pages, which for a few is cheaper than the sync.
     private static let unsyncedPagesMax = 256
 
     private let tablePath: String
     private let fileSystem: any StorageFileSystem
     private var end: ChecksumRecord.Position
     private var prepared: (end: ChecksumRecord.Position, frameCount: Int)?
-    /// The frames of the commits since the last checkpoint's record.
+    /// The number of frames committed since the last checkpoint's record.
     private var openFrameCount: Int
 
-    /// Continues a file at `end`. What stands behind that is overwritten.
+    /// Continues an existing file at `end`. Any bytes after that position will be overwritten.
     init(ofTable path: String, end: ChecksumRecord.Position, openFrameCount: Int, _ fileSystem: any StorageFileSystem) {
         tablePath = path
         self.fileSystem = fileSystem
@@ -23,7 +24,8 @@ struct ChecksumFile: PageChecksumStore {
         self.openFrameCount = openFrameCount
     }
 
-    /// Makes the file in place of any former one. It is durable with the table's next commit. Losing it costs only a check of the table.
+    /// Creates the file with `checksums` as its base, and replaces any former one. It becomes durable with the table's next commit. That is
+    /// enough, since losing it costs only a check of the table.
     init(ofTable path: String, _ checksums: [UInt32], _ fileSystem: any StorageFileSystem) throws(StorageError) {
         self.init(ofTable: path, end: ChecksumRecord.Position(), openFrameCount: 0, fileSystem)
         if try fileSystem.byteCount(of: self.path) != nil { try fileSystem.delete(self.path) }
@@ -51,7 +53,7 @@ struct ChecksumFile: PageChecksumStore {
             }
             if end.offset > 8 * map.pageCount + Self.slackBytes { try writeBase(map) }
         } catch {
-            // The file is right as it is, and a checkpoint must not fail for its sake.
+            // Ignore a full disk: the file is valid without this update, and the checkpoint must not fail because of it.
             guard error.kind == .full else { throw error }
             try fileSystem.delete(tablePath + TableFiles.partialChecksumsSuffix)
         }

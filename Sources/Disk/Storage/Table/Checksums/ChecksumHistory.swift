@@ -1,8 +1,9 @@
 import DecreeHashing
 import DecreeSQLite
 
-/// What a start finds in a table's `-sums`: the sums at the last checkpoint, and the commits that may have followed. A crash may have lost
-/// the last of these commits, and another program may have checkpointed the others.
+/// The contents of a table's `-sums` file, as a start reads them: the page checksums at the last checkpoint, and the commits that may have
+/// followed. A crash may have lost the last of these commits, and another program may have checkpointed the others. So the table can be in
+/// one of several states.
 struct ChecksumHistory {
     private struct Commit {
         let versions: [PageVersion]
@@ -10,7 +11,7 @@ struct ChecksumHistory {
         let end: ChecksumRecord.Position
     }
 
-    /// The state after some of the commits.
+    /// One state that the table can be in: the last checkpoint, followed by some or all of the later commits.
     struct State {
         let checksums: [UInt32]
         let end: ChecksumRecord.Position
@@ -21,7 +22,7 @@ struct ChecksumHistory {
     private var settledEnd = ChecksumRecord.Position()
     private var commits: [Commit] = []
 
-    /// Nil unless the file begins with a sound base.
+    /// Parses the file. Returns nil unless it has exactly one intact base record, at its beginning.
     init?(_ file: UnsafeRawBufferPointer) {
         guard case .base(let checksums)? = ChecksumRecord.decode(file, at: &settledEnd) else { return nil }
         settled = checksums
@@ -37,10 +38,10 @@ struct ChecksumHistory {
         }
     }
 
-    /// The pages in which the possible states differ.
+    /// The pages that the commits since the last checkpoint have written. Only in these can the possible states differ.
     var openPages: Set<UInt32> { Set(commits.lazy.flatMap(\.versions).map(\.page)) }
 
-    /// The newest state that has the sums that were `found`, by page. Nil if the table has never been like that.
+    /// Returns the newest possible state that agrees with `found`, the table's actual checksums by page. Returns nil if none does.
     func state(matching found: [UInt32: UInt32]) -> State? {
         var differing = Set(found.filter { !mayHaveHad(checksum: $0.value, page: Int($0.key)) }.keys)
         var commitCount = differing.allSatisfy { $0 > settled.count } ? 0 : nil

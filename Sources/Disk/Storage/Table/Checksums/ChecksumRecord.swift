@@ -1,31 +1,32 @@
 import DecreeHashing
 import DecreeSQLite
 
-/// One record of a table's `-sums`. All numbers are little-endian:
+/// One record of a table's `-sums` file. All numbers are little-endian:
 ///
 ///     kind u32, page count u32, word count u32, words u32…, checksum u64
 ///
-/// Each checksum has the one before it as its seed, so a record counts only at its place.
+/// Each record's checksum is seeded with that of the record before it, so a record is valid only at its own position in the file.
 enum ChecksumRecord {
-    /// Kind 1, the first record: the sum of each page.
+    /// Kind 1, the first record: the checksum of each page.
     case base([UInt32])
-    /// Kind 3: page and sum of each frame of a transaction, which may have been committed.
+    /// Kind 3: the page number and checksum of each frame of a transaction. It is written before the commit, which may not have happened.
     case commit([PageVersion], pageCount: Int)
-    /// Kind 4: the table's file durably has all commits before it.
+    /// Kind 4: all earlier commits are durable in the table's main file.
     case checkpoint
 
-    /// The end of a record.
+    /// The offset at which a record ends, with that record's checksum, which seeds the next one.
     struct Position: Sendable {
         var offset = 0
         var checksum: UInt64 = 0
     }
 
-    /// Release 0.6.0 gave this kind to the base of a table that it had yet to check. Such sums may cover damage, so they count as none.
+    /// The kind that release 0.6.0 gave to the base of a table that it had yet to check. Such checksums may have been computed from damaged
+    /// pages, so the file is treated as missing.
     static let uncheckedBaseKind: UInt8 = 2
 
     private static let headerWords = 3
 
-    /// Returns the bytes that belong at `position`, and moves it behind them.
+    /// Returns the bytes to write at `position`, and advances `position` past them.
     func encode(at position: inout Position) -> [UInt8] {
         let (kind, pageCount, body): (UInt32, Int, [UInt32]) =
             switch self {
@@ -41,7 +42,7 @@ enum ChecksumRecord {
         return bytes
     }
 
-    /// Returns the record at `position`, and moves that behind it. Nil if there is no sound one.
+    /// Returns the record at `position`, and advances `position` past it. Returns nil if there is no intact record.
     static func decode(_ file: UnsafeRawBufferPointer, at position: inout Position) -> ChecksumRecord? {
         let start = position.offset
         func word(_ index: Int) -> UInt32 { file.loadUnaligned(fromByteOffset: start + 4 * index, as: UInt32.self).littleEndian }

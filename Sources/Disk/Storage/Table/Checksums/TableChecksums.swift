@@ -1,13 +1,14 @@
 import DecreeHashing
 import DecreeSQLite
 
-/// Gives a table its sums before it is opened. Where table and sums disagree, a check of all rows decides which of them is wrong
-/// (docs/internals/page-sums.md).
+/// Loads or computes a table's page checksums before the table is opened. They reveal what a row's own checksum can't: a missing or
+/// outdated row. They are stored beside the table, in its `-sums` file. If table and checksums disagree, a check of all rows decides which
+/// of them is wrong (docs/internals/page-sums.md).
 struct TableChecksums {
-    /// Why a table gets new sums.
+    /// Why a table's page checksums have to be computed again.
     private enum Cause: Equatable {
         case noChecksums
-        /// Release 0.6.0 has stopped before its first check of the table.
+        /// Release 0.6.0 computed the checksums, but stopped before it had checked the table's rows.
         case unverifiedChecksums
         case suspicion(String)
 
@@ -22,7 +23,7 @@ struct TableChecksums {
 
     private var files: any StorageFileSystem { environment.fileSystem }
 
-    /// Makes the table's file, which is missing or empty.
+    /// Creates the table's file, which has to be missing or empty, and its `-sums` file. Returns its page checksums.
     func create() throws(StorageError) -> PageChecksums {
         let bytes = try DatabaseTemplate.copy(.table, to: path, environment.fileSystem, vfs: environment.vfs)
         let checksums = PageChecksums(PageMap(unknownBytes: UInt64(bytes.count)))
@@ -31,12 +32,13 @@ struct TableChecksums {
         return PageChecksums(PageMap(checksums: checksums.stored), store: store)
     }
 
-    /// Throws `damaged` if the table had to be checked, and is not sound. Throws `interrupted` if the medium's supervisor ends the check.
+    /// Returns the page checksums of an existing table, after a check of all rows if they are missing or in doubt. Throws `damaged` if that
+    /// check fails, and `interrupted` if the environment's supervisor ends it.
     func open(as expected: TableState, _ log: WriteAheadLog, noticed: (String) -> Void) throws(StorageError) -> PageChecksums {
         func renew(_ cause: Cause) throws(StorageError) -> PageChecksums { try self.renew(as: expected, log, cause, noticed) }
         if let reason = try SuspectMark(ofTable: path, files).reason() { return try renew(.suspicion(reason)) }
         var bytes: [UInt8] = []
-        // An earlier process may have ended at a failed sync of this file.
+        // Rewrite the file while reading it. An earlier process may have ended at a failed sync, so its contents may not be on the disk.
         _ = try files.renew(path + TableFiles.checksumsSuffix) { bytes += $0 }
         guard let history = bytes.withUnsafeBytes(ChecksumHistory.init) else {
             return try renew(bytes.first == ChecksumRecord.uncheckedBaseKind ? .unverifiedChecksums : .noChecksums)
@@ -48,7 +50,7 @@ struct TableChecksums {
         return PageChecksums(PageMap(checksums: state.checksums, frames: log.committed), store: store)
     }
 
-    /// Reads the whole file, which the caller has found sound.
+    /// Computes the page checksums by reading the whole file. The caller has to know that the file is intact.
     func compute() throws(StorageError) -> PageChecksums { try compute(Database.connect(path, .immutable, vfs: environment.vfs)) }
 
     private func compute(_ connection: borrowing Connection) throws(StorageError) -> PageChecksums {
@@ -60,7 +62,8 @@ struct TableChecksums {
         return checksums
     }
 
-    /// The sums of these pages, and of all in the write-ahead log, as SQLite would read them.
+    /// Returns the current checksums of `pages` and of all pages in the write-ahead log. Like SQLite, it prefers a page's newest frame in
+    /// the log to the main file.
     private func newestChecksums(of pages: Set<UInt32>, _ log: WriteAheadLog) throws(StorageError) -> [UInt32: UInt32] {
         var found = Dictionary(log.committed.map { ($0.page, $0.checksum) }) { $1 }
         let inFile = pages.filter { found[$0] == nil }.sorted()
@@ -73,12 +76,12 @@ struct TableChecksums {
         return found
     }
 
-    /// Checks all rows, and makes new sums.
+    /// Checks all rows, and then computes and stores new page checksums.
     private func renew(as expected: TableState, _ log: WriteAheadLog, _ cause: Cause, _ noticed: (String) -> Void) throws(StorageError)
         -> PageChecksums
     {
         let connection = try Database.connect(path, .readWrite, busyTimeout: Int32(Database.busyOpeningMilliseconds), vfs: environment.vfs)
-        // A damaged table stays as it is, for a salvage.
+        // Don't checkpoint at closing, so that a damaged table stays unchanged for a salvage.
         try connection.skipCheckpointAtClosing()
         let version = try version(connection, isSuspect: cause.suspicion != nil)
         let tableBytes = Int(try connection.integer("PRAGMA page_count") ?? 0) * Self.pageBytes
@@ -90,7 +93,7 @@ struct TableChecksums {
                 _ = try files.renew(path + "-wal") { longer.read($0) }
                 frames = longer.frames
             }
-            // A process that has ended while it made the table may have left it without a state.
+            // Skip the check for a table without a state row, which a process leaves behind if it ends while creating the table.
             if version > 0, let state = try TableState.read(connection) {
                 try state.check(isOf: expected, path: path)
                 if let problem = try TableCheck.problems(of: connection, beginning: meter.begin).first {
@@ -103,7 +106,8 @@ struct TableChecksums {
                 }
             }
             let pageCount = Int(try connection.integer("PRAGMA page_count") ?? 0)
-            // While another program keeps the log's index, SQLite goes by that.
+            // Keep only the frames that SQLite counts. While another program holds the log's index open, SQLite goes by that index, not by
+            // the file.
             frames = Array(frames.prefix(max(0, try connection.checkpoint(.passive).frames)))
             meter.begin(.sums)
             var checksums = try compute(connection).stored
@@ -113,22 +117,25 @@ struct TableChecksums {
         return try store(checksums.ofPages, checksums.frames)
     }
 
-    /// Returns whether it has changed the table.
+    /// Upgrades a pre-release schema and drops objects that users have added, so that the check can run. Returns whether it has changed the
+    /// table.
     private func prepareForCheck(_ connection: borrowing Connection, version: Int) throws(StorageError) -> Bool {
-        // The check reads columns that tables have only since the first release.
+        // Upgrade a table from before the first release, since it lacks columns that the check reads.
         let isUnreleased = (1..<Schema.firstReleasedVersion).contains(version)
         if isUnreleased { try Schema.upgrade(connection, .table) }
-        // A person's index may need a collation or a function that only their shell has. The check would take that for damage.
+        // Drop users' additions. Their index may need a collation or a function that only their shell has, which the check would take for
+        // damage.
         return try Additions.drop(connection) || isUnreleased
     }
 
-    /// One bad bit in the header makes a table look like a file of another program, or of a newer release.
+    /// Returns the table's schema version. One bad bit in the header can make a table look like a file of another program or of a newer
+    /// release. So for a suspect table, this throws `damaged` if the rest of the file contradicts the header.
     private func version(_ connection: borrowing Connection, isSuspect: Bool) throws(StorageError) -> Int {
         do throws(StorageError) {
             return try Schema.check(connection, .table)
         } catch {
             guard isSuspect, error.kind == .foreign || error.kind == .newerVersion else { throw error }
-            // No release records a migration without its checksum. A zeroed sector does.
+            // A migration without a checksum means damage, such as a zeroed sector, since every release records one.
             let gaps = (try? connection.integer("SELECT count(*) FROM migrations WHERE ifnull(length(checksum), 0) = 0")) ?? 0
             if error.kind == .newerVersion, gaps > 0 {
                 throw StorageError(.damaged, "\(path) is damaged: its record of migrations has gaps")

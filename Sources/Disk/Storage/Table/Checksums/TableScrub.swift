@@ -1,15 +1,17 @@
 import DecreeSQLite
 
-/// Reads all pages of a table's file again and again, a few at a time. So it finds what the disk has changed before a client needs it.
+/// Verifies the checksums of all pages of a table's file in the background, a few at a time and over and over. So it finds damage on the
+/// disk before a client needs the page.
 struct TableScrub {
     private static let pagesPerStep = 32
 
     private var checkedPages = 0
 
-    /// Throws `damaged` at a mismatch. Returns whether that was the last page; the next step starts again with the first.
+    /// Checks the next pages, and throws `damaged` at a mismatch. Returns whether it has reached the last page; the next step then starts
+    /// again with the first.
     mutating func step(_ connection: borrowing Connection, _ checksums: PageChecksums) throws(StorageError) -> Bool {
         let (pageCount, pageBytes) = (checksums.pageCount, DatabaseKind.pageBytes)
-        // Up to 128 GiB, a pass takes no longer than one over 8 GiB.
+        // Take larger steps in a larger file, so that up to 128 GiB a pass takes no longer than one over 8 GiB.
         let stepCount = min(1 + pageCount * pageBytes / (8 << 30), 16)
         let count = min(stepCount * Self.pagesPerStep, pageCount - checkedPages)
         if count > 0 {

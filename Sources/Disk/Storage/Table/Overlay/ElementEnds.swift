@@ -1,12 +1,12 @@
 import DecreeHashing
 package import DecreeRows
 
-/// Where the elements of a collection begin and end. Popped elements stay in the file and in memory for a while, and without these bounds a queue
-/// would skip over all of them for each pop.
+/// Caches the first and last subkey of collections, to narrow range reads. Removed elements stay in the file and as tombstones in memory
+/// for a while. Without these bounds, each pop from a queue would have to skip all of them.
 ///
-/// Finding the ends costs two reads, so it happens once in many removals.
+/// Finding the ends costs two reads, so it happens only once in many removals.
 package struct ElementEnds: Sendable {
-    /// The elements of a collection whose places begin with the same byte.
+    /// The elements of one collection whose subkeys begin with the same tag byte. Each section has its own ends.
     package struct Part: CheaplyHashed, Sendable {
         let collection: UInt64
         let tag: UInt8
@@ -29,42 +29,42 @@ package struct ElementEnds: Sendable {
 
     package init() {}
 
-    /// The part of `range` that can hold elements.
+    /// Returns `range` without the stretches at either end that are known to have no elements.
     package func narrowed(_ range: ElementRange, of collection: UInt64) -> ElementRange {
-        guard !ranges.isEmpty, let part = Part(range.lower, of: collection), let own = ranges[part] else { return range }
+        guard !ranges.isEmpty, let section = Part(range.lower, of: collection), let known = ranges[section] else { return range }
         var narrowed = range
-        if range.lower.precedes(own.lower) { narrowed.lower = own.lower }
-        // A range may extend beyond this part.
-        if own.upper.precedes(range.upper), !part.all.upper.precedes(range.upper) { narrowed.upper = own.upper }
+        if range.lower.precedes(known.lower) { narrowed.lower = known.lower }
+        // Lower the upper bound only if the range ends within this section. Otherwise it would lose the elements of later sections.
+        if known.upper.precedes(range.upper), !section.all.upper.precedes(range.upper) { narrowed.upper = known.upper }
         return narrowed
     }
 
-    /// Call it before inserting the element.
+    /// Widens the known ends to include an element that is about to be inserted, so that range reads don't miss it.
     package mutating func willPut(_ place: [UInt8], of collection: UInt64) {
-        guard !ranges.isEmpty, let part = Part(place, of: collection), let own = ranges[part] else { return }
-        if place.precedes(own.lower) { ranges[part]?.lower = place }
-        if !place.precedes(own.upper) { ranges[part]?.upper = place.appending(0) }
+        guard !ranges.isEmpty, let section = Part(place, of: collection), let known = ranges[section] else { return }
+        if place.precedes(known.lower) { ranges[section]?.lower = place }
+        if !place.precedes(known.upper) { ranges[section]?.upper = place.appending(0) }
     }
 
-    /// Call it after removing the element. Returns the part whose ends should be read again.
+    /// Counts the removal of an element. Returns its section if that has had enough removals for its ends to be read again.
     package mutating func removed(_ place: [UInt8], of collection: UInt64) -> Part? {
-        guard let part = Part(place, of: collection) else { return nil }
-        let count = removalCounts[part, default: 0] + 1
-        removalCounts[part] = count < Self.removalsBetweenLooks ? count : 0
-        return count < Self.removalsBetweenLooks ? nil : part
+        guard let section = Part(place, of: collection) else { return nil }
+        let count = removalCounts[section, default: 0] + 1
+        removalCounts[section] = count < Self.removalsBetweenLooks ? count : 0
+        return count < Self.removalsBetweenLooks ? nil : section
     }
 
-    /// Its ends are read once the command is done.
-    mutating func postpone(_ part: Part) { if !due.contains(part) { due.append(part) } }
+    /// Remembers to read the section's ends once the current command is done.
+    mutating func postpone(_ section: Part) { if !due.contains(section) { due.append(section) } }
 
     mutating func takeDue() -> [Part] { exchange(&due, with: []) }
 
-    /// Nil if the part has no elements.
-    package mutating func found(_ ends: (first: [UInt8], last: [UInt8])?, in part: Part) {
-        ranges[part] = ends.map { ElementRange(from: $0.first, to: $0.last + [0]) }
+    /// Stores the first and last subkey that were read for a section. `ends` is nil if it has no elements.
+    package mutating func found(_ ends: (first: [UInt8], last: [UInt8])?, in section: Part) {
+        ranges[section] = ends.map { ElementRange(from: $0.first, to: $0.last + [0]) }
     }
 
-    /// Forgets all other collections.
+    /// Forgets the ends and counts of all collections for which `isKept` returns false.
     package mutating func keep(where isKept: (UInt64) -> Bool) {
         due = []
         removalCounts = removalCounts.filter { isKept($0.key.collection) }

@@ -1,7 +1,8 @@
-/// Finds items by the hashes of their keys.
+/// A hash table for items that contain, or refer to, their own keys. The caller supplies the hashes and compares the keys.
 ///
-/// It uses open addressing with linear probing (Knuth, The Art of Computer Programming, volume 3, §6.4). A bucket holds its key's hash, so a look-up
-/// of a missing key reads no other keys. A dictionary of arrays follows a pointer to each key that it passes.
+/// It uses open addressing with linear probing (Knuth, The Art of Computer Programming, volume 3, §6.4). A bucket holds its key's hash, so
+/// a look-up of a missing key reads no other keys. Swift's `Dictionary`, with arrays as keys, would follow a pointer for each key that it
+/// probes.
 package struct KeyIndex<Item> {
     fileprivate struct Bucket {
         var hash: UInt32 = 0
@@ -15,15 +16,15 @@ package struct KeyIndex<Item> {
 
     package init() {}
 
-    /// A power of two, or 0.
+    /// The number of buckets, which is a power of two, or 0.
     package var bucketCount: Int { buckets.count }
 
-    /// Nil for an empty bucket. An item stays in its bucket until the next `insert` or `remove`.
+    /// The item in a bucket, or nil if that is empty. An item stays in its bucket until the next `insert` or `remove`.
     package subscript(bucket: Int) -> Item? { buckets[bucket].item }
 
     func hash(at bucket: Int) -> UInt32 { buckets[bucket].hash }
 
-    /// `isKey` is asked about the items whose keys have this hash.
+    /// Returns the first item with this hash for which `isKey` returns true, and its bucket.
     @inline(__always) package func find(_ hash: UInt32, where isKey: (Item) -> Bool) -> (bucket: Int, item: Item)? {
         guard !buckets.isEmpty else { return nil }
         var index = Int(hash) & (buckets.count - 1)
@@ -38,7 +39,7 @@ package struct KeyIndex<Item> {
         if !buckets.isEmpty { Prefetch.element(Int(hash) & (buckets.count - 1), of: buckets) }
     }
 
-    /// The first bucket with this hash, which may be another key's. It touches no item.
+    /// Returns the first bucket with this hash, for prefetching. It compares no keys, so the bucket may be another key's.
     @inline(__always) func likelyBucket(of hash: UInt32) -> Int? {
         guard !buckets.isEmpty else { return nil }
         var index = Int(hash) & (buckets.count - 1)
@@ -49,19 +50,19 @@ package struct KeyIndex<Item> {
         return nil
     }
 
-    /// Requires that the key has no item.
+    /// Adds an item. The index must not have one with the same key yet.
     package mutating func insert(_ item: Item, hash: UInt32) {
         count += 1
         if 2 * count > buckets.count { resize(to: max(Self.bucketsMin, 2 * buckets.count)) }
         fill(Bucket(hash: hash, item: item))
     }
 
-    /// The new item has to have the same key.
+    /// Replaces the item in a bucket. The new item has to have the same key.
     package mutating func replace(at bucket: Int, with item: Item) { buckets[bucket].item = item }
 
     package mutating func remove(at bucket: Int) {
         count -= 1
-        // A look-up ends at an empty bucket. So keys whose probe sequence crosses the gap move into it.
+        // A look-up stops at an empty bucket. So move back each later item whose probe sequence crosses the gap, or it would be lost.
         let mask: Int = buckets.count - 1
         var gap: Int = bucket
         var index: Int = (gap + 1) & mask
@@ -73,7 +74,7 @@ package struct KeyIndex<Item> {
             index = (index + 1) & mask
         }
         buckets[gap] = Bucket()
-        // The index shrinks, or the cache's clock hand would pass mostly empty buckets.
+        // Shrink a sparse index, or the clock hand of `RowCache` would visit mostly empty buckets.
         if buckets.count > Self.bucketsMin, 16 * count < buckets.count { resize(to: buckets.count / 2) }
     }
 

@@ -1,6 +1,6 @@
 package import DecreeRows
 
-/// A map that keeps its keys in the order in which they came.
+/// A hash map from keys to values that keeps the insertion order.
 package struct KeyMap<Value> {
     package private(set) var keys: [[UInt8]] = []
     package private(set) var values: [Value] = []
@@ -11,10 +11,10 @@ package struct KeyMap<Value> {
 
     package subscript(_ key: HashedKey) -> Value? { position(of: key).map { values[$0] } }
 
-    /// Returns the earlier value, if there was one.
+    /// Sets the key's value, and returns the previous one, if any.
     package mutating func update(_ value: Value, for key: HashedKey) -> Value? { update(key) { _ in value } }
 
-    /// `next` makes the value from the earlier one, which the call also returns.
+    /// Sets the key's value to what `next` computes from the previous value. Returns that previous value.
     @inline(__always) mutating func update(_ key: HashedKey, _ next: (Value?) -> Value) -> Value? {
         if let position = position(of: key) { return exchange(&values[position], with: next(values[position])) }
         index.insert(UInt32(keys.count), hash: key.hash)
@@ -23,7 +23,8 @@ package struct KeyMap<Value> {
         return nil
     }
 
-    /// Each pass follows the addresses that the one before has fetched.
+    /// Prefetches these keys into the processor's cache in three passes: buckets, entries, and the bytes that they point to. Each pass
+    /// reads the addresses that the one before has fetched.
     @inline(__always) func prefetch(_ hashes: [UInt32], andContents prefetchContents: (Value) -> Void) {
         for hash in hashes { index.prefetchBucket(of: hash) }
         for hash in hashes { if let position = likelyPosition(of: hash) { prefetchEntry(at: position) } }

@@ -3,7 +3,8 @@ import DecreeReplica
 import DecreeRows
 import DecreeSQLite
 
-/// Collections: their rows are like those of strings, and their elements are in the same layers over the file.
+/// Reads and writes collections. A collection has one row for its key, like a string, and its elements are looked up through the same
+/// layers: cache, changes, batch and file.
 extension OverlaidRows {
     var nextCollection: UInt64 { memory.largestID + 1 }
     var countsWork: Bool { false }
@@ -23,10 +24,10 @@ extension OverlaidRows {
 
     mutating func put(_ key: [UInt8], _ collection: Collection, expiry: Expiry, slot: UInt64) throws {
         try put(key, .collection(collection), expiry, slot)
-        for part in memory.ends.takeDue() {
-            // A list's row has its ends, and no command takes a hash's fields from one end.
-            let isNeedless: Bool = collection.kind == .list || collection.kind == .hash && part.tag == MemberSubkey.tag
-            if !isNeedless || part.collection != collection.id { try findEnds(of: part) }
+        for section in memory.ends.takeDue() {
+            // Skip the search where it would not help: a list's row stores its ends, and no command pops a hash's fields from one end.
+            let isNeedless: Bool = collection.kind == .list || collection.kind == .hash && section.tag == MemberSubkey.tag
+            if !isNeedless || section.collection != collection.id { try findEnds(of: section) }
         }
     }
 
@@ -56,7 +57,8 @@ extension OverlaidRows {
         return found
     }
 
-    /// Unlike the other reads of a write, this one fills the cache: the next write searches the same index.
+    /// Returns the first element in a range of a collection's index. Unlike a write's other reads, this one fills the cache, since the next
+    /// write searches the same index.
     func indexElement(in range: ElementRange, of collection: UInt64) throws -> Element? {
         guard !isAnswering, !range.isEmpty else { return try elements(in: range, of: collection, limit: 1).first }
         let found: [Element] = try elementCache.elements(in: range, of: collection, limit: 1) ?? cacheIndex(in: range, of: collection)
@@ -65,7 +67,8 @@ extension OverlaidRows {
         return found.first
     }
 
-    /// Returns the first element of the range. A search backwards begins at a random place, so it caches the neighbours on both sides.
+    /// Reads and caches the first element of the range, and returns it. A backward search begins at a random position, so it also caches
+    /// the neighbours on both sides for later searches.
     private func cacheIndex(in range: ElementRange, of collection: UInt64) throws -> [Element] {
         let layers: [SortedMap] = elementLayers(of: collection)
         func cache(_ range: ElementRange, limit: Int) throws -> [Element] {
@@ -80,7 +83,7 @@ extension OverlaidRows {
         return found
     }
 
-    /// Reading this many elements costs about twice as much as finding the first one.
+    /// How many index elements are read ahead on each side. Reading this many costs about twice as much as finding the first one.
     private static let indexAheadCount: Int = 8
 
     private func cachedElements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
@@ -109,17 +112,18 @@ extension OverlaidRows {
         return holdsWhole(collection) ? .known(nil) : .miss
     }
 
-    /// Returns the elements for an inline read, or nil if the look-up might pass many removed ones.
+    /// Returns the elements for an inline read. Returns nil if they are not cached and the collection has many unwritten changes, since the
+    /// look-up might then have to skip many removed elements.
     func inlineElements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element]? {
         guard limit > 0, !range.isEmpty else { return [] }
         if let found = elementCache.elements(in: range, of: collection, limit: limit) { return found }
         return Self.areShort(elementLayers(of: collection)) ? try cachedElements(in: range, of: collection, limit: limit) : nil
     }
 
-    /// Whether the layers are all that there is of the collection, because it was made since the older of them.
+    /// Whether the collection was created within the current changes or the last batch. Memory then has all of its elements.
     private func holdsWhole(_ collection: UInt64) -> Bool { collection > memory.batch.largestIDBefore }
 
-    /// Newest first.
+    /// Returns the collection's changed elements in the current changes and in the last batch, newest first.
     private func elementLayers(of collection: UInt64) -> [SortedMap] {
         var layers: [SortedMap] = []
         if let changes = memory.changes.elements[collection] { layers.append(changes) }
@@ -143,19 +147,19 @@ extension OverlaidRows {
         effort.addWrite()
         memory.changes.put(nil, at: place, of: collection)
         elementCache.put(nil, at: place, of: collection)
-        if let part = memory.ends.removed(place, of: collection) {
-            // While nobody reads ranges, nobody passes what has been removed.
-            if effort.hasReadRange { try findEnds(of: part) } else { memory.ends.postpone(part) }
+        if let section = memory.ends.removed(place, of: collection) {
+            // Removed elements slow only range reads. If there was none, put off finding the ends until the command is done.
+            if effort.hasReadRange { try findEnds(of: section) } else { memory.ends.postpone(section) }
         }
     }
 
-    private mutating func findEnds(of part: ElementEnds.Part) throws {
-        let collection = part.collection
-        var all = part.all
+    private mutating func findEnds(of section: ElementEnds.Part) throws {
+        let collection = section.collection
+        var all = section.all
         let first = try elements(in: all, of: collection, limit: 1).first
         all.isReversed = true
         let last = try elements(in: all, of: collection, limit: 1).first
-        memory.ends.found(first.flatMap { first in last.map { (first.subkey, $0.subkey) } }, in: part)
+        memory.ends.found(first.flatMap { first in last.map { (first.subkey, $0.subkey) } }, in: section)
         effort.hasReadRange = false
     }
 

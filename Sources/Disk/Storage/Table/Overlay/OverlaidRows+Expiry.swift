@@ -2,16 +2,17 @@ import DecreeCommands
 import DecreeReplica
 import DecreeRows
 
-/// Which rows expire next. Only a leader asks.
+/// Finds the rows that expire next. Only the leader's table does this.
 extension OverlaidRows {
-    /// When the next row expires; nil if none does, or if the queue is not loaded. The row may have changed since, and expire later.
+    /// The earliest expiry time in the queue, or nil if the queue is empty or not loaded. The row may have changed since, and expire later.
     var nextExpiry: UInt64? { memory.expiring?.first?.place.expiresAt }
 
     var hasExpiryDebt: Bool { memory.expiring?.debt ?? 0 > 0 }
 
-    /// Also false if that is unknown.
+    /// Whether the queue proves that no row has expired at `time`. It returns false when in doubt.
     func isNothingExpired(at time: UInt64) -> Bool {
-        // Rows that have left the queue are there until the entry that deletes them is applied.
+        // Rows that have left the queue stay in the table until the entry that deletes them is applied. Until then the queue proves
+        // nothing.
         guard let queue = memory.expiring, queue.takenUpTo <= memory.time else { return false }
         return queue.first.map { $0.place.expiresAt > time } ?? !queue.needsLoad
     }
@@ -23,7 +24,8 @@ extension OverlaidRows {
 
     mutating func forgetExpiring() { memory.expiring = nil }
 
-    /// Takes keys that have expired at `time` out of the queue: for its debt, and for `extraWork` more.
+    /// Pops keys that have expired at `time`, as many as the queue's debt plus `extraWork` pay for. It also returns how many fields of each
+    /// hash are due.
     mutating func takeExpired(at time: UInt64, extraWork: Int) throws -> (keys: [Key], fieldCounts: [Key: Int]) {
         var queue = memory.expiring ?? ExpiryQueue()
         memory.expiring = nil
@@ -34,7 +36,7 @@ extension OverlaidRows {
         while true {
             if queue.needsLoad { queue.loads(try expiring(after: queue.loadedUpTo)) }
             guard let next = queue.first else { break }
-            // Each write of a key puts it into the queue again.
+            // Skip duplicates and outdated rows, since each write of a key adds it to the queue again.
             if next.place != taken, isCurrent(next) {
                 guard next.place.expiresAt <= time, workLeft > 0 else { break }
                 if next.isHash {
@@ -50,13 +52,14 @@ extension OverlaidRows {
             }
             _ = queue.popFirst()
         }
-        // A small debt can take a whole entry of fields. The excess is a credit while the backlog lasts.
+        // A hash hands out a whole entry's worth of fields, which may exceed a small debt. Keep the excess as a credit while expired keys
+        // remain.
         queue.debt = workLeft > 0 ? 0 : min(queue.debt, extraWork == 0 ? workLeft : 0)
         memory.expiring = queue
         return (keys, fieldCounts)
     }
 
-    /// Merges the rows of the file with those in memory.
+    /// Returns the rows that expire next after `place`, merged from the file and from the changes in memory.
     private func expiring(after place: ExpiringRow.Place) throws -> [ExpiringRow] {
         let limit = ExpiryQueue.loadMax
         let page = memory.hidesFile ? [] : try stored.opened().expiring(after: place, limit: limit)
@@ -76,7 +79,8 @@ extension OverlaidRows {
         return Array(rows.prefix(ExpiryQueue.heldLoadMax))
     }
 
-    /// What no layer changes is as it was read from the file.
+    /// Whether a queued row still has its id and its expiry time. A row that memory does not know is unchanged since it was read from the
+    /// file.
     private func isCurrent(_ row: ExpiringRow) -> Bool {
         guard case .known(let current) = resident(HashedKey(row.key)) else { return true }
         return current?.id == row.place.id && current?.expiresAt == row.place.expiresAt

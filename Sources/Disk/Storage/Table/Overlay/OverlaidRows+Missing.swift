@@ -3,7 +3,8 @@ import DecreeRows
 import DecreeSQLite
 
 extension OverlaidRows {
-    /// Throws `damaged` if the table contradicts itself about these rows. No entry comes between its reads.
+    /// Checks rows that a key transfer has missed, and throws `damaged` if the table contradicts itself about them. Unlike the transfer's
+    /// own reads, these have no entry between them, so expiry can't explain a difference.
     func check(_ missing: MissingRows) throws {
         switch missing {
         case .keys(let names, let id, let count):

@@ -6,31 +6,32 @@ import DecreeRows
 import DecreeSQLite
 import DecreeShardState
 
-/// A table's rows with everything applied: changes in memory, over the rows of the file (ADR 11).
+/// A table's rows with everything applied: changes in memory, laid over the rows of the file (ADR 11).
 ///
-/// Each look-up asks the cache, the changes, the last batch, and the file, in this order. The batch counts whether it has been written yet or
-/// not, so it does not matter whether the file's reader sees it.
+/// Each look-up tries the cache, the current changes, the last batch, and the file, in this order. The changes and the batch are the
+/// *layers*. The batch stays a layer even after it is written, so it does not matter whether the file's reader sees it yet.
 struct OverlaidRows: Rows {
-    /// What is not in the file.
+    /// The state that exists only in memory: the unwritten changes, and the totals that include them.
     struct Memory: Sendable {
         fileprivate(set) var count: UInt64
         fileprivate(set) var others: OtherDatabases
         fileprivate(set) var ttlCounts: TTLCounts
         fileprivate(set) var largestID: UInt64
-        /// The sum of all rows' checksums, without those of `unhashed`.
+        /// The sum of all rows' checksums, except those of `unhashedRows`.
         fileprivate(set) var hash: UInt64
-        /// All of them are among `changes`.
+        /// The rows whose checksums are not computed yet. All of them are among `changes`.
         var unhashed = UnhashedRows()
         var changes: RowChanges
-        /// The changes before `changes`. All earlier ones are in the file.
+        /// The last batch that was taken, which precedes `changes`. All earlier changes are in the file.
         fileprivate(set) var batch: RowChanges
-        /// All rows are in memory: the table has got its first ones not long ago, or all earlier ones were removed. The file may still have those.
+        /// Whether look-ups skip the file because memory has all rows: the table was empty until recently, or all earlier rows were
+        /// removed. The file may still hold the removed rows.
         fileprivate(set) var hidesFile: Bool
         fileprivate(set) var time: UInt64
         fileprivate(set) var flushed: FlushedRows
         var ends = ElementEnds()
         fileprivate var made: RecentlyCreatedKeys
-        /// Nil until the leader first asks which rows expire.
+        /// The rows that expire next. It is nil until the leader first searches for expired keys.
         var expiring: ExpiryQueue?
         fileprivate(set) var batchCount = 0
 
@@ -53,13 +54,14 @@ struct OverlaidRows: Rows {
     let stored: FileReader
     let cache: RowCache
     let elementCache: ElementCache
-    /// Set while queries and jobs read. Only they fill `elementCache`: the elements that a write reads are mostly those that it replaces.
+    /// Set while queries and jobs read. Only then is `elementCache` filled, since the elements that a write reads are mostly those that it
+    /// replaces.
     var isAnswering: Bool = false
     var inlinePagesMax: Int = 0
     let effort = TableEffort()
-    /// Since the table has last taken them.
+    /// The expired keys and fields that were removed since the table last collected these counts.
     var expired = ExpiredCounts()
-    /// What has been written or removed since the last `takeChanges`, while changes are tracked.
+    /// The keys that were written or removed since the last `takeChanges`. It is nil while change tracking is off.
     private var noted: [(key: [UInt8], isRemoved: Bool, isNew: Bool)]?
     private var isFlushNoted = false
     private var notedElements: [ElementChange] = []
@@ -71,7 +73,8 @@ struct OverlaidRows: Rows {
         self.stored = stored
     }
 
-    /// Rows and elements are each entitled to `byteCount`. What one of them leaves unused goes to the other, except for some room to grow.
+    /// Divides memory between the row cache and the element cache. Each is entitled to `byteCount`. What one leaves unused goes to the
+    /// other, except for a margin in which it can grow.
     mutating func fitCaches(byteCount: Int) throws(StorageError) {
         let rowsWant: Int = cache.byteCount + byteCount / 4
         let elementsWant: Int = elementCache.byteCount + byteCount / 4
@@ -80,7 +83,7 @@ struct OverlaidRows: Rows {
         let spare: Int = (2 * byteCount - rows - elements) / 2
         cache.fit(bytesMax: rows + spare)
         elementCache.fit(bytesMax: elements + spare)
-        // Hints take the place of the index's pages.
+        // Hints spare reads of the index of keys, so they get most of the memory that SQLite's page cache would use for that index.
         cache.hints.fit(bytesMax: byteCount / 4 * 3)
         try stored.fitCache(byteCount: cache.hints.byteCount > 0 ? byteCount / 4 : byteCount)
     }
@@ -116,10 +119,11 @@ struct OverlaidRows: Rows {
         notedElements = []
     }
 
-    /// What `mutation`, applied just now, has changed. An earlier step of it has had the events of `notified`.
+    /// Returns the changes and keyspace events of `mutation`, which was just applied, and resets the tracking. `notified` is a key whose
+    /// events an earlier step of the same command has already caused.
     mutating func takeChanges(of mutation: Mutation, notified: Key? = nil) -> KeyChanges? {
-        guard let noted, !noted.isEmpty || isFlushNoted else {
-            // They belong to a draft.
+        guard let tracked = noted, !tracked.isEmpty || isFlushNoted else {
+            // No key has changed, so any tracked elements belong to a long command's draft, which clients can't see yet.
             notedElements = []
             return nil
         }
@@ -128,7 +132,7 @@ struct OverlaidRows: Rows {
             isFlushNoted = false
             notedElements = []
         }
-        let changes = noted.map { key, isRemoved, isNew in
+        let changes = tracked.map { key, isRemoved, isNew in
             let all = mutation.events(of: key, isRemoved: isRemoved, at: time)
             let events = key == notified ? all.filter { $0 == .del } : all
             return KeyChange(key: key, events: isNew && !events.isEmpty ? [.new] + events : events)
@@ -136,7 +140,8 @@ struct OverlaidRows: Rows {
         return KeyChanges(changes, isFlushed: isFlushNoted, elements: notedElements, cause: KeyChanges.Cause(mutation))
     }
 
-    /// Like `takeChanges`, for one key. Nil if its row was not written or removed. Otherwise returns the changed elements of all keys.
+    /// Resets the tracking, like `takeChanges`. Returns the changed elements of all keys if the row of `key` was written or removed, and
+    /// otherwise nil.
     mutating func takeElements(ifChanged key: Key) -> [ElementChange]? {
         defer {
             noted?.removeAll(keepingCapacity: true)
@@ -146,7 +151,7 @@ struct OverlaidRows: Rows {
         return isChanged ? notedElements : nil
     }
 
-    /// Computes the checksums that were put off.
+    /// Computes the postponed checksums of `unhashedRows`, and adds them to the hash.
     mutating func completeHash() {
         for unhashed in memory.unhashed.removeAll() {
             let key = HashedKey(unhashed.key)
@@ -159,7 +164,8 @@ struct OverlaidRows: Rows {
         }
     }
 
-    /// Returns what has changed since the last batch. By now that one has been written, or it is dropped with the table.
+    /// Makes the current changes the new batch, and returns it with the previous batch, which look-ups no longer need. By now the previous
+    /// one has been written, or the table is closing.
     mutating func takeBatch() -> (batch: RowChanges, obsolete: ObsoleteChanges) {
         invariant(!stored.holdsLocks, "the reader sees each batch that memory has dropped")
         let batch = memory.changes
@@ -171,7 +177,8 @@ struct OverlaidRows: Rows {
         return (batch, obsolete)
     }
 
-    /// Returns what a read of these keys needs of `memory`. A whole copy would make the table's next write copy all changes.
+    /// Returns a copy of `memory` with only the changes of these keys, for a long read. Sharing all changes would make the table's next
+    /// write copy them all (copy-on-write).
     func memory(for keys: KeySet) throws -> Memory {
         var part = memory
         part.changes = RowChanges(after: memory.changes.largestIDBefore, clearsAllRows: memory.changes.clearsAllRows)
@@ -187,6 +194,7 @@ struct OverlaidRows: Rows {
         return part
     }
 
+    /// Looks the key up in memory: in the cache, and then in the layers.
     func resident(_ key: HashedKey) -> Lookup<ResidentRow> { cache[key].map { .known($0.row) } ?? changed(key) }
 
     func changed(_ key: HashedKey) -> Lookup<ResidentRow> {
@@ -194,7 +202,8 @@ struct OverlaidRows: Rows {
         return memory.hidesFile ? .known(nil) : .miss
     }
 
-    /// Reads a key that memory does not know. The cache gets what the file says, unless the value was left out.
+    /// Reads a key that memory does not know from the file, and caches the result. A row whose string exceeds `valueBytesMax` comes without
+    /// its value, and is not cached.
     func fetch(_ key: HashedKey, valueBytesMax: Int) throws -> FileRow? {
         let hint: UInt64? = cache.hints.id(of: key.hash, largestID: largestID)
         let found: FileRow? = try stored.opened().row(of: key.bytes, hint: hint, valueBytesMax: valueBytesMax)
@@ -202,7 +211,8 @@ struct OverlaidRows: Rows {
         return found
     }
 
-    /// Returns the key's row, even if it has expired or was flushed. A write replaces the value, so only a read fetches a short one too.
+    /// Returns the header of the key's row, even if the key has expired or was flushed. For a query it also caches a short value. For a
+    /// write it does not, since the write replaces the value.
     func header(of key: HashedKey) throws -> RowHeader? {
         if let cached = cache[key] { return cached.rowHeader }
         if case .known(let row) = changed(key) { return row?.header }
@@ -210,26 +220,27 @@ struct OverlaidRows: Rows {
         return try fetch(key, valueBytesMax: isAnswering ? Self.shortValueBytesMax : 0)?.header
     }
 
-    /// Brings the rows of these keys into the cache. The disk reads their pages side by side, where the commands would wait for one after the
-    /// other. The commands themselves meet any error again.
+    /// Loads the rows of these keys into the cache, so that the disk reads their pages in parallel and not one command at a time. Errors
+    /// are ignored, since the commands themselves meet them again.
     func fetchAhead(_ keys: [Key]) {
         var missing: [HashedKey] = keys.lazy.map(HashedKey.init).filter(needsFile)
         guard missing.count > 1, (try? stored.open()) != nil else { return }
         for _ in 0..<Self.treeDepthMax {
             missing.removeAll { pendingPage(of: $0) == nil }
-            // The pages of the other keys arrive while this one waits.
+            // Block on one key. The pages of the other keys arrive during that wait.
             if let key = missing.popLast() { load(key) }
         }
     }
 
-    /// Asks the disk for the rows that memory lacks. Returns the keys whose pages are on their way.
+    /// Asks the disk, without waiting, for the rows that memory lacks. Returns the keys whose pages have not arrived yet.
     mutating func request(_ keys: [Key]) -> [HashedKey] {
         var missing: [HashedKey] = []
         for key in keys { request(key, missing: &missing) }
         return missing
     }
 
-    /// Requests one row. It is mutating so that the caller does not copy the rows.
+    /// Asks the disk for one row, and appends its key to `missing` if its page has not arrived. It is `mutating` only so that the compiler
+    /// does not copy `self` for the call.
     @inline(never) mutating func request(_ key: Key, missing: inout [HashedKey]) {
         let hashed = HashedKey(key)
         guard needsFile(hashed), (try? stored.open()) != nil else { return }
@@ -237,7 +248,8 @@ struct OverlaidRows: Rows {
         if pendingPage(of: hashed) != nil { missing.append(hashed) }
     }
 
-    /// Loads the key without a wait. Returns the offset of a page that is still on its way from the disk.
+    /// Tries to load the key without waiting for the disk. Returns the offset of the page that has not arrived yet, or nil if there is
+    /// none.
     func pendingPage(of key: HashedKey) -> Int64? {
         stored.forbidWaits(pagesMax: 2 * Self.treeDepthMax)
         load(key)
@@ -249,13 +261,13 @@ struct OverlaidRows: Rows {
     private func load(_ key: HashedKey) {
         let row: RowHeader? = needsFile(key) ? try? fetch(key, valueBytesMax: Self.shortValueBytesMax)?.header : cache[key]?.rowHeader
         guard let row, row.kind != nil, let collection = try? collection(in: row) else { return }
-        // All elements of a small collection lie beside its first.
+        // Look up the collection's first element only to load its page. For a small collection, that page holds all elements.
         _ = try? stored.opened().element(at: [], of: collection.id)
     }
 
     private static let treeDepthMax = 4
 
-    /// Whether memory has the key's string in one piece, or knows that the key does not exist.
+    /// Whether memory holds the key as a string that is not paged, or knows that the key does not exist.
     func holdsString(of key: [UInt8]) -> Bool {
         let key = HashedKey(key)
         if let cached = cache[key] { return cached.header.kind == nil && !cached.isPaged }
@@ -263,17 +275,18 @@ struct OverlaidRows: Rows {
         return row?.kind == nil && row?.value.isPaged != true
     }
 
-    /// Nil if the key has expired, has been flushed, or has no row.
+    /// Returns `row`, or nil if its key has expired or has been flushed.
     func existing(_ row: ResidentRow?, of key: Key) -> ResidentRow? {
         row.flatMap { isDue($0.keyExpiresAt, at: memory.time) || memory.flushed.contains($0.id, of: key) ? nil : $0 }
     }
 
     func isGone(_ row: RowHeader, of key: Key) -> Bool { memory.flushed.contains(row.id, of: key) || isDue(row.keyExpiresAt, at: time) }
 
-    /// The answer as of everything applied. It is `expiryPending` if the log's time has to advance first.
+    /// Answers a query as of everything applied. The answer is `expiryPending` if it depends on an expiry that the log's time has not
+    /// reached.
     func answer(_ query: Query, at time: ReadTime, _ machine: borrowing StateMachine) throws -> Outcome {
         if case .script(let read) = query {
-            // A script finds out by itself whether it depends on expiry.
+            // A script needs no comparison of two times as below, since it detects by itself whether it depends on an expiry.
             let (outcome, stepCount) = try read.run(self, machine, time.time)
             effort.add(scriptSteps: stepCount)
             return outcome
@@ -289,7 +302,7 @@ struct OverlaidRows: Rows {
         let key = HashedKey(key)
         guard var row = try stringRow(of: key) else { return nil }
         if case .flat(let bytes) = row.value { return bytes }
-        // Until the next change, all readers of the whole string share one copy.
+        // Cache the joined pages, so that all readers of the whole string share one copy until the next change.
         row.value = .flat(row.value.bytes)
         cache.put(row, at: key)
         return row.value.bytes
@@ -297,7 +310,8 @@ struct OverlaidRows: Rows {
 
     func string(of key: Key, reading byteCount: Int) throws -> StringValue? { try stringRow(of: HashedKey(key))?.value }
 
-    /// Returns the row of a key that exists. Throws `TooMuchWork` if only the file has it, and its string is longer than `valueBytesMax`.
+    /// Returns the key's row, or nil if the key does not exist. Throws `TooMuchWork` if only the file has the row, and its string is longer
+    /// than `valueBytesMax`.
     func row(of key: HashedKey, valueBytesMax: Int = .max) throws -> ResidentRow? {
         if case .known(let row) = resident(key) { return existing(row, of: key.bytes) }
         try effort.read(Work.lookUp)
@@ -320,7 +334,7 @@ struct OverlaidRows: Rows {
         return row
     }
 
-    /// Such a value is on the same page as the rest of its row.
+    /// A value up to this size lies on the same page as the rest of its row, so reading it costs no further page.
     private static let shortValueBytesMax: Int = 1024
 
     func length(of key: [UInt8]) throws -> Int? {
@@ -345,7 +359,7 @@ struct OverlaidRows: Rows {
 
     mutating func put(_ key: Key, _ value: StringValue, expiry: Expiry, slot: UInt64) throws { try put(key, .string(value), expiry, slot) }
 
-    /// Looks for the old row first, since its checksum has to leave the hash.
+    /// Writes a key's row. It looks up the old row first, since the old checksum has to be subtracted from the table's hash.
     mutating func put(_ key: [UInt8], _ content: RowContent, _ expiry: Expiry, _ slot: UInt64) throws {
         let kind = content.kind
         let hashed = HashedKey(key)
@@ -384,13 +398,14 @@ struct OverlaidRows: Rows {
         if found == nil {
             memory.largestID = id
             memory.made.add(hashed, id: id)
-            // The addition wraps, so that a count that a disk has changed does not end the process here.
+            // Wrap on overflow: the count comes from the file, and a damaged one must not crash the process here.
             memory.count &+= 1
             memory.others.add(1, of: key)
         }
     }
 
-    /// 0 if the checksum is put off. That pays only for a string that changes more than once in a batch.
+    /// Returns the row's checksum, or 0 if it is postponed. It is postponed for a paged string that changes more than once in a batch,
+    /// since only then does that save work.
     private mutating func checksum(of value: StringValue, seed: UInt64, at key: HashedKey, id: UInt64) -> UInt64 {
         memory.unhashed.remove(id: id)
         switch value {
@@ -417,7 +432,7 @@ struct OverlaidRows: Rows {
 
     mutating func removeRow(_ row: RowHeader, _ key: HashedKey) {
         memory.changes.remove(key, id: row.id)
-        // Most expired keys never come back. Their names would fill the cache, however few rows the table has.
+        // Don't cache an expired key as absent. Most never come back, and their names would fill the cache of even a small table.
         if isDue(row.expiresAt, at: time) { cache.forget(key) } else { cache.put(nil, at: key) }
         memory.hash &-= row.checksum
         memory.unhashed.remove(id: row.id)
@@ -446,7 +461,8 @@ struct OverlaidRows: Rows {
         if memory.expiring != nil { memory.expiring = .ofNone }
     }
 
-    /// Only the last change of a key counts: one that is written again has not been removed.
+    /// Records a change of `key` if tracking is on. It replaces a directly preceding change of the same key, so a key that is removed and
+    /// written again counts as written.
     mutating func note(_ key: [UInt8], isRemoved: Bool, isNew: Bool = false) {
         guard noted != nil else { return }
         let earlier = noted?.last?.key == key ? noted?.removeLast() : nil
@@ -457,23 +473,25 @@ struct OverlaidRows: Rows {
         if noted != nil { notedElements.append(ElementChange(collection: collection, subkey: place)) }
     }
 
-    /// What was written since all rows were last removed, or all that is in memory. Newest first.
+    /// The changes that look-ups have to consider, newest first. The last batch is left out if all rows were removed after it.
     var layers: [RowChanges] { memory.changes.clearsAllRows ? [memory.changes] : [memory.changes, memory.batch] }
 
-    /// The keys of the file and those made since, merged by id. A key that is in several places is returned once.
+    /// Returns up to `limit` keys with ids above `id`, ascending by id. It merges the file's keys with those created in memory, and returns
+    /// a key that both have only once.
     func keys(after id: UInt64, limit: Int) throws -> [(id: UInt64, key: [UInt8])] {
         var found: [(id: UInt64, key: [UInt8])] = []
         var position = id
         var pageLimit = limit
         while found.count < limit {
             let page = memory.hidesFile ? [] : try stored.opened().keys(after: position, limit: pageLimit)
-            // After a full page the file may have more keys. They come before those in memory that have higher ids.
+            // After a full page, merge only up to its last id: the file may have more keys, which come before the higher ids in memory.
             let end = page.count < pageLimit ? UInt64.max : page[page.count - 1].id
-            // Many of the file's rows may have been deleted since. Larger pages keep a call for few keys from going through them one by one.
+            // Double the page size. Many of the file's rows may be deleted in memory, and a call for few keys would otherwise skip them one
+            // query at a time.
             pageLimit = max(pageLimit, min(2 * pageLimit, 1024))
             let layers = layers
-            var places = [0] + layers.map { $0.firstMade(above: position) }
-            while found.count < limit, let next = Self.next(page, layers, &places), next.id <= end {
+            var positions = [0] + layers.map { $0.firstMade(above: position) }
+            while found.count < limit, let next = Self.next(page, layers, &positions), next.id <= end {
                 if next.id > position, isStanding(next) { found.append(next) }
                 position = max(position, next.id)
             }
@@ -484,18 +502,18 @@ struct OverlaidRows: Rows {
         return found
     }
 
-    /// Returns the candidate with the lowest id, and takes it from its source.
+    /// One step of the merge: returns the key with the lowest id among `page` and `layers`, and advances its source's position in `positions`.
     private static func next(
-        _ page: [(id: UInt64, key: [UInt8])], _ layers: [RowChanges], _ places: inout [Int]
+        _ page: [(id: UInt64, key: [UInt8])], _ layers: [RowChanges], _ positions: inout [Int]
     ) -> (id: UInt64, key: [UInt8])? {
         var lowest: (source: Int, id: UInt64, key: [UInt8])?
-        if places[0] < page.count { lowest = (0, page[places[0]].id, page[places[0]].key) }
-        for (index, layer) in layers.enumerated() where places[index + 1] < layer.made.count {
-            let made = layer.made[places[index + 1]]
+        if positions[0] < page.count { lowest = (0, page[positions[0]].id, page[positions[0]].key) }
+        for (index, layer) in layers.enumerated() where positions[index + 1] < layer.made.count {
+            let made = layer.made[positions[index + 1]]
             if made.id < lowest?.id ?? .max { lowest = (index + 1, made.id, made.key) }
         }
         guard let lowest else { return nil }
-        places[lowest.source] += 1
+        positions[lowest.source] += 1
         return (lowest.id, lowest.key)
     }
 

@@ -1,7 +1,7 @@
 import DecreeCSQLite
 
-/// Asks the processor for memory that will soon be used. It fetches many addresses side by side, where look-ups would wait for one after the
-/// other. A prefetch changes no result, and any address is harmless.
+/// Issues prefetch instructions for memory that will soon be used. The processor then loads many addresses in parallel, whereas look-ups
+/// would wait for one cache miss after the other. A prefetch changes no result, and any address is harmless.
 enum Prefetch {
     private static let lineBytes = 64
 
@@ -15,7 +15,8 @@ enum Prefetch {
         array.withUnsafeBufferPointer { bytes(at: $0.baseAddress.map { $0 + index }, count: MemoryLayout<Element>.stride) }
     }
 
-    /// Fetches the header of an array and its first bytes. To ask the array for its address would wait for that header.
+    /// Prefetches an array's header and its first bytes. It casts the array to a pointer, since asking for the address would read that
+    /// header and wait for it.
     @inline(__always) static func storage(of array: [UInt8]) {
         bytes(at: unsafeBitCast(array, to: UnsafeRawPointer.self), count: lineBytes)
     }

@@ -1,13 +1,15 @@
 import DecreeRows
 
-/// The hashes of the keys that a table has made last. They show that a key has been absent all the time between two reads, which its
-/// missing row can't. It is no replicated state: a table that does not know says that the key may have been there.
+/// The hashes of the keys that a table has created most recently. They can prove that a key was absent for the whole time between two
+/// reads, whereas a missing row may have been created and removed in between. This is not replicated state, so a table that lacks the
+/// information answers that the key may have existed.
 struct RecentlyCreatedKeys: Sendable {
     private static let countMax: Int = 4096
 
-    /// The table had assigned the row ids up to this one when it was opened.
+    /// The largest row id at the time when the table was opened. Nothing is known about the keys up to it.
     private let firstID: UInt64
-    /// By row id after `firstID`, in a ring. An id that has got no key keeps the hash of an older one.
+    /// A ring buffer of key hashes, indexed by row id. An id that was used without a key keeps an older hash, which can only cause a false
+    /// positive.
     private var hashes: [UInt32] = []
 
     init(after firstID: UInt64) { self.firstID = firstID }

@@ -3,15 +3,15 @@ import DecreeRows
 /// A row that is held in memory.
 struct ResidentRow: Sendable {
     let id: UInt64
-    /// For a collection, its encoded header.
+    /// The string, or for a collection its encoded header.
     var value: StringValue
-    /// Nil for a string.
+    /// The kind of collection, or nil for a string.
     let kind: Collection.Kind?
     let createdSlot: UInt64
     let modifiedSlot: UInt64
-    /// In milliseconds since 1970; nil if the key does not expire.
+    /// The `expires_at` column, in milliseconds since 1970, or nil without a TTL. For a hash it may be the expiry time of a field.
     let expiresAt: UInt64?
-    /// 0 while the row is among the `UnhashedRows`.
+    /// The row's checksum. It is 0 while the row is among the `UnhashedRows`.
     var checksum: UInt64
 
     var keyExpiresAt: UInt64? { kind == nil ? expiresAt : RowContent.keyExpiry(expiresAt, kind, value.bytes) }
@@ -20,7 +20,7 @@ struct ResidentRow: Sendable {
             id: id, createdSlot: createdSlot, modifiedSlot: modifiedSlot, expiresAt: expiresAt, checksum: checksum, kind: kind,
             header: kind == nil ? [] : value.bytes)
     }
-    /// Nil if the header of a collection is damaged.
+    /// The row as commands see it, or nil if a collection's header is damaged and can't be decoded.
     var found: FoundRow? {
         guard let kind else { return FoundRow(content: .string(value), expiresAt: expiresAt) }
         return Collection(kind: kind, bytes: value.bytes).map { FoundRow(content: .collection($0), expiresAt: keyExpiresAt) }
@@ -28,21 +28,21 @@ struct ResidentRow: Sendable {
     var pagedBytes: Int { if case .paged(let string) = value { string.count } else { 0 } }
 }
 
-/// What a write needs to know of the row that it replaces.
+/// A row without its string value. It is all that a write needs to know of the row that it replaces.
 struct RowHeader: Hashable, Sendable {
     let id: UInt64
     let createdSlot: UInt64
     let modifiedSlot: UInt64
     let expiresAt: UInt64?
     let checksum: UInt64
-    /// Nil for a string.
+    /// The kind of collection, or nil for a string.
     let kind: Collection.Kind?
-    /// The bytes of a collection; empty for a string.
+    /// The encoded header of a collection. It is empty for a string.
     let header: [UInt8]
 
-    /// The column may hold the expiry time of a hash's field.
+    /// When the key itself expires. That can differ from `expiresAt`, which for a hash may be the expiry time of a field.
     var keyExpiresAt: UInt64? { RowContent.keyExpiry(expiresAt, kind, header) }
-    /// Most rows have no TTL, and are spared the call into another module.
+    /// The row's TTL, as `TTLCounts` counts it. The check for nil spares most rows a call into another module.
     var ttl: RowTTL? { expiresAt == nil ? nil : RowTTL(expiresAt, kind, header) }
     var state: KeyState { KeyState(modifiedSlot: modifiedSlot, expiresAt: keyExpiresAt, kind: kind) }
 }
@@ -50,7 +50,7 @@ struct RowHeader: Hashable, Sendable {
 /// A row as it was read from the file.
 enum FileRow {
     case whole(ResidentRow)
-    /// A string that is longer than the reader wanted.
+    /// The row's string was longer than the caller's limit, so only its length was read.
     case withoutValue(RowHeader, length: Int)
 
     var header: RowHeader {
@@ -61,15 +61,15 @@ enum FileRow {
     }
 }
 
-/// What memory knows of a key or an element.
+/// The result of looking up a key or an element in memory.
 enum Lookup<Value> {
-    /// Only the file knows.
+    /// Memory does not know, so the file has to be read.
     case miss
-    /// Nil if it does not exist.
+    /// Memory knows the value, or knows that there is none (nil).
     case known(Value?)
 }
 
 extension Collection.Kind? {
-    /// As the file has it.
+    /// The value of the `kind` column: 0 for a string.
     var number: Int64 { self.map { Int64($0.rawValue) } ?? 0 }
 }

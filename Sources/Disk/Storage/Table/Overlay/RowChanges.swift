@@ -4,44 +4,47 @@ import Synchronization
 
 /// The latest change to one key.
 struct RowChange: Sendable {
-    /// Nil if the key does not exist any more.
+    /// The key's new row, or nil if the key was removed.
     let row: ResidentRow?
-    /// The id of the key's row in the file, once everything before these changes is written there. Nil if the file has no row for the key then.
+    /// The id that the key's row has in the file once all earlier batches are written, or nil if it has no row there. It decides between an
+    /// insert, an update and a delete.
     let writtenID: UInt64?
 
     @inline(__always) fileprivate func prefetchValue() { if case .flat(let bytes)? = row?.value { Prefetch.storage(of: bytes) } }
 }
 
-/// The changes to a table's rows from one slot to another. The file lacks them, and they are all that has to be written.
+/// The net changes to a table's rows and elements over a range of slots. One batch writes them into the file.
 struct RowChanges: Sendable {
     private var byKey = KeyMap<RowChange>()
-    /// Rows that were made, ascending by id. Some may have been removed again.
+    /// The rows that were created, ascending by id. Some may have been removed again.
     private(set) var made: [(id: UInt64, key: [UInt8])] = []
-    /// The size of the changes in memory. The size of the entries would not do, since a short entry may change a long value.
+    /// The memory that these changes take. The size of the log entries is no substitute, since a short entry may change a long value.
     var valueBytes: Int { rowBytes + elementBytes }
-    /// What the maps and the allocator take for a row or an element.
+    /// The estimated overhead of the maps and the allocator for each row or element.
     private static let entryBytes: Int = 96
     private var rowBytes = 0
     /// The part of `valueBytes` that is in paged strings.
     private(set) var pagedBytes: Int = 0
     private var elementBytes = 0
-    /// The changed elements of collections that the file has. A new collection's elements are neighbours.
+    /// The number of changed elements in collections that the file already has. Elements of a new collection don't count, since they are
+    /// written next to each other and share pages.
     private var storedElementCount = 0
-    /// By collection.
+    /// The changed elements, by collection id. A nil value marks a removed element.
     private(set) var elements: [UInt64: SortedMap] = [:]
-    /// Collections from before these changes that are gone.
+    /// The ids of removed collections that existed before these changes, so that the file has elements to delete.
     private(set) var removedCollections: [UInt64] = []
-    /// The changes of large collections that are gone. They are freed with the batch (`ObsoleteChanges`).
+    /// The element changes of large collections that were removed. They are kept only so that the writer's thread frees them with the batch
+    /// (`ObsoleteChanges`).
     private var dropped: [SortedMap] = []
-    /// Freeing or going through more elements than this holds up the table's thread.
+    /// Freeing or iterating over more elements than this would block the table's thread for too long.
     static let manyElements: Int = 4096
-    /// The largest id of a row before these changes. A collection with a higher number was made since.
+    /// The largest row id before these changes. A collection with a higher id was created by them.
     let largestIDBefore: UInt64
-    /// All rows from before these changes are gone.
+    /// Whether these changes begin by removing all earlier rows.
     let clearsAllRows: Bool
-    /// Some row expires.
+    /// Whether any row written here has an expiry time.
     private(set) var hasExpiring = false
-    /// How many rows have lost their TTLs, and so their entries in the index of those that expire.
+    /// How many rows have lost their TTLs. Each of them also changes the file's index of expiry times.
     var removedTTLCount = 0
 
     init(after largestID: UInt64, clearsAllRows: Bool = false) {
@@ -49,7 +52,7 @@ struct RowChanges: Sendable {
         self.clearsAllRows = clearsAllRows
     }
 
-    /// How many keys and elements may each be on another page of the file.
+    /// How many changed keys and elements may each lie on a different page of the file. It bounds the disk space that the batch needs.
     var placeCount: Int { byKey.keys.count + storedElementCount }
 
     subscript(_ key: HashedKey) -> RowChange? { byKey[key] }
@@ -70,7 +73,7 @@ struct RowChanges: Sendable {
         pagedBytes -= earlier?.row?.pagedBytes ?? 0
     }
 
-    /// An element without a value is gone.
+    /// Records the change of an element. A nil `value` removes it.
     mutating func put(_ value: [UInt8]?, at place: [UInt8], of collection: UInt64) {
         let earlier = elements[collection, default: SortedMap()].update(value, for: place)
         elementBytes += (value?.count ?? 0) - ((earlier ?? nil)?.count ?? 0) + (earlier == nil ? place.count + Self.entryBytes : 0)
@@ -90,18 +93,19 @@ struct RowChanges: Sendable {
         if collection.id <= largestIDBefore { removedCollections.append(collection.id) }
     }
 
-    /// The result serves only look-ups.
+    /// Copies the changes of one key and its collection from `other`. Sizes and counts are not updated, so the result serves only for
+    /// look-ups.
     mutating func copy(_ key: HashedKey, andElementsOf collection: UInt64?, from other: RowChanges) {
         if let change = other[key] { _ = byKey.update(change, for: key) }
         if let collection { elements[collection] = other.elements[collection] }
     }
 
-    /// The keys that have a row, in no particular order.
+    /// The rows that were written and not removed again, with their keys, in no particular order.
     var rows: some Sequence<(key: [UInt8], row: ResidentRow)> {
         zip(byKey.keys, byKey.values).lazy.compactMap { key, change in change.row.map { (key, $0) } }
     }
 
-    /// The index in `made` of the first id above `id`.
+    /// Returns the index in `createdRows` of the first id above `id`.
     func firstMade(above id: UInt64) -> Int {
         var low = 0
         var high = made.count
@@ -112,7 +116,8 @@ struct RowChanges: Sendable {
         return low
     }
 
-    /// How many changes may go to any page of an index. The others overwrite rows in the order of their pages.
+    /// How many changes may touch an arbitrary page of an index, which sizes the writer's page cache. The other changes only overwrite
+    /// rows, in the order of their pages.
     var scatteredCount: Int {
         let rowCount = byKey.values.count { $0.writtenID != $0.row?.id || $0.row?.expiresAt != nil }
         return elements.values.reduce(rowCount + removedTTLCount + removedCollections.count) { $0 + $1.count }
@@ -123,10 +128,11 @@ struct RowChanges: Sendable {
         byKey.values.compactMap { $0.writtenID == $0.row?.id ? nil : $0.writtenID }.sorted()
     }
 
-    /// Passes the rows to update in the file, and with their keys those to insert. They ascend by id, because neighbours share pages.
+    /// Calls `body` for each row to update or insert in the file; only an insert comes with its key. The rows ascend by id, because
+    /// neighbouring ids share pages.
     func forEachUpsert(_ body: (ResidentRow, _ insertedKey: Key?) throws(StorageError) -> Void) throws(StorageError) {
         let changes = byKey.values
-        // Two numbers are sorted much faster than a row with its references.
+        // Sort pairs of id and position. That is much faster than sorting the rows, whose references would have to be counted.
         var order = changes.indices.compactMap { place in (changes[place].row?.id).map { (id: $0, place: place) } }
         order.sort { $0.id < $1.id }
         for (index, (id, place)) in order.enumerated() {

@@ -1,29 +1,30 @@
 import DecreeSQLite
 
-/// Reads a table's file by a connection of its own, so that reads never wait for writes. It is opened for the first look-up: most
-/// replicas of a node with a thousand shards need none.
+/// Reads a table's file through a connection of its own, so that reads never wait for the writer. The connection is opened at the first
+/// look-up, since most replicas of a node with a thousand shards never need it. In *non-blocking* mode a look-up throws instead of waiting
+/// for the disk, so that event loops can read too.
 final class FileReader {
-    /// A look-up throws this if it may not wait, and can't even begin.
+    /// Thrown in non-blocking mode if a look-up can't even begin, for example because the file is not open.
     private struct WouldWait: Error {}
 
     let path: String
     let vfs: String?
-    /// Nil for a backup's file, which was checked as a whole.
+    /// The checksums against which pages are verified. They are nil for a backup's file, which was checked as a whole.
     let checksums: PageChecksums?
     private var checksSinceUse = 0
     private var reader: ReadStatements?
     private var cacheBytes = 16 << 20
-    /// The state of the file when it was last closed.
+    /// The state of the file when it was last closed. Reopening checks that the file is not older.
     private var closedAt: TableState?
-    /// Between `beginReading` and `endReading`.
+    /// Whether look-ups share one read transaction, which is so between `beginReading` and `endReading`.
     private var isReading = false
-    /// Set between `forbidWaits` and `allowWaits`.
+    /// How many pages look-ups may read in non-blocking mode. It is set only between `forbidWaits` and `allowWaits`.
     private var pagesMax: Int?
     let nonblocking = NonblockingReads()
-    /// Most reads need no file, so `nonblocking` begins only at the first look-up.
+    /// Whether `nonblockingReads` has been started. That is put off until the first look-up, since most reads need no file.
     private var isNonblocking = false
 
-    /// The table's writer has opened the file before, so the file is complete.
+    /// The table's writer must have opened the file before, so that the file is complete.
     init(path: String, vfs: String?, checksums: PageChecksums?) {
         self.checksums = checksums
         self.path = path
@@ -36,7 +37,7 @@ final class FileReader {
         try reader?.connection.limitCache(byteCount: byteCount)
     }
 
-    /// Whether anything was looked up since one of the last few calls.
+    /// Counts one call, and returns whether the file has had a look-up within the last 16 calls.
     func checkRecentUse() -> Bool {
         checksSinceUse += 1
         return checksSinceUse <= 16
@@ -50,10 +51,11 @@ final class FileReader {
         closedAt = state
     }
 
-    /// Until `endReading`, SQLite takes the file's locks only once, and shows the file as it is at the first look-up.
+    /// Makes the look-ups until `endReading` share one read transaction. SQLite then takes the file's locks only once, and shows the file
+    /// as it is at the first look-up.
     func beginReading() { isReading = true }
 
-    /// Shows the file as it is now, for as long as this reader lives.
+    /// Starts a read transaction immediately, so that this reader sees the file as it is now for as long as it lives.
     func holdPresentState() throws {
         beginReading()
         _ = try opened().connection.integer("SELECT applied_up_to FROM state")
@@ -64,10 +66,11 @@ final class FileReader {
         if let reader, reader.connection.isInTransaction { try reader.end.run() }
     }
 
-    /// Until `allowWaits`, a look-up throws rather than wait for the disk or a lock, open the file, or read more pages.
+    /// Enters non-blocking mode. Until `allowWaits`, a look-up throws rather than wait for the disk or a lock, open the file, or read more
+    /// than `pagesMax` pages.
     func forbidWaits(pagesMax: Int) { self.pagesMax = pagesMax }
 
-    /// Returns why a look-up was refused, if any was.
+    /// Leaves non-blocking mode. Returns why a look-up was refused in it, or nil if none was.
     @discardableResult func allowWaits() -> NonblockingReads.Refusal? {
         pagesMax = nil
         guard exchange(&isNonblocking, with: false) else { return nil }
@@ -75,7 +78,7 @@ final class FileReader {
         return nonblocking.end()
     }
 
-    /// The reader for one look-up.
+    /// Returns the statements for one look-up. It opens the file and begins the shared read transaction if necessary.
     func opened() throws -> ReadStatements {
         checksSinceUse = 0
         if let pagesMax {
@@ -94,7 +97,7 @@ final class FileReader {
     func open() throws(StorageError) -> ReadStatements {
         if let reader { return reader }
         let reader = try ReadStatements(path: path, cacheBytes: cacheBytes, vfs: vfs, checksums: checksums)
-        if let closedAt { try reader.check(isAtLeast: closedAt) }
+        if let state = closedAt { try reader.check(isAtLeast: state) }
         self.reader = reader
         return reader
     }

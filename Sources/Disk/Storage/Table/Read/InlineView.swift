@@ -1,10 +1,11 @@
 import DecreeCommands
 import DecreeRows
 
-/// A table's rows for one read on the event loop. A look-up throws if it would wait for the disk, if the read has used up its budget, or if the
-/// row expires between the log's time and the read's. So an answer is the same at both times, and is never `expiryPending`.
+/// A table's rows for one read on the event loop. A look-up throws if it would wait for the disk, if the read has used up its budget, or if
+/// the row expires between the log's time and the read's. The last rule makes an answer the same at both times, so it is never
+/// `expiryPending`.
 ///
-/// It is valid only within `OverlaidRows.readInline`. It points to the rows, since a copy would retain each of their arrays.
+/// The view is valid only within `OverlaidRows.readInline`. It points to the rows, since a copy would retain each of their arrays.
 struct InlineView: ReadableRows {
     fileprivate struct NotInline: Error {}
 
@@ -14,7 +15,7 @@ struct InlineView: ReadableRows {
     let time: UInt64
 
     fileprivate static let bytesMax: Int = 48 << 10
-    /// Each row and element counts this much besides its bytes. So a read sees fewer than 192 of them.
+    /// What each row and element costs of the budget in addition to its bytes. So a read sees fewer than 192 of them.
     private static let lookUpBytes: Int = 256
 
     var count: UInt64 { rows.pointee.count }
@@ -31,7 +32,7 @@ struct InlineView: ReadableRows {
     func found(at key: Key, reading byteCount: Int) throws -> FoundRow? {
         guard let row = try row(of: key) else { return nil }
         if row.kind == nil { try spend(min(row.value.count, byteCount)) }
-        // The table's thread reports a damaged row.
+        // Leave a damaged row to the table's thread, which repeats the read and reports the damage.
         guard let found = row.found else { throw NotInline() }
         return found
     }
@@ -49,7 +50,7 @@ struct InlineView: ReadableRows {
     }
 
     func elements(in range: ElementRange, of collection: UInt64, limit: Int) throws -> [Element] {
-        // A page that this cuts short exceeds the budget.
+        // Read at most one element more than the budget allows. If this cuts the page short, `spend` throws, so no caller sees that page.
         let limit = min(limit, budget.pointee / Self.lookUpBytes + 1)
         guard let found = try rows.pointee.lend({ try $0.inlineElements(in: range, of: collection, limit: limit) }) else {
             throw NotInline()
@@ -70,7 +71,8 @@ struct InlineView: ReadableRows {
 }
 
 extension OverlaidRows {
-    /// Nil if the read does not fit inline. It changes only caches, and is mutating only to have the address of the rows.
+    /// Runs `read` on an `InlineView`, and returns nil if it can't finish inline. It changes only caches, and is `mutating` only to get the
+    /// address of `self`.
     mutating func readInline<Answer>(at time: UInt64, _ read: (InlineView) throws -> Answer) -> Answer? {
         let time = time <= memory.time || isNothingExpired(at: time) ? memory.time : time
         var budget = InlineView.bytesMax
@@ -84,11 +86,12 @@ extension OverlaidRows {
         let isRefused: Bool = stored.allowWaits() != nil
         isAnswering = false
         effort.count = effortBefore
-        // The table's thread meets any error again, and reports it.
+        // Errors are dropped here. The table's thread repeats the read, meets them again, and reports them.
         return isRefused ? nil : answer
     }
 
-    /// Answers `GET`. Only a paged value is copied, so the length of a resident one does not count.
+    /// Answers a `GET` inline, or returns nil if it can't. The value's length is not charged to the budget, since the answer shares its
+    /// bytes. A paged value is refused, since it would have to be copied.
     mutating func inlineString(of key: Key, until time: UInt64) -> Outcome? {
         readInline(at: time) { view in
             let row: ResidentRow? = try view.rows.pointee.lend { try $0.settledRow(of: key, until: time) }
@@ -97,10 +100,12 @@ extension OverlaidRows {
         }
     }
 
-    /// The compiler copies a pointer's value for a call that does not mutate it.
+    /// Gives `body` access to the rows behind a pointer without a copy. It is `mutating` because the compiler would copy the pointee for a
+    /// non-mutating call.
     @inline(never) fileprivate mutating func lend<Value>(_ body: (inout OverlaidRows) throws -> Value) rethrows -> Value { try body(&self) }
 
-    /// `InlineTable.lendString`, for a string that does not expire by `time`. It is mutating so that the caller does not copy the rows.
+    /// Implements `InlineTable.lendString`: passes a short cached string to `body` without a copy. Returns false if that is not possible,
+    /// or if the string expires by `time`. It is `mutating` only so that the compiler does not copy `self`.
     mutating func lendString(of key: Key, until time: UInt64, to body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
         let hashed = HashedKey(key)
         guard let cached = cache[hashed] ?? fetchInline(hashed) else { return false }
@@ -124,7 +129,8 @@ extension OverlaidRows {
         return cache[key]
     }
 
-    /// Returns the row of a key that exists. Throws if the key or one of its fields may expire after the log's time and by `time`.
+    /// Returns the key's row, or nil if the key does not exist. Throws if the key or one of its fields may expire between the log's time
+    /// and `time`.
     fileprivate func settledRow(of key: Key, until time: UInt64) throws -> ResidentRow? {
         guard let row = try row(of: HashedKey(key), valueBytesMax: InlineView.bytesMax) else { return nil }
         guard time <= memory.time || !isDue(row.expiresAt, at: time) else { throw InlineView.NotInline() }

@@ -7,7 +7,8 @@ import DecreeShardState
 import DequeModule
 import Synchronization
 
-/// A table's rows as they were at one moment, for another thread: a copy of what is in memory, over a read transaction of its own.
+/// A table's rows as they were at one moment, for use on another thread: a copy of the changes in memory, over a read transaction of its
+/// own.
 final class TableView: RowsView {
     private let rows: Mutex<OverlaidRows>
     let path: String
@@ -15,7 +16,7 @@ final class TableView: RowsView {
 
     private static let pageCacheBytes: Int = 4 << 20
 
-    /// `memory` has to cover whatever the file lacks at this moment.
+    /// Opens the view. `memory` has to hold all changes that the file lacks at this moment.
     init(_ memory: OverlaidRows.Memory, over file: FileReader) throws {
         path = file.path
         batchCount = memory.batchCount
@@ -25,10 +26,11 @@ final class TableView: RowsView {
         rows = Mutex(OverlaidRows(memory, over: stored, cachedBytesMax: 0))
     }
 
-    /// Whether the memory of these rows still covers what the view's file lacks.
+    /// Whether the changes in `later` can be laid over this view's read transaction. They can if the file is the same, and no batch has
+    /// been taken since the view was opened.
     func hasFile(of later: borrowing OverlaidRows) -> Bool { (later.stored.path, later.memory.batchCount) == (path, batchCount) }
 
-    /// `memory` takes the place of the view's own.
+    /// Runs `body` on the view's rows. If `memory` is given, it replaces the view's own changes for this read.
     fileprivate func read(over memory: OverlaidRows.Memory?, _ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome {
         try rows.withLock { rows in
             guard let memory else { return try body(rows) }
@@ -47,15 +49,16 @@ final class TableView: RowsView {
     }
 }
 
-/// Reads that would hold up the table's thread. Each gets a view of the rows as of its turn, so it keeps its order with all other commands.
-/// Confined to the table's thread.
+/// Assigns views to reads that are too long for the table's thread. Each read gets a view of the rows as of its position among the
+/// commands, so it keeps its order although another thread answers it. Confined to the table's thread.
 final class LongReadViews {
     enum Read: Sendable {
         case query(number: UInt64, Query, ReadTime, StateMachine)
         case logged(LongRead)
     }
 
-    /// The state that a read sees. Reads between writes share a view's file, and each has the changes of its own keys in `part`.
+    /// The state that one read sees. Reads with writes between them can share a view's read transaction: each then has the changes of its
+    /// own keys in `keyChanges`.
     struct Source: Sendable {
         let view: TableView
         let part: OverlaidRows.Memory?
@@ -63,21 +66,21 @@ final class LongReadViews {
         func read(_ body: (borrowing OverlaidRows) throws -> Outcome) throws -> Outcome { try view.read(over: part, body) }
     }
 
-    /// A view keeps memory, and keeps the write-ahead log from being begun anew.
+    /// The most views with a whole copy of the changes. Each holds memory, and keeps the write-ahead log from being reset.
     private static let viewsMax: Int = 4
-    /// Views without a whole copy of the changes keep little memory.
+    /// The limit on views when a read needs only the changes of its own keys. It is higher, since such views hold little memory.
     private static let partViewsMax = 32
-    /// The table's thread looks up each key of a query's part.
+    /// The most keys for which a query gets a partial copy of the changes, since the table's thread has to look up each of them.
     private static let partKeysMax = 16
-    /// Each part may keep its own copy of a collection's changes.
+    /// The most unfinished reads at which a query still gets a partial copy, since each may keep its own copy of a collection's changes.
     private static let partReadsMax = 256
 
-    /// Oldest first, each with the number of its reads that are not done. Reads share the view of an applied slot.
+    /// The open views, oldest first, each with the number of its unfinished reads. Queries at the same applied `slot` share a view.
     private var views: Deque<(view: TableView, slot: Slot?, count: Int)> = []
     private var added: [(Read, Source)] = []
     private var lastNumber: UInt64 = 0
 
-    /// Returns false if there are too many views.
+    /// Assigns a view to a query. Returns false if too many views are open; the query then has to wait.
     func add(_ query: Query, at time: ReadTime, _ machine: StateMachine, over rows: borrowing OverlaidRows, slot: Slot) throws -> Bool {
         let read = Read.query(number: lastNumber + 1, query, time, machine)
         if views.last?.slot != slot, views.count(where: { $0.slot != nil }) < Self.viewsMax {
@@ -97,8 +100,9 @@ final class LongReadViews {
         return add(.logged(read), part: try rows.memory(for: keys), over: rows)
     }
 
+    /// Returns the keys whose changes suffice to answer `query`, or nil if it can't use a partial copy.
     private func partKeys(of query: Query) -> KeySet? {
-        // A coordinator may read a collection that its key no longer names.
+        // A coordinator may read a collection that its key no longer refers to, so the key's changes would not be enough.
         if case .part = query { return nil }
         guard query.isOfClient, views.reduce(0, { $0 + $1.count }) < Self.partReadsMax else { return nil }
         guard query.keys.all.count <= Self.partKeysMax, case .keys(let keys) = KeyScope(readBy: query) else { return nil }
@@ -110,7 +114,7 @@ final class LongReadViews {
         let whole = rows.memory
         if part == nil || !hasFile {
             guard views.count < (part == nil ? Self.viewsMax : Self.partViewsMax) else { return false }
-            // The process may be short of file descriptors.
+            // Treat a failure like too many views, since the process may merely be short of file descriptors.
             guard let view = try? TableView(part ?? whole, over: rows.stored) else { return false }
             views.append((view, nil, 0))
         }
@@ -123,7 +127,7 @@ final class LongReadViews {
         added.append((read, Source(view: views[views.count - 1].view, part: part)))
     }
 
-    /// The caller has them answered in this order.
+    /// Removes and returns the reads that were added since the last call. The caller must have them answered in this order.
     func takeAdded() -> [(Read, Source)] { added.isEmpty ? [] : exchange(&added, with: []) }
 
     func firstIsDone() {

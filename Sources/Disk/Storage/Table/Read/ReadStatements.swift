@@ -2,7 +2,7 @@ import DecreePaxos
 import DecreeRows
 import DecreeSQLite
 
-/// The connection of `FileReader`, with its statements.
+/// The read-only connection of a `FileReader`, with its prepared statements.
 final class ReadStatements {
     let connection: Connection
     let begin: Statement
@@ -40,7 +40,8 @@ final class ReadStatements {
         selectElementsReversed = try connection.prepare(page + " DESC LIMIT ?4")
     }
 
-    /// A closed file may have been replaced by another file or an older copy.
+    /// Throws `damaged` unless the file is the same table as in `state`, and at least as new. While it was closed, it may have been
+    /// replaced by another file or an older copy.
     func check(isAtLeast state: TableState) throws(StorageError) {
         let select = try connection.prepare("SELECT incarnation, generation, applied_up_to FROM state")
         guard try select.step(), select.text(0) == state.incarnation.description, select.unsigned(1) == state.generation,
@@ -48,8 +49,8 @@ final class ReadStatements {
         else { throw .damagedRow(id: 1, of: "state", in: connection.path) }
     }
 
-    /// Returns a key's row, without a string of more than `valueBytesMax`. A right `hint` of its id saves the search in the index of keys.
-    /// Only that index can say that there is no row.
+    /// Returns a key's row, and leaves out a string of more than `valueBytesMax`. A correct `hint` of its id saves the search in the index
+    /// of keys. A hint that finds nothing proves nothing, so the index is searched then.
     func row(of key: Key, hint: UInt64?, valueBytesMax: Int) throws(StorageError) -> FileRow? {
         if let hint {
             try selectByID.bind(hint, at: 3)
@@ -58,7 +59,7 @@ final class ReadStatements {
         return try Self.row(of: key, by: selectByKey, valueBytesMax)
     }
 
-    /// Checks the checksum of each value that it returns: what the disk has changed is never an answer.
+    /// Runs one of the two look-ups. It verifies the checksum of each value that it returns, so that damaged bytes never reach a client.
     private static func row(of key: Key, by select: borrowing Statement, _ valueBytesMax: Int) throws(StorageError) -> FileRow? {
         try select.binding(key, at: 1) { () throws(StorageError) -> FileRow? in
             try select.bind(Int64(valueBytesMax), at: 2)
@@ -121,7 +122,7 @@ final class ReadStatements {
         }
     }
 
-    /// The rows that expire next after `place`, in that order.
+    /// Returns up to `limit` rows that expire after `place`, in the order of their expiry.
     func expiring(after place: ExpiringRow.Place, limit: Int) throws(StorageError) -> [ExpiringRow] {
         var found: [ExpiringRow] = []
         defer {
@@ -139,7 +140,7 @@ final class ReadStatements {
         return found
     }
 
-    /// Ascending by id.
+    /// Returns up to `limit` keys with ids above `id`, ascending by id.
     func keys(after id: UInt64, limit: Int) throws(StorageError) -> [(id: UInt64, key: [UInt8])] {
         var found: [(id: UInt64, key: [UInt8])] = []
         defer { selectPage.reset() }
@@ -151,10 +152,10 @@ final class ReadStatements {
 }
 
 extension ReadStatements {
-    /// The columns that `check` reads.
+    /// The columns that a query has to select for `verifyChecksum`, in this order.
     static let checkedColumns = "id, key, kind, created_slot, modified_slot, checksum, value, expires_at"
 
-    /// Checks the current row of a query for `checkedColumns`. Returns its checksum, and the size of key and value.
+    /// Verifies the checksum of the current row of a query for `checkedColumns`. Returns that checksum, and the size of key and value.
     static func check(_ row: borrowing Statement) throws(StorageError) -> (checksum: UInt64, byteCount: Int) {
         let key = row.bytes(1)
         return try row.withBytes(6) { (value) throws(StorageError) in
@@ -168,7 +169,7 @@ extension ReadStatements {
 }
 
 extension Collection.Kind {
-    /// Nil for a string.
+    /// Decodes the `kind` column. The result is nil for a string.
     init?(column: Int64) { self.init(rawValue: UInt8(truncatingIfNeeded: column)) }
 }
 

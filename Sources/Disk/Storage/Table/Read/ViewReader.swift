@@ -3,11 +3,11 @@ import DecreeSQLite
 import DecreeShardState
 import Synchronization
 
-/// Answers a table's `LongReadViews` on an executor of their own, one after the other.
+/// Answers a table's long reads from their views, one after the other, on an executor of its own.
 final class ViewReader: Sendable {
     private let executor: any StorageExecutor
     private let handlers: StorageHandlers
-    /// Queries up to this number are not worth an answer any more.
+    /// Queries with numbers up to this one are skipped, since the replica no longer wants their answers.
     private let droppedUpTo = Atomic<UInt64>(0)
     private let isClosed = Atomic<Bool>(false)
 
@@ -19,7 +19,7 @@ final class ViewReader: Sendable {
     func drop(through number: UInt64) { droppedUpTo.store(number, ordering: .relaxed) }
     func close() { isClosed.store(true, ordering: .relaxed) }
 
-    /// `done` gets the error, if the rows could not be read.
+    /// Answers the read, and then calls `done`: with the error if the rows could not be read, and otherwise with nil.
     func answer(_ read: LongReadViews.Read, from source: LongReadViews.Source, done: @escaping @Sendable (StorageError?) -> Void) {
         executor.enqueue { [self] in
             guard !isClosed.load(ordering: .relaxed) else { return }

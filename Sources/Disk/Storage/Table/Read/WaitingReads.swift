@@ -4,18 +4,19 @@ import DecreeReplica
 import DecreeRows
 import DecreeShardState
 
-/// The reads that wait behind a long one or for the disk, in their order. The table takes them in turns with its other work.
+/// The queue of reads that wait for their next time slice, for the disk, or for a view. The table alternates between them and its other
+/// work.
 struct WaitingReads {
     enum Blocker {
         case disk
-        /// `LongReadViews` has no room. No time slice is planned until it has.
+        /// `LongReadViews` has reached its limit of views. No time slice is scheduled until a long read finishes.
         case longReads
     }
 
-    /// Those before `start` are done.
+    /// The queued reads. Those before `startIndex` are already answered, and are removed in bulk later.
     private var reads: [(query: Query, time: ReadTime)] = []
     private var start: Int = 0
-    /// A `TableWork.waitingReads` is under way.
+    /// Whether another time slice is due for the reads, so that new reads have to join this queue.
     var isPlanned: Bool = false
     /// What the first read waits for.
     var blocker: Blocker?
@@ -26,7 +27,8 @@ struct WaitingReads {
 
     mutating func append(_ queries: ArraySlice<Query>, at time: ReadTime) { for query in queries { reads.append((query, time)) } }
 
-    /// The first reads that have the same time, but no more than a turn is likely to take.
+    /// The next reads to answer together: those at the front that have the same read time, but no more than a time slice is likely to
+    /// handle.
     var first: (queries: [Query], time: ReadTime)? {
         guard !isEmpty else { return nil }
         let time = reads[start].time
@@ -40,7 +42,7 @@ struct WaitingReads {
         start = 0
     }
 
-    /// Removes the oldest ones, and returns how many.
+    /// Drops the oldest reads until at most `count` remain, and returns how many it has dropped.
     mutating func drop(keeping count: Int) -> Int {
         let droppedCount = max(0, reads.count - start - count)
         removeFirst(droppedCount)
@@ -48,12 +50,14 @@ struct WaitingReads {
     }
 }
 
-/// Paces the attempts of a read whose page is on its way from the disk. Nothing signals its arrival.
+/// The backoff of a read that polls for a page from the disk. It has to poll, since nothing signals the page's arrival.
 struct DiskWait {
-    /// A read of more pages would repeat too much work at each attempt, so its thread waits instead.
+    /// The most pages that a read may touch without blocking. A larger read would repeat too much work at each attempt, so its thread
+    /// blocks instead.
     static let pagesMax = 64
+    /// For how many different pages a read may poll before its thread blocks instead.
     private static let waitsMax = 12
-    /// So many attempts take about a second.
+    /// How often a read polls for one page before its thread blocks instead. That takes about a second.
     private static let attemptsMax = 500
 
     private var offset: Int64?
@@ -63,7 +67,8 @@ struct DiskWait {
     var isNew: Bool { attemptCount == 0 }
     var delay: TimeSpan { TimeSpan(nanoseconds: 62_500 << min(attemptCount, 5)) }
 
-    /// Returns false if the read has been tried often enough. `page` is nil if the awaited one has come.
+    /// Records an attempt that has stopped at the page with this offset, or at none if the awaited page has arrived. Returns false if the
+    /// read has polled often enough, and should block instead.
     mutating func extend(forPageAt page: Int64?) -> Bool {
         attemptCount = exchange(&offset, with: page) == page && page != nil ? attemptCount + 1 : 0
         if isNew { waitCount += 1 }
@@ -71,19 +76,19 @@ struct DiskWait {
     }
 }
 
-/// Counts a table's work, so that reads and entries get about equal turns. One unit is an element that is read, or half a microsecond.
-/// It is a class, since reads can't change their rows.
+/// Counts a table's work, so that reads and entries get about equal time. One unit is the reading of one element, or half a microsecond. It
+/// is a class so that reads, which can't mutate the rows, can still count.
 final class TableEffort {
     private static let bytesOfUnit: Int = 2048
     private static let unitsOfWrite: Int = 32
     private static let stepsOfUnit = 40
 
-    /// It begins below 0 in a turn of reads, which ends at 0.
+    /// The units of work so far. A time slice of reads sets it to minus its budget, and ends when it reaches 0.
     var count: Int = 0
 
-    /// A read throws `TooMuchWork` when `count` passes this.
+    /// A read throws `TooMuchWork` when `units` exceeds this.
     var countMax: Int = .max
-    /// Since the ends of a collection were last looked for.
+    /// Whether a range of elements has been read since the ends of a collection were last determined (`ElementEnds`).
     var hasReadRange: Bool = false
 
     func read(_ work: Int) throws(TooMuchWork) {
@@ -95,6 +100,6 @@ final class TableEffort {
 
     func add(scriptSteps: Int) { count += scriptSteps / Self.stepsOfUnit }
 
-    /// For commands, or elements that are written.
+    /// Counts the work of `times` commands or written elements.
     func addWrite(times: Int = 1) { count += times * Self.unitsOfWrite }
 }

@@ -4,9 +4,10 @@ import DecreeSQLite
 /// Deletes the elements of removed collections, inside one transaction of the caller. It stops at a number of changed pages, since the
 /// transaction has to fit on a full disk. `removed_collections` names the collections whose elements are left for later transactions.
 struct ElementRemover {
+    /// How much more this transaction may change, in half pages.
     private var freeHalfPages: Int64
 
-    /// The elements of a larger collection are deleted in steps.
+    /// A removed collection with at most this many elements is deleted by the batch that removes it. A larger one is deleted in steps.
     private static let deletedPerStepMax: Int64 = 1000
     private static let elementsPerStep = 2000
     private static let collectionsPerStep = 64
@@ -15,19 +16,19 @@ struct ElementRemover {
 
     init(pagesMax: Int) { freeHalfPages = 2 * Int64(pagesMax) }
 
-    /// A collection's elements are neighbours, and a page has at least two of them. A long value may be anywhere, and SQLite balances three
-    /// pages for it.
+    /// Estimates how many half pages a deletion changes. An element costs one: a collection's elements are neighbours, and a page holds at
+    /// least two. A long value costs six: it may lie anywhere, and SQLite balances three pages for it.
     private static func halfPages(elements: Int64, longValues: Int64) -> Int64 { elements + 6 * longValues }
 
-    /// Deletes a batch's small collections, and twice as much of others as the batch adds. The steps between batches alone would fall behind
-    /// a lasting load.
+    /// Deletes the small collections that a batch removes. It also deletes twice as many bytes of large removed collections as the batch
+    /// adds, since the steps between batches alone would fall behind under a lasting load.
     mutating func remove(before changes: RowChanges, _ connection: borrowing Connection) throws(StorageError) {
         try removeSmall(changes.removedCollections, connection)
         var owed = 2 * changes.elements.values.reduce(0) { $0 + $1.byteCount + $1.count * Self.rowOverheadBytes }
         while owed > 0, freeHalfPages > 0, let collection = try Self.next(connection) { owed -= try removeSome(of: collection, connection) }
     }
 
-    /// Deletes a part of a large collection, or several small ones.
+    /// Performs one step between two batches: deletes some elements of a large collection, or several small collections.
     mutating func removeStep(_ connection: borrowing Connection) throws(StorageError) {
         var byteCount = 0
         for _ in 0..<Self.collectionsPerStep where freeHalfPages > 0 && byteCount < Self.elementsPerStep * Self.rowOverheadBytes {
@@ -41,7 +42,8 @@ struct ElementRemover {
         try connection.integer("SELECT collection FROM removed_collections LIMIT 1").map { UInt64(bitPattern: $0) }
     }
 
-    /// Counts the rows in the file. A collection's own count lacks a stream's pending entries, and what the same batch has removed before.
+    /// Deletes those of the collections that are small, and lists the others in `removed_collections`. It counts their rows in the file,
+    /// since a collection's own count omits a stream's pending entries, and elements that the same batch has removed earlier.
     private mutating func removeSmall(_ collections: [UInt64], _ connection: borrowing Connection) throws(StorageError) {
         guard !collections.isEmpty else { return }
         let count = try connection.prepare(
@@ -68,7 +70,8 @@ struct ElementRemover {
         }
     }
 
-    /// Deletes the first elements of a collection that `removed_collections` names, and that name with the last one. Returns their size in bytes.
+    /// Deletes the first elements of a collection that is listed in `removed_collections`, and unlists it once none are left. Returns the
+    /// size of the deleted elements in bytes.
     private mutating func removeSome(of collection: UInt64, _ connection: borrowing Connection) throws(StorageError) -> Int {
         let first = try connection.rows(
             """

@@ -9,7 +9,7 @@ struct ElementWriter: ~Copyable {
     private let deleteLong: Statement
     private let findLong: Statement
 
-    /// With its subkey, a longer value might not fit into the part of a row that a page holds.
+    /// A longer value is stored in `long_values`. Together with its subkey, it might otherwise spill onto an overflow page.
     private static let inlineBytesMax: Int = 768
 
     init(_ connection: borrowing Connection) throws(StorageError) {
@@ -47,7 +47,8 @@ struct ElementWriter: ~Copyable {
         let isLong = value.count > Self.inlineBytesMax
         if isLong { try put.bind(putLong.binding(value, at: 1) { () throws(StorageError) in try putLong.runInserting() }, at: 5) }
         let inline: Bytes = isLong ? [] : value
-        // `binding` is generic, and would reset the statement twice more. `run` resets it also if it fails.
+        // Bind directly, since `binding` is generic and would reset the statement twice more. That is safe: `run` resets it even if it
+        // fails.
         try place.span.withUnsafeBytes { (placeBytes) throws(StorageError) in
             try inline.span.withUnsafeBytes { (valueBytes) throws(StorageError) in
                 try put.bind(placeBytes, at: 1)

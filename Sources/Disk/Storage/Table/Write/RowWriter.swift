@@ -5,7 +5,8 @@ import DecreeSQLite
 struct RowWriter: ~Copyable {
     private let insert: Statement
     private let update: Statement
-    /// For a row that never expires, before and after. It leaves the index of those that expire alone.
+    /// The update for a row that has no TTL before or after. It does not set `expires_at`, so SQLite leaves the index of expiry times
+    /// alone.
     private let updatePersistent: Statement
     private let delete: Statement
     private let elements: ElementWriter
@@ -29,14 +30,14 @@ struct RowWriter: ~Copyable {
         self.elements = elements
     }
 
-    /// Throws `corrupt` if a row is missing that the changes depend on.
+    /// Writes the changed rows and elements. Throws if the file lacks a row that the changes update or delete.
     borrowing func write(_ changes: RowChanges, removalPagesMax: Int, _ connection: borrowing Connection) throws(StorageError) {
-        // SQLite then frees the pages without reading the rows.
+        // A `DELETE` without `WHERE` lets SQLite free the pages without reading the rows.
         if changes.clearsAllRows {
             try connection.execute(
                 "DELETE FROM key_values; DELETE FROM element_rows; DELETE FROM long_values; DELETE FROM removed_collections")
         }
-        // Deletes come first. A key that was removed and made again has another id, and the table may hold it only once.
+        // Delete before inserting: a key that was removed and created again has a new id, and the file allows only one row for a key.
         for id in changes.removedIDs {
             try delete.bind(id, at: 1)
             guard try delete.runCounting() == 1 else { throw .missingRow(id: id, of: "key_values", in: delete.path) }
@@ -64,6 +65,7 @@ struct RowWriter: ~Copyable {
         guard try isWritten(row, by: statement) else { throw .missingRow(id: row.id, of: "key_values", in: statement.path) }
     }
 
+    /// Runs an insert or an update for `row`, and returns whether it has changed a row of the file.
     private static func isWritten(_ row: ResidentRow, by statement: borrowing Statement) throws(StorageError) -> Bool {
         let bytes: Bytes = row.value.bytes
         return try bytes.span.withUnsafeBytes { (value) throws(StorageError) in

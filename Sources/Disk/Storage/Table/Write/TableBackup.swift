@@ -2,47 +2,49 @@ import DecreePaxos
 import DecreeReplica
 import DecreeSQLite
 
-/// The file of a snapshot, right after its last page was copied.
+/// The state and the page checksums of a snapshot's file, right after its last page was copied.
 struct TableCopy: Sendable {
     let state: TableState
     let checksums: PageChecksums
 }
 
-/// Why no snapshot was made. The replica goes on.
+/// Why a snapshot could not be made. Such a failure does not stop the replica.
 enum SnapshotFailure: Error {
     case lacksSpace(DiskShortage)
     case other(StorageError)
 }
 
-/// A snapshot that is being copied. The source is the table's own connection, so that commits can happen between two steps.
+/// A running copy of a table's file for a snapshot, by SQLite's backup API. Its source is the writer's own connection, so that a commit
+/// between two steps does not restart the copy.
 struct TableBackup: ~Copyable {
     enum Step: Sendable {
         case first, next
-        /// Copies all that is left, once the file has this slot.
+        /// Copies all remaining pages, once the file has been written up to this slot.
         case last(atLeast: Slot)
     }
 
     enum Progress: Sendable {
         case hasMore, needsLastBatch
-        /// An obstacle holds up the last batch.
+        /// The last batch is not written yet, because the writer is stalled. The step has to be repeated.
         case awaitsBatch
         case ended(Result<TableCopy, SnapshotFailure>)
     }
 
     let path: String
-    /// The sums of the copy. They guard it until it has its hash.
+    /// The page checksums of the copy. They detect damage to it until its hash has been computed.
     let checksums: PageChecksums
     private let backup: Backup
     private let destination: Connection
 
-    /// This is 1 MiB. Other work of the table's writer waits for one step at most. The last step also copies what the last batch has added.
+    /// A step copies 1 MiB, so that the writer's other work does not wait long. Only the last step is larger: it also copies what the last
+    /// batch has added.
     static let pagesPerStep = 256
 
-    /// `path` is free. The file there becomes a database only when the copy is complete.
+    /// Begins a copy to `path`, which must hold no data yet. The file there becomes a valid database only when the copy is complete.
     init(of table: borrowing Connection, to path: String, vfs: String?) throws(StorageError) {
         let checksums = PageChecksums(PageMap(checksums: []))
         let destination = try Connection(path: path, access: .readWrite, busyTimeout: 0, vfs: vfs, checksums: checksums)
-        // No other connection sees the file before it is complete and synced.
+        // The copy needs neither a journal nor syncs of its own, since no other connection sees it before it is complete and synced.
         try destination.execute("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -4096")
         backup = try Backup(from: table, to: destination)
         self.destination = destination
@@ -52,7 +54,7 @@ struct TableBackup: ~Copyable {
 
     var copiedPages: Int { backup.copiedPages }
 
-    /// Returns true once the copy is the table as of its last commit.
+    /// Copies the next pages. Returns true once the copy is complete, and equals the table as of its last commit.
     borrowing func step(pages: Int = pagesPerStep) throws(StorageError) -> Bool { try backup.step(pages: pages) }
 }
 
@@ -61,12 +63,12 @@ extension TableFile {
         Int(try connection.integer("PRAGMA page_count") ?? 0)
     }
 
-    /// Call it outside of any transaction: SQLite does not copy while its own connection writes.
+    /// Performs one step of a snapshot's copy. It runs between transactions, since SQLite does not copy while the source connection writes.
     mutating func stepBackup(_ step: TableBackup.Step, to path: String, _ environment: StorageEnvironment) throws(StorageError)
         -> TableBackup.Progress
     {
         if case .first = step {
-            // SQLite would not say why it can't make the file.
+            // Create the file first: if that fails, the file system's error gives the reason, and SQLite's would not.
             try environment.fileSystem.write([], to: path, at: 0)
             backup = try TableBackup(of: connection, to: path, vfs: environment.vfs)
         }

@@ -2,9 +2,9 @@ import DecreeSQLite
 
 /// Returns free pages to the file system, a few at a time, between two batches.
 extension TableFile {
-    /// A batch waits no longer for such a step than for a step of a snapshot.
+    /// How many free pages one step returns. It delays a batch no longer than a step of a snapshot's copy does.
     private static let pagesPerStep = 256
-    /// A file with no more pages in use returns all free ones in one step.
+    /// A file with at most this many pages in use may return all of its free pages in one step.
     private static let movedPerStepMax: Int64 = 16_384
 
     private static let fullMode: Int64 = 1
@@ -12,14 +12,15 @@ extension TableFile {
 
     enum ShrinkingStep { case notNeeded, hasMore, last, waitsForReader }
 
-    /// `isLowOnSpace` means that the disk is full, so that every page counts. Otherwise some free pages are kept for new rows.
+    /// Performs one step of shrinking: deletes elements of removed collections, or else returns free pages. With `isLowOnSpace` it returns
+    /// every free page. Otherwise it keeps some for new rows.
     mutating func shrink(isLowOnSpace: Bool) throws(StorageError) -> ShrinkingStep {
         guard waiting.isEmpty else { return .notNeeded }
         if try hasElementsToRemove() {
             if let step = stepBlocker { return step }
             return try removeSomeElements()
         }
-        // A process may have ended in the middle of `returnAllFreePages`.
+        // Restore the usual mode, in case an earlier process ended in the middle of `returnAllFreePages`.
         if try connection.integer("PRAGMA auto_vacuum") == Self.fullMode { try connection.execute(Self.usualMode) }
         guard try hasManyFreePages(isLowOnSpace: isLowOnSpace) else { return .notNeeded }
         if let step = stepBlocker { return step }
@@ -28,10 +29,12 @@ extension TableFile {
         return try hasManyFreePages(isLowOnSpace: isLowOnSpace) ? .hasMore : .last
     }
 
+    /// The result to return instead of taking a step, or nil if nothing prevents the step.
     private var stepBlocker: ShrinkingStep? {
-        // A copy that is under way would have to follow each page that moves.
+        // Wait while a snapshot is being copied, since the copy would have to take each moved page again.
         if backup != nil { return .hasMore }
-        // Beside a reader a step frees nothing. It lengthens the write-ahead log, and takes the room that all shards need for their deletes.
+        // While a reader pins the write-ahead log, a step frees nothing. It only lengthens that log, and uses up scarce disk space that all
+        // shards need for their deletes.
         return isLogPinned && gate.isSpaceShort(connection) ? .waitsForReader : nil
     }
 
@@ -54,13 +57,13 @@ extension TableFile {
         return used <= min(Self.movedPerStepMax, free) && gate.hasFreeSpace(forFrames: used, connection)
     }
 
-    /// An incremental step searches the list of free pages for each page that it returns, which takes quadratic time in all. A commit
-    /// under `FULL` drops the list as a whole.
+    /// Returns all free pages in one commit, by switching briefly to `auto_vacuum = FULL`, which drops the free list as a whole.
+    /// Incremental steps would search that list for each page, which takes quadratic time.
     private borrowing func returnAllFreePages() throws(StorageError) {
         do throws(StorageError) {
             try connection.execute("PRAGMA auto_vacuum = FULL")
         } catch {
-            // The connection keeps the mode although the file has not taken it. Any other error ends the replica.
+            // After a stall, reset the mode: the connection keeps `FULL` although the commit has failed. Any other error ends the replica.
             if StallCause(error) != nil { try connection.execute(Self.usualMode) }
             throw error
         }

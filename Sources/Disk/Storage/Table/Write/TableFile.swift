@@ -16,32 +16,32 @@ struct TableFile: ~Copyable {
     private let updateState: Statement
     /// A checkpoint has made the file durable up to this slot.
     private(set) var durableUpTo = Slot.none
-    /// The last checkpoint could not copy everything, because the disk is full.
+    /// Whether the last checkpoint could not copy everything, because the disk is full.
     private(set) var lacksSpace = false
-    /// The last checkpoint could not copy everything, because a reader needs the former pages.
+    /// Whether the last checkpoint could not copy everything, because a reader still needs the older pages.
     private(set) var isLogPinned = false
     private var checkpoints: CheckpointSchedule
-    /// A write-ahead log with fewer frames is not worth truncating. The reserve holds so many.
+    /// A checkpoint truncates the write-ahead log only if it has at least this many frames. The disk's reserve is large enough for them.
     let framesKept: Int
     /// The file does not shrink while it has no more free pages than this.
     let freePagesKept: Int
-    /// The snapshot that is being made.
+    /// The running copy for a snapshot, if there is one.
     var backup: TableBackup?
     private var scrub = TableScrub()
     /// How many passes of the scrub in a row have found the table unchanged.
     private var idlePasses = 0
     private var scrubbedUpTo = Slot.none
-    /// Batches that are not written yet, in order, because an obstacle prevents the first.
+    /// The batches that have yet to be written, in order. They stay here while a lock, a reader or a full disk stalls the first.
     var waiting: [TableBatch] = []
     let gate: WALLimit
-    /// The file may have elements of collections that were deleted.
+    /// Whether the file may still have elements of removed collections. It starts as true, so that the file is asked once.
     var hasRemovedCollections = true
     private var wasLastBatchFull = false
     private var watch: FileWatch
     private var cacheBytes = DatabaseKind.table.cacheBytes
 
-    /// Opens the table. Throws `foreign` if it belongs to another replica. Throws `damaged` if it is not what the
-    /// ledger's own table has to be; it can be made again then.
+    /// Opens the table. Throws `foreign` if it belongs to another replica. Throws `damaged` if it is not the table that the ledger names;
+    /// the caller can then rebuild it.
     init(path: String, checksums: PageChecksums, environment: StorageEnvironment, expected: TableState) throws(StorageError) {
         let connection = try Database.open(path, .table, vfs: environment.pacedVFS, checksums: checksums)
         let state = try Self.state(connection, expected)
@@ -55,7 +55,7 @@ struct TableFile: ~Copyable {
         let checksums: PageChecksums
     }
 
-    /// Throws `damaged` unless the file is as it was left.
+    /// Reopens the file of an idle table. Throws `damaged` if the file has changed since it was closed.
     init(_ closed: Closed, environment: StorageEnvironment) throws(StorageError) {
         let changed = StorageError(.damaged, "\(closed.path) was deleted or replaced while its replica was idle")
         guard environment.fileSystem.fileNumber(of: closed.path) != nil else { throw changed }
@@ -105,7 +105,7 @@ struct TableFile: ~Copyable {
         return expected
     }
 
-    /// The state machine's state other than the rows.
+    /// Reads the state machine from the file: sessions, libraries, transfers and everything else other than the rows.
     func machine() throws(StorageError) -> StateMachine { try Self.machine(connection) }
 
     static func machine(_ connection: borrowing Connection) throws(StorageError) -> StateMachine {
@@ -136,11 +136,12 @@ struct TableFile: ~Copyable {
         try connection.limitCache(byteCount: byteCount)
     }
 
-    /// Throws if the file or its write-ahead log was deleted. Call it outside of any transaction.
+    /// Throws if the file or its write-ahead log was deleted or replaced while open. It runs between transactions, since it may make a
+    /// checkpoint.
     mutating func checkNames() throws(StorageError) { try watch.check(connection) }
 
-    /// Returns the delay of the next step, in multiples of the usual interval. While the table does not change, each pass comes later than the one
-    /// before.
+    /// Verifies the checksums of the next few pages. Returns the delay before the next step, in multiples of the usual interval. While the
+    /// table does not change, the delay between whole passes grows.
     mutating func scrubSomePages() throws(StorageError) -> Int64 {
         guard try scrub.step(connection, checksums) else { return 1 }
         idlePasses = scrubbedUpTo == committedUpTo ? idlePasses + 1 : 0
@@ -149,7 +150,8 @@ struct TableFile: ~Copyable {
         return [1, 8, 64, 512][min(idlePasses, 3)]
     }
 
-    /// Makes everything durable if the table has been idle for `passes`. Nil if its file has to stay open.
+    /// Empties the write-ahead log if the table has been unchanged for `passes` scrub passes, and returns what is needed to reopen it.
+    /// Returns nil if the file has to stay open.
     mutating func prepareClosing(after passes: Int) throws(StorageError) -> Closed? {
         guard idlePasses >= passes, waiting.isEmpty, backup == nil else { return nil }
         try checkNames()
@@ -157,7 +159,8 @@ struct TableFile: ~Copyable {
         return Closed(path: path, state: state, checksums: checksums)
     }
 
-    /// Writes the whole batch in one transaction. If something prevents that, returns the obstacle; nothing was written then.
+    /// Writes the whole batch in one transaction, and returns nil. If a lock, a reader or a full disk prevents that, it writes nothing and
+    /// returns the cause.
     mutating func write(_ batch: TableBatch) throws(StorageError) -> StallCause? {
         invariant(batch.state.generation == state.generation, "a batch is written into the table that it was applied to")
         invariant(batch.state.appliedUpTo > committedUpTo, "batches are written in their order, each once")
@@ -180,19 +183,19 @@ struct TableFile: ~Copyable {
         }
     }
 
-    /// Makes a checkpoint if one is due, or if `isWanted`. If it copied everything, and the table is durable up to a higher slot than before, returns
-    /// that slot.
+    /// Makes a checkpoint if one is due, or if `isWanted`. Returns the slot up to which the table is now durable, or nil if that has not
+    /// advanced.
     mutating func checkpoint(isWanted: Bool = false) throws(StorageError) -> Slot? {
         let checkpoint: Checkpoint?
         lacksSpace = false
-        // Memory has room for only one further batch, so writes would stop during a checkpoint of several. Sharing one pays only in a small
-        // table, whose batches write the same pages.
+        // In a large table, checkpoint right after a full batch. Memory holds only one further batch, so writes would stop during a long
+        // checkpoint of several. Batches gain from sharing a checkpoint only in a small table, where they write the same pages.
         let frames = connection.framesInLog
         let isEarly = exchange(&wasLastBatchFull, with: false) && frames >= framesKept / 4 && checksums.pageCount >= 8 * frames
         do throws(StorageError) {
             checkpoint = try isWanted || isEarly ? checkpoints.runNow(connection) : checkpoints.run(connection)
         } catch {
-            // The log keeps what the file has no room for, and the next checkpoint finds it there.
+            // A full disk is not fatal: the write-ahead log keeps the frames, and the next checkpoint copies them.
             lacksSpace = error.kind == .full
             if lacksSpace { return nil }
             throw error
@@ -200,9 +203,9 @@ struct TableFile: ~Copyable {
         guard let checkpoint else { return nil }
         isLogPinned = !checkpoint.isComplete
         if isLogPinned { return nil }
-        // Another program may have copied the frames.
+        // Record the checkpoint in the page checksums explicitly. If another program has copied the frames, they have not seen it.
         try checksums.settle()
-        // The next open reads the whole log, so empty it. If a reader prevents that, a later checkpoint does it.
+        // Truncate a long write-ahead log, since the next opening reads all of it. If a reader prevents that, a later checkpoint does it.
         if checkpoint.frames >= framesKept {
             do throws(StorageError) {
                 _ = try connection.checkpoint(.truncate)

@@ -4,9 +4,9 @@ import DecreeSQLite
 import DecreeShardState
 import Synchronization
 
-/// The part of a table's writer in snapshots. It copies the file, and replaces it with another one.
+/// The writer's side of snapshots: it copies the table's file, and replaces it with another one.
 extension TableWriter {
-    /// Call it on the executor. Nil once the file is closed.
+    /// Performs one step of the copy to `path`. Returns nil if the file is closing or has failed.
     func copy(_ step: TableBackup.Step, to path: String) -> TableBackup.Progress? {
         guard !file.isClosing else { return nil }
         return file.perform { (file) throws(StorageError) in
@@ -22,13 +22,14 @@ extension TableWriter {
         }
     }
 
-    /// Snapshots give way before each batch. A copy that waits for this batch takes no step at which it could.
+    /// Frees disk space for the next batch by deleting snapshots if necessary, including the running copy. That copy is checked here
+    /// because it takes no step, and so makes no check of its own, while it waits for this batch.
     func yieldSpace(to file: inout TableFile) throws(StorageError) {
         if let path = file.backup?.path { _ = try claimSpace(forCopyAt: path, &file) }
         snapshotSpace.yieldToWrites()
     }
 
-    /// Deletes the copy if the rest of it does not fit.
+    /// Reserves disk space for the rest of the copy. If that does not fit, it deletes the copy and returns the shortage.
     private func claimSpace(forCopyAt path: String, _ file: inout TableFile) throws(StorageError) -> DiskShortage? {
         let byteCount = UInt64(try file.pageCount() * DatabaseKind.pageBytes)
         let written: UInt64 = try environment.fileSystem.byteCount(of: path) ?? 0

@@ -3,9 +3,11 @@ import DecreeReplica
 import DecreeSQLite
 import Synchronization
 
-/// Writes a table's batches into its file, on its own executor. Between batches it makes checkpoints, and copies, shrinks and scrubs the file.
+/// Writes a table's batches into its file, on its own executor, so that applying and reading go on meanwhile. Between batches it maintains
+/// the file: it makes checkpoints, copies snapshots, returns free pages (*shrinking*), and verifies page checksums (*scrubbing*). It closes
+/// the file of an idle table until its next use.
 ///
-/// If an obstacle prevents a batch (a lock, a reader, a full disk), nothing was written. The writer waits and tries again.
+/// A lock, a reader or a full disk may *stall* a batch. Nothing was written then, and the writer waits and tries again.
 final class TableWriter: Sendable {
     let executor: any StorageExecutor
     let handlers: StorageHandlers
@@ -13,31 +15,35 @@ final class TableWriter: Sendable {
     let file: GuardedFile<TableFile>
     let share: CacheShare?
     let snapshotSpace: SnapshotSpace
-    /// The path for which a copy has last claimed space. The claim outlasts the copy's last step, and a failure of the file.
+    /// The path for which a snapshot's copy has last claimed disk space. It is kept outside of `file`, so that `close` can release the
+    /// claim even after the copy has ended or the file has failed.
     let claimedPath = Mutex<String?>(nil)
     private let nodeDirectory: String
     /// Called when the file of an idle table has been closed.
     private let hasClosed: @Sendable (TableState) -> Void
-    /// From 0 to 999. If a thousand closed tables opened at the same moment, heartbeats would come too late for the leases.
+    /// A number from 0 to 999 that spreads the maintenance timers of different tables. If a thousand closed tables reopened at the same
+    /// moment, heartbeats would come too late for the leases.
     private let spread: Int64
     private let reports = Mutex(StallReports())
     private let isCheckpointPlanned = Atomic(false)
     private let isShrinkingPlanned = Atomic(false)
     let usedBytes = Atomic(0)
     private let hadLargeBatch = Atomic(false)
-    /// How many batches have come since the file was closed after a long idle time. Nil if it was not.
+    /// How many batches have been written since the file was closed for idleness. It is nil once the table counts as active again, or if it
+    /// was never closed.
     private let batchesSinceIdle = Mutex<Int?>(nil)
 
     private static let checkpointInterval = TimeSpan.milliseconds(5000)
-    /// The time between two steps of shrinking, in which batches can come.
+    /// The delay between two steps of shrinking, which leaves time for batches.
     private static let shrinkInterval = TimeSpan.milliseconds(20)
-    /// A table with a longer write-ahead log was in use when the last process ended.
+    /// A start closes the table only if its write-ahead log is at most this long. A longer one shows that the table was in use when the
+    /// last process ended.
     private static let idleLogBytesMax: UInt64 = 256 << 10
     private static let largeBatchBytes = 16 << 20
-    /// A page of each index, and one of the rows.
+    /// The page cache that one scattered change needs: a page of each of the two indexes, and one of the rows.
     private static let cacheBytesOfScatteredChange = 3 * DatabaseKind.pageBytes
-    /// A table that gets only so many batches within so long after an idle time is closed again at once. Otherwise one write to each of
-    /// a thousand shards would keep all their tables open.
+    /// A table that was idle is closed again if it gets at most `batchCount` batches within `time`. Otherwise one write to each of a
+    /// thousand shards would keep all their tables open.
     private static let shortUse: (batchCount: Int, time: TimeSpan) = (3, .milliseconds(1000))
     private static let lateMaintenance = TimeSpan.milliseconds(40_000)
     static let retryInterval = TimeSpan.milliseconds(Int64(Database.busySliceMilliseconds))
@@ -56,7 +62,8 @@ final class TableWriter: Sendable {
         spread = Int64((file.state.incarnation.rawValue ^ UInt64(file.state.owner.shard.rawValue)) % 1000)
         let logPath = file.path + "-wal"
         self.file = GuardedFile(file, failed: failed)
-        // The next replica that opens can use this one's memory, and the elections need not share the processors with maintenance.
+        // Close an idle table right away, and put off its maintenance. The next replica that opens can then reuse its memory, and the
+        // elections need not share the processors with maintenance.
         if environment.limits.closesAtStart, (try? environment.fileSystem.byteCount(of: logPath)) ?? 0 <= Self.idleLogBytesMax,
             closeIfIdle(passes: 0)
         {
@@ -66,13 +73,14 @@ final class TableWriter: Sendable {
             }
             return
         }
-        // What an earlier process has written has to become durable too.
+        // Schedule a checkpoint even without a new batch, since what an earlier process has written has to become durable too.
         planCheckpoint()
         planScrub()
         planShrinking()
     }
 
-    /// Calls `written` on this executor once the batch is in the file. Only one batch comes at a time, and perhaps a last one after it.
+    /// Writes a batch, and calls `written` on this executor once it is in the file. The table sends one batch at a time, except that it may
+    /// send a last one when it closes.
     func write(_ batch: TableBatch, written: @escaping @Sendable () -> Void) {
         executor.enqueue { [self] in
             batch.obsolete.free()
@@ -85,14 +93,15 @@ final class TableWriter: Sendable {
         }
     }
 
-    /// A load of many rows, such as a split, leaves much free memory behind. While it lasts, that memory is used again.
+    /// Returns free memory to the system when a small batch follows large ones. A bulk load, such as a split, leaves much free memory
+    /// behind, but reuses it for as long as it lasts.
     private func releaseMemory(afterBatchOf byteCount: Int) {
         if byteCount >= Self.largeBatchBytes { hadLargeBatch.store(true, ordering: .relaxed) }
         if byteCount < Self.largeBatchBytes / 16, hadLargeBatch.exchange(false, ordering: .relaxed) { FreeMemory.giveBackSoon() }
     }
 
     private enum Attempt {
-        /// A snapshot has replaced the table since.
+        /// No batch waits any more, because a snapshot has replaced the file.
         case nothingWaits
         case written
         case met(StallCause)
@@ -144,8 +153,8 @@ final class TableWriter: Sendable {
         if let share { try file.fitCache(byteCount: share.byteCount) }
     }
 
-    /// The pages that a batch comes back to have to stay in the cache, or SQLite would write them many times. The others leave early, so
-    /// their writes are paced over the whole batch.
+    /// Sizes the page cache for a batch. Pages that the batch changes repeatedly have to stay in the cache, or SQLite would write them many
+    /// times. The cache is no larger than that, so that the other pages spill early, and their writes spread over the whole batch.
     private func fitCache(of file: inout TableFile, to changes: RowChanges) throws(StorageError) {
         guard let share else { return }
         let wanted = environment.limits.batchPageBytesMin + changes.scatteredCount * Self.cacheBytesOfScatteredChange
@@ -172,7 +181,8 @@ final class TableWriter: Sendable {
         _ = diskSpace.noteDiskFull()
     }
 
-    /// Call it on the executor. It makes everything in the file durable, and uses the reserve for that if it has to.
+    /// Makes everything in the file durable although the disk is full. If the checkpoint lacks space, this releases the disk's reserve and
+    /// tries again.
     func checkpointOnFullDisk() {
         planShrinking(isLowOnSpace: true)
         guard file.perform({ (file) throws(StorageError) in file.durableUpTo < file.committedUpTo }) == true else { return }
@@ -182,31 +192,34 @@ final class TableWriter: Sendable {
         checkpoint(isWanted: true)
     }
 
-    /// Call it after each batch, and after a start, since an earlier process may have ended in the middle of shrinking. `isLowOnSpace` means that the
-    /// disk has no room.
+    /// Schedules a step of shrinking, unless one is scheduled. This happens after each batch, and after a start, since an earlier process
+    /// may have ended in the middle of shrinking. `isLowOnSpace` means that the disk is full.
     private func planShrinking(isLowOnSpace: Bool = false) {
         guard !isShrinkingPlanned.exchange(true, ordering: .relaxed) else { return }
         executor.enqueue(after: Self.shrinkInterval) { [weak self] in
             guard let self, !file.isClosing else { return }
             isShrinkingPlanned.store(false, ordering: .relaxed)
             let result = file.attempt { (file) throws(StorageError) in try file.shrink(isLowOnSpace: isLowOnSpace) }
-            // A step makes room, but needs some first. The next batch or `checkpointOnFullDisk` tries it again.
+            // A step needs some free space before it can free any, so release the reserve. The next batch or `checkpointOnFullDisk` tries
+            // again.
             if case .failure(let error)? = result, error.kind == .full { giveReserveUp() }
             guard case .success(let step)? = result, step != .notNeeded else { return }
-            // A file shrinks only at a checkpoint that copies everything. Such a checkpoint also shows that a reader has left.
+            // Force a checkpoint unless more steps follow, since the file shrinks only at a complete one. A complete checkpoint also shows
+            // that a reader has left.
             checkpoint(isWanted: step != .hasMore || isLowOnSpace)
             if step == .last { FreeMemory.giveBackSoon() } else { planShrinking(isLowOnSpace: isLowOnSpace) }
         }
     }
 
-    /// Call it on the executor.
+    /// Makes a checkpoint if one is due or wanted, and reports how far the table is durable. If that is not everything, it schedules
+    /// another.
     func checkpoint(isWanted: Bool = false) {
-        // On a full disk the logs of all tables have to fit into one reserve. So each starts over after every transaction.
+        // On a full disk, checkpoint after every transaction, since the write-ahead logs of all tables have to fit into one reserve.
         let isWanted = isWanted || DiskSpace(directory: nodeDirectory, environment).isShort
         let after: (durable: Slot?, isBehind: Bool)? = file.perform { (file) throws(StorageError) in
             if isWanted { try file.checkNames() }
             usedBytes.store(try file.usedBytes(), ordering: .relaxed)
-            // Steps of shrinking have no slot, but their frames have to leave the log too.
+            // A pinned log also counts as behind: steps of shrinking advance no slot, but their frames have to be checkpointed too.
             return (try file.checkpoint(isWanted: isWanted), file.durableUpTo < file.committedUpTo || file.isLogPinned)
         }
         guard let after else { return }
@@ -214,13 +227,14 @@ final class TableWriter: Sendable {
         if after.isBehind { planCheckpoint() }
     }
 
-    /// Makes sure that a checkpoint comes soon. Otherwise a table with few writes would hold up the log's compaction for long.
+    /// Schedules a checkpoint, unless one is scheduled. Otherwise a table with few writes would hold up the compaction of the ledger's log
+    /// for long.
     private func planCheckpoint() {
         guard !isCheckpointPlanned.exchange(true, ordering: .relaxed) else { return }
         executor.enqueue(after: Self.checkpointInterval) { [weak self] in
             guard let self else { return }
             isCheckpointPlanned.store(false, ordering: .relaxed)
-            // Closing has made it durable.
+            // Don't reopen an idle file for this: closing has already made it durable.
             if file.isOpen { checkpoint(isWanted: true) }
         }
     }
@@ -233,13 +247,13 @@ final class TableWriter: Sendable {
                 return try file.scrubSomePages()
             }
             guard let pause else { return }
-            // The next pass has to open the file again, so it comes later still.
+            // If the idle file gets closed, wait about eight times longer, since the next pass has to open it again.
             planScrub(
                 after: pause > 1 && closeIfIdle(passes: environment.limits.idlePassesMax) ? 8 * pause * (1000 + spread) / 1000 : pause)
         }
     }
 
-    /// Returns whether the file is closed now. Its next use opens it.
+    /// Closes the file if it has been unchanged for `passes` scrub passes, and returns whether it has done so. The next use reopens it.
     private func closeIfIdle(passes: Int?) -> Bool {
         let diskSpace = DiskSpace(directory: nodeDirectory, environment)
         guard let passes, !diskSpace.isShort,
@@ -255,11 +269,12 @@ final class TableWriter: Sendable {
         return true
     }
 
-    /// Tries once to write what has come, and closes the file. If an obstacle prevents a batch, its entries are still in the ledger.
+    /// Tries once to write the waiting batches, and closes the file. A batch that stalls is dropped, since its entries are still in the
+    /// ledger.
     func close() {
         file.beginClosing()
         executor.enqueue { [self] in
-            // The snapshot store may have closed before the copy's last claim.
+            // Release the copy's disk space here, since the snapshot store may have closed before the copy made its last claim.
             if let path = claimedPath.withLock({ $0.take() }) { snapshotSpace.release(path) }
             _ = file.perform { (file) throws(StorageError) in
                 file.backup = nil
