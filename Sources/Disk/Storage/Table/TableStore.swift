@@ -1,4 +1,5 @@
 package import DecreeCommands
+import DecreeInvariants
 package import DecreePaxos
 package import DecreeReplica
 package import DecreeRows
@@ -269,6 +270,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     /// Runs `body` under the table's lock, and collects the events, batches and timers that result. Those run after the lock is released,
     /// since a handler may submit more work immediately.
     private func runWithFollowUp(_ body: (inout AppliedTable, inout TableFollowUp) throws(StorageError) -> Void) {
+        executor.assertOwnedByCaller()
         let after = table.perform { (table) throws(StorageError) in
             var after = TableFollowUp()
             // Report a changed time first, since a table that has just been opened or installed may have a clock offset.
@@ -333,6 +335,7 @@ package final class TableStore: TablePort, LedgerDependent, Sendable {
     }
 
     private func finish(_ after: TableFollowUp) {
+        invariant(after.batches.count <= 1, "one turn of the table takes at most one batch")
         for event in after.events { handlers.completed(event) }
         for batch in after.batches {
             writer.write(batch) { [self] in

@@ -665,7 +665,10 @@ struct AppliedTable: ~Copyable {
     }
 
     /// The first slot that the file lacks. It is computed from the entries since the last batch, so that batch has to be written.
-    private var firstUnwritten: Slot { Slot(memory.state.appliedUpTo.rawValue - UInt64(memory.schedule.entryCount) + 1) }
+    private var firstUnwritten: Slot {
+        invariant(!isBatchInFlight, "the file has all entries before those that the schedule counts")
+        return Slot(memory.state.appliedUpTo.rawValue - UInt64(memory.schedule.entryCount) + 1)
+    }
 }
 
 extension Entry {

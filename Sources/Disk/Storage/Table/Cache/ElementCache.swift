@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreeRows
 
 /// Caches the ranges of collection elements that were read recently. Writes update it too, so a cache hit needs no other look-up.
@@ -130,6 +131,7 @@ final class ElementCache {
         clock.swapAt(cached.index, clock.count - 1)
         clock.removeLast()
         byCollection[cached.collection] = nil
+        invariant(clock.count == byCollection.count, "each cached collection is in the clock once")
         recent = nil
         byteCount -= cached.byteCount
     }

@@ -1,4 +1,5 @@
 import DecreeHashing
+import DecreeInvariants
 import DecreePaxos
 import DecreeRows
 import DequeModule
@@ -91,6 +92,7 @@ struct UnhashedHistory: Sendable {
         if case .whole = version.content { lastVersions[version.id] = nil }
         forgottenCount += 1
         byteCount -= version.content.byteCount
+        invariant(byteCount >= 0, "a version gives back no more bytes than it has added")
         var start: Slot = version.slots.lowerBound
         while let lost = lostSlots.last, lost.upperBound >= start { start = min(start, lostSlots.removeLast().lowerBound) }
         lostSlots.append(start..<version.slots.upperBound)

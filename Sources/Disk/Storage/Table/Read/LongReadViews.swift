@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreePaxos
 import DecreeReplica
 import DecreeRows
@@ -131,6 +132,7 @@ final class LongReadViews {
     func takeAdded() -> [(Read, Source)] { added.isEmpty ? [] : exchange(&added, with: []) }
 
     func firstIsDone() {
+        invariant(!views.isEmpty && views[0].count > 0, "a long read keeps its view until it is done")
         views[0].count -= 1
         if views[0].count == 0 { views.removeFirst() }
     }

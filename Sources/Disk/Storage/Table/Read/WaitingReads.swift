@@ -1,4 +1,5 @@
 import DecreeCommands
+import DecreeInvariants
 import DecreePaxos
 import DecreeReplica
 import DecreeRows
@@ -36,6 +37,7 @@ struct WaitingReads {
     }
 
     mutating func removeFirst(_ count: Int) {
+        invariant(start + count <= reads.count, "only reads that wait are removed")
         start += count
         guard 2 * start >= reads.count else { return }
         reads.removeFirst(start)

@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreeRows
 import DecreeSQLite
 
@@ -30,6 +31,7 @@ struct ElementRemover {
 
     /// Performs one step between two batches: deletes some elements of a large collection, or several small collections.
     mutating func removeStep(_ connection: borrowing Connection) throws(StorageError) {
+        invariant(connection.isInTransaction, "elements and their long values are deleted in one transaction")
         var byteCount = 0
         for _ in 0..<Self.collectionsPerStep where freeHalfPages > 0 && byteCount < Self.elementsPerStep * Self.rowOverheadBytes {
             guard let collection = try Self.next(connection) else { return }

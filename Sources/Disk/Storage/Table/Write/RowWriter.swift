@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreeRows
 import DecreeSQLite
 
@@ -32,6 +33,7 @@ struct RowWriter: ~Copyable {
 
     /// Writes the changed rows and elements. Throws if the file lacks a row that the changes update or delete.
     borrowing func write(_ changes: RowChanges, removalPagesMax: Int, _ connection: borrowing Connection) throws(StorageError) {
+        invariant(connection.isInTransaction, "a batch is written in one transaction")
         // A `DELETE` without `WHERE` lets SQLite free the pages without reading the rows.
         if changes.clearsAllRows {
             try connection.execute(

@@ -8,6 +8,7 @@ import Synchronization
 extension TableWriter {
     /// Performs one step of the copy to `path`. Returns nil if the file is closing or has failed.
     func copy(_ step: TableBackup.Step, to path: String) -> TableBackup.Progress? {
+        executor.assertOwnedByCaller()
         guard !file.isClosing else { return nil }
         return file.perform { (file) throws(StorageError) in
             do throws(StorageError) {

@@ -108,6 +108,7 @@ final class TableWriter: Sendable {
     }
 
     private func writeFirst(_ written: @escaping @Sendable () -> Void) {
+        executor.assertOwnedByCaller()
         let attempt: Attempt? = file.perform { (file) throws(StorageError) in
             guard let batch = file.waiting.first else { return .nothingWaits }
             try yieldSpace(to: &file)
@@ -184,6 +185,7 @@ final class TableWriter: Sendable {
     /// Makes everything in the file durable although the disk is full. If the checkpoint lacks space, this releases the disk's reserve and
     /// tries again.
     func checkpointOnFullDisk() {
+        executor.assertOwnedByCaller()
         planShrinking(isLowOnSpace: true)
         guard file.perform({ (file) throws(StorageError) in file.durableUpTo < file.committedUpTo }) == true else { return }
         checkpoint(isWanted: true)
@@ -214,6 +216,7 @@ final class TableWriter: Sendable {
     /// Makes a checkpoint if one is due or wanted, and reports how far the table is durable. If that is not everything, it schedules
     /// another.
     func checkpoint(isWanted: Bool = false) {
+        executor.assertOwnedByCaller()
         // On a full disk, checkpoint after every transaction, since the write-ahead logs of all tables have to fit into one reserve.
         let isWanted = isWanted || DiskSpace(directory: nodeDirectory, environment).isShort
         let after: (durable: Slot?, isBehind: Bool)? = file.perform { (file) throws(StorageError) in
