@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreePaxos
 import Synchronization
 
@@ -68,6 +69,7 @@ final class CacheShare: Sendable {
 
     private func claim(_ weight: Int, _ state: inout State) {
         let all = budget.weights.add(weight - state.weight, ordering: .relaxed).newValue
+        invariant(all >= weight, "the total weight includes this table's weight")
         state.weight = weight
         state.byteCount = Int(Double(weight) / Double(max(all, 1)) * Double(budget.byteCount))
     }

@@ -1,3 +1,5 @@
+import DecreeInvariants
+
 /// Decides when to report that a write still waits. The time between two reports doubles until it is about a minute, since a write may wait
 /// overnight.
 struct StallReports {
@@ -11,6 +13,7 @@ struct StallReports {
     /// Counts one failed attempt of the write, as one busy timeout of waiting. Returns the milliseconds waited so far if a report is due,
     /// and otherwise nil.
     mutating func waited() -> Int? {
+        invariant(slices < reportAt, "the next report lies ahead")
         slices += 1
         guard slices == reportAt else { return nil }
         reportAt += min(reportAt, Self.slicesBetweenReportsMax)

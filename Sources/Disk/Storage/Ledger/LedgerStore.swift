@@ -122,6 +122,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     }
 
     private func take(_ request: Request) {
+        executor.assertOwnedByCaller()
         let mustWait = state.withLock { state in
             if !state.waiting.isEmpty { state.waiting.append(request) }
             return !state.waiting.isEmpty
@@ -150,6 +151,7 @@ package final class LedgerStore: LedgerPort, Sendable {
 
     /// Performs a request and reports its result. Returns false if a lock, a reader or a full disk blocks it, so that it has to be retried.
     private func tryPerform(_ request: Request) -> Bool {
+        executor.assertOwnedByCaller()
         switch request {
         case .commit(let write): return tryCommit(write)
         case .read(let request):
@@ -230,6 +232,7 @@ package final class LedgerStore: LedgerPort, Sendable {
     /// Checks the free space and the files, does one small step of compaction, and schedules the next run. It runs even while a write is
     /// blocked.
     private func runMaintenance() {
+        executor.assertOwnedByCaller()
         let free: UInt64? = state.withLock { $0.diskSpace }.measure()
         let (isIdle, isLongIdle, checksFiles, hasFreeSpace, crowded) = state.withLock { state in
             defer { state.hasCommitted = false }

@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreePaxos
 import DecreeSQLite
 
@@ -151,6 +152,7 @@ extension LedgerFile {
     borrowing func deleteDead(
         _ segmentMap: inout SegmentMap, _ next: Acceptor, alongside entries: [SlottedEntry] = []
     ) throws(StorageError) {
+        invariant(connection.isInTransaction, "rows are deleted in the transaction that records their compaction")
         guard let dead = segmentMap.dead(compactedUpTo: next.compactedUpTo) else { return }
         let last = try endOfSmallStep(dead, alongside: entries)
         try connection.execute("DELETE FROM log_rows WHERE place BETWEEN \(dead.lowerBound) AND \(last)")

@@ -1,3 +1,4 @@
+import DecreeInvariants
 package import DecreePaxos
 package import DecreeSQLite
 import DequeModule
@@ -118,6 +119,7 @@ package final class SerialQueue: StorageExecutor {
     /// Stops the queue, and returns once all work enqueued so far is done. Later work is dropped, and so is delayed work that is not due
     /// yet. It blocks until a thread of the pool has run that work, so it must not be called on one.
     package func stop() {
+        invariant(!isOwnedByCaller, "a queue's work does not wait for the queue to stop")
         let done = DispatchSemaphore(value: 0)
         enqueue({ done.signal() }, isLast: true)
         done.wait()
@@ -146,6 +148,7 @@ package final class SerialQueue: StorageExecutor {
     }
 
     private func asOwner<Result>(_ work: () -> Result) -> Result {
+        invariant(owner.load(ordering: .relaxed) == 0, "one thread at a time runs a queue's work")
         owner.store(pthread_self(), ordering: .relaxed)
         defer { owner.store(0, ordering: .relaxed) }
         return work()

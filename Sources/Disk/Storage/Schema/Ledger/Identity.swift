@@ -1,3 +1,4 @@
+import DecreeInvariants
 import DecreePaxos
 import DecreeSQLite
 
@@ -36,6 +37,7 @@ struct Identity: Hashable {
 
     /// Writes the identity of a new ledger, and records its first start in `starts`.
     func insert(_ connection: borrowing Connection) throws(StorageError) {
+        invariant(connection.isInTransaction, "the identity and its first start are written together")
         let statement = try connection.prepare(
             """
             INSERT INTO identity
@@ -51,6 +53,7 @@ struct Identity: Hashable {
     /// Increments the stored boot count, records this start in `starts`, and returns the updated identity. `number` is random, drawn for
     /// this start.
     func nextBoot(number: UInt32, _ connection: borrowing Connection) throws(StorageError) -> Identity {
+        invariant(connection.isInTransaction, "the boot count and its start are written together")
         let boot = Boot(count: replica.boot.count + 1, number: number)
         let next = Identity(
             owner: owner, replica: ReplicaIdentity(node: replica.node, incarnation: replica.incarnation, boot: boot), origin: origin)
