@@ -502,7 +502,7 @@ struct OverlaidRows: Rows {
         return found
     }
 
-    /// One step of the merge: returns the key with the lowest id among `page` and `layers`, and advances its source's position in `positions`.
+    /// One step of the merge: returns the key with the lowest id among `page` and `layers`, and advances that source in `positions`.
     private static func next(
         _ page: [(id: UInt64, key: [UInt8])], _ layers: [RowChanges], _ positions: inout [Int]
     ) -> (id: UInt64, key: [UInt8])? {
